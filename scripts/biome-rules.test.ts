@@ -1,4 +1,7 @@
-/** Plants a violation of each rule that the project configures for Biome. A pattern that matches no file would otherwise go unnoticed. */
+/**
+ * Plants a violation of each rule that the project configures for Biome. A pattern that matches no file would otherwise
+ * go unnoticed.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * Writes the JSON schemas of the console's API from its TypeScript types (`TYPES`) and their comments. The API includes the schemas in its
- * OpenAPI description. Run it after changing the types:
+ * Writes the JSON schemas of the console's API from its TypeScript types (`TYPES`) and their comments. The API includes
+ * the schemas in its OpenAPI description. Run it after changing the types:
  *
  *     scripts/node26 scripts/console-schemas.ts && npx biome check --write packages/console/src/server/api/schemas.json
  */
@@ -18,7 +18,9 @@ const TYPES = ['packages/console/src/api.ts', 'packages/insight/src/views.ts']
 const PROJECT = 'packages/console/src/pages/tsconfig.json'
 export const SCHEMAS_FILE = join(ROOT, 'packages/console/src/server/api/schemas.json')
 
-/** The fields of type nodes in the AST. Declared here because the TypeScript compiler's API types are not stable yet. */
+/**
+ * The fields of type nodes in the AST. Declared here because the TypeScript compiler's API types are not stable yet.
+ */
 interface TypeNode extends Node {
   readonly name?: Node
   readonly type?: TypeNode
@@ -98,8 +100,8 @@ function unionSchema(options: readonly Schema[]): Schema {
 }
 
 /**
- * Returns the schema of a type reference. `Readonly<T>` and `Record<string, T>` are built in. Any other name refers to a type in the same
- * file.
+ * Returns the schema of a type reference. `Readonly<T>` and `Record<string, T>` are built in. Any other name refers to
+ * a type in the same file.
  */
 function referenceSchema(node: TypeNode): Schema {
   const name = node.typeName!.getText()

@@ -1,6 +1,6 @@
 /**
- * Builds the Debian package from the packed npm package and the files in deploy/debian. It contains the Node of the lock file, and is for
- * this machine's architecture. `npm run release` calls it.
+ * Builds the Debian package from the packed npm package and the files in deploy/debian. It contains the Node of the
+ * lock file, and is for this machine's architecture. `npm run release` calls it.
  *
  *   debian-package.ts TARBALL     writes ottla_VERSION_ARCHITECTURE.deb into the current directory
  */

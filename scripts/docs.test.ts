@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /**
- * The directories to which paths in ARCHITECTURE.md may be relative: that document omits the prefix `packages/broker/src/`, and omits
- * `packages/` and `src/` for other packages.
+ * The directories to which paths in ARCHITECTURE.md may be relative: that document omits the prefix
+ * `packages/broker/src/`, and omits `packages/` and `src/` for other packages.
  */
 const PLACES = ['', 'packages/broker/src/', 'packages/']
 

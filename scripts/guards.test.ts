@@ -6,7 +6,10 @@ import { test } from 'node:test'
 import { ROOT } from './test-tiers.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
-/** A title may be assembled from a table of cases, so only this many of its first or last characters must appear in one piece. */
+/**
+ * A title may be assembled from a table of cases, so only this many of its first or last characters must appear in one
+ * piece.
+ */
 const PIECE_CHARS = 20
 
 test('each guard names a test that exists', () => {

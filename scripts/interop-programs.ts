@@ -1,6 +1,6 @@
 /**
- * The test programs in tests/, which the test runner does not run. interop.ts lists and runs them, and its test checks that none is
- * missing.
+ * The test programs in tests/, which the test runner does not run. interop.ts lists and runs them, and its test checks
+ * that none is missing.
  */
 
 export interface InteropProgram {
@@ -15,7 +15,10 @@ export interface InteropProgram {
   readonly needs: readonly string[]
   /** The run time with the default arguments. It is omitted where it has not been measured. */
   readonly duration?: string
-  /** Whether the nightly workflow runs it, without arguments. It omits measurements, recordings, and programs that need a special host. */
+  /**
+   * Whether the nightly workflow runs it, without arguments. It omits measurements, recordings, and programs that need
+   * a special host.
+   */
   readonly isNightly?: true
 }
 

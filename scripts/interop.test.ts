@@ -21,7 +21,8 @@ function entryPoints(): string[] {
     for (const [, name] of code.replaceAll(/from '.*'/g, '').matchAll(FILE_NAME)) started.add(name!)
     if (code.includes('import.meta.main')) mains.add(path)
   }
-  // The folder support/ is excluded: the packages' tests use it too, and the paths of some of its child processes are computed.
+  // The folder support/ is excluded: the packages' tests use it too, and the paths of some of its child processes are
+  // computed.
   const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/'))
   return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run interop` lists the test programs that are run by hand, and `npm run interop -- NAME [ARGUMENT…]` runs one. The program
- * replaces this process, so it receives signals directly and its exit code becomes the command's exit code. An unknown name results in exit
- * code 2. `--nightly` prints the names that the nightly workflow runs, as JSON.
+ * `npm run interop` lists the test programs that are run by hand, and `npm run interop -- NAME [ARGUMENT…]` runs one.
+ * The program replaces this process, so it receives signals directly and its exit code becomes the command's exit code.
+ * An unknown name results in exit code 2. `--nightly` prints the names that the nightly workflow runs, as JSON.
  */
 import { fileURLToPath } from 'node:url'
 import { INTEROP_PROGRAMS, type InteropProgram } from './interop-programs.ts'

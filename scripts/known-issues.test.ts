@@ -1,4 +1,6 @@
-/** Checks that the known issues and the `todo` tests match one to one. test-process.ts fails a `todo` test that passes. */
+/**
+ * Checks that the known issues and the `todo` tests match one to one. test-process.ts fails a `todo` test that passes.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

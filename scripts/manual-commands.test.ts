@@ -1,4 +1,7 @@
-/** Checks the manual's commands without running them: `ottla` has each subcommand and option, and none installs an unpublished name. */
+/**
+ * Checks the manual's commands without running them: `ottla` has each subcommand and option, and none installs an
+ * unpublished name.
+ */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -11,8 +14,8 @@ const PAGES = ['*.md', 'docs/**/*.md', '{deploy,examples}/**/README.md', 'packag
 const PROGRAM = buildProgram(async () => {})
 
 /**
- * Matches the shell syntax that precedes a program name. In any other position, as in `chown ottla data`, `ottla` is treated as a command
- * only if a known subcommand follows.
+ * Matches the shell syntax that precedes a program name. In any other position, as in `chown ottla data`, `ottla` is
+ * treated as a command only if a known subcommand follows.
  */
 const COMMAND_POSITION = /(^\s*(\$ )?|[|;&(]\s*|\b(npx|bunx|exec|sudo) |\b[A-Z_]+=\S+ )$/
 /** Matches a word including its quoted parts, or the shell syntax that ends a command. */
@@ -85,7 +88,10 @@ test('the ottla commands in the manual use only valid subcommands and options', 
   )
 })
 
-/** Matches a command that downloads the name `ottla` from a registry. `npx ottla` runs the command that is already installed. */
+/**
+ * Matches a command that downloads the name `ottla` from a registry. `npx ottla` runs the command that is already
+ * installed.
+ */
 const REGISTRY_INSTALL =
   /\b(?:(?:npm|pnpm|yarn|bun|deno) (?:global )?(?:install|i|add|dlx)(?: [^\s#&;|]+)* (?:npm:)?ottla(?:@\S+)?|(?:npx|bunx) ottla@\S+)(?!\S)/
 

@@ -1,4 +1,7 @@
-/** Writes docs/reference/commands.md from the command tree that parses the arguments, and from the options of `ottla start`. */
+/**
+ * Writes docs/reference/commands.md from the command tree that parses the arguments, and from the options of
+ * `ottla start`.
+ */
 import { buildProgram, type Command, type Option } from '@ottla/cli/testing/reference.ts'
 import { START_HELP } from '@ottla/server/testing/reference.ts'
 import { code, codeBlock, page, plain, table } from './reference-markdown.ts'

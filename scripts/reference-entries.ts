@@ -177,7 +177,9 @@ export class EntryWriter {
   }
 }
 
-/** The public members of a class or interface. Applications do not construct errors, so their constructors are omitted. */
+/**
+ * The public members of a class or interface. Applications do not construct errors, so their constructors are omitted.
+ */
 function fieldsOf(declaration: Declaration): Declaration[] {
   const isError = heritageOf(declaration).includes('extends Error')
   return (declaration.members ?? []).filter((member) => {

@@ -2,7 +2,10 @@
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { importsOf, isErased, ownPath, type SourceUnit } from './tidy-source.ts'
 
-/** The fields of declaration nodes in the AST. Declared here because the TypeScript compiler's API types are not stable yet. */
+/**
+ * The fields of declaration nodes in the AST. Declared here because the TypeScript compiler's API types are not stable
+ * yet.
+ */
 export interface Declaration extends Node {
   readonly name?: Node
   readonly modifiers?: readonly Node[]
@@ -51,7 +54,10 @@ export class Declarations {
     this.#units = new Map(units.map((unit) => [unit.path, unit]))
   }
 
-  /** Returns the exports of an entry point, ordered by their declaring file. The overloads of a function form one export. */
+  /**
+   * Returns the exports of an entry point, ordered by their declaring file. The overloads of a function form one
+   * export.
+   */
   exportsOf(path: string): Export[] {
     const byName = new Map(this.#exports(this.#unitAt(path)).map((one) => [one.name, one]))
     return [...byName.values()].sort((left, right) => left.unit.path.localeCompare(right.unit.path, 'en'))
@@ -105,8 +111,8 @@ function declared(unit: SourceUnit, name: string): Export | null {
 }
 
 /**
- * Whether a class extends an imported class of the same name. Such a class only changes defaults, so the reference shows the imported
- * class.
+ * Whether a class extends an imported class of the same name. Such a class only changes defaults, so the reference
+ * shows the imported class.
  */
 function extendsNamesake({ name, unit, declarations: [{ heritageClauses }] }: Export): boolean {
   const base = heritageClauses?.[0]?.getText().replace('extends ', '')
@@ -117,7 +123,10 @@ function statementsOf(unit: SourceUnit): readonly Declaration[] {
   return (unit.source as Node & { readonly statements: readonly Declaration[] }).statements
 }
 
-/** Returns the name that a statement declares, or null if it declares none. If it declares several variables, returns the first. */
+/**
+ * Returns the name that a statement declares, or null if it declares none. If it declares several variables, returns
+ * the first.
+ */
 function nameOf(statement: Declaration): string | null {
   if (!DECLARING.includes(statement.kind)) return null
   if (statement.kind !== SyntaxKind.VariableStatement) return statement.name?.getText() ?? null

@@ -1,6 +1,6 @@
 /**
- * Fills the values of docs/reference/limits.md from the constants in the code. Each row of that page names its constant in a comment, by
- * its package and, if the name is not unique there, its file:
+ * Fills the values of docs/reference/limits.md from the constants in the code. Each row of that page names its constant
+ * in a comment, by its package and, if the name is not unique there, its file:
  *
  *     | columns of a table | 1,000 <!-- sql COLUMNS_MAX --> |
  *     | nesting of a value | 500 <!-- schemas/byte-reader DEPTH_MAX --> |

@@ -1,6 +1,6 @@
 /**
- * Writes docs/reference/log-events.md from the source of the log calls: each event with its levels and messages. It reads syntax only, and
- * follows constants within a file. Whatever is known only at run time is shown as an ellipsis.
+ * Writes docs/reference/log-events.md from the source of the log calls: each event with its levels and messages. It
+ * reads syntax only, and follows constants within a file. Whatever is known only at run time is shown as an ellipsis.
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { code, page, plain, table } from './reference-markdown.ts'
@@ -78,8 +78,8 @@ function sitesOfCall(call: Syntax): Site[] {
 }
 
 /**
- * Reads `{ events: { KEY: EVENT } }`, which configures a component that logs `{ event: ….events.KEY }`. The message is the object's own
- * property KEY, or else that of the call.
+ * Reads `{ events: { KEY: EVENT } }`, which configures a component that logs `{ event: ….events.KEY }`. The message is
+ * the object's own property KEY, or else that of the call.
  */
 function sitesOfTable(object: Syntax, calls: readonly Syntax[]): Site[] {
   return (propertyOf(object, 'events')?.initializer?.properties ?? []).flatMap(({ name, initializer }) => {
@@ -110,7 +110,10 @@ function messageOf(call: Syntax): Syntax | undefined {
   return call.arguments[call.arguments.findIndex((argument) => eventFieldIn(argument) !== undefined) - 1]
 }
 
-/** The level is the method's name, or an index or an argument that chooses the method. A private method may also choose it itself. */
+/**
+ * The level is the method's name, or an index or an argument that chooses the method. A private method may also choose
+ * it itself.
+ */
 function levelsOf({ expression: callee, arguments: given }: Syntax): string[] {
   const isIndexed = callee.kind === SyntaxKind.ElementAccessExpression
   const named = isIndexed ? textsOf(callee.argumentExpression) : [callee.name?.text, ...given.flatMap(textsOf)]

@@ -1,4 +1,7 @@
-/** Writes docs/reference/metrics.md from the definitions of the broker's metrics, and from the metrics that each service registers. */
+/**
+ * Writes docs/reference/metrics.md from the definitions of the broker's metrics, and from the metrics that each service
+ * registers.
+ */
 
 import type { MetricDefinition } from '@ottla/base/metrics'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -57,7 +60,10 @@ function metricTable(metrics: readonly Metric[]): string {
   return table(['metric', 'type', 'labels', 'description'], rows)
 }
 
-/** Opens a service to collect the metrics that it registers. The service does not connect to a broker until it receives a request. */
+/**
+ * Opens a service to collect the metrics that it registers. The service does not connect to a broker until it receives
+ * a request.
+ */
 async function serviceMetrics({ name, load }: ServiceEntry): Promise<Metric[]> {
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
   const ports = { logger: new MemoryLogger(), traffic: async () => null }

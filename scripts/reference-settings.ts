@@ -1,4 +1,7 @@
-/** Writes docs/reference/settings.md and the console's translations from the tables with which the broker validates settings. */
+/**
+ * Writes docs/reference/settings.md and the console's translations from the tables with which the broker validates
+ * settings.
+ */
 import { DEFAULTS } from '@ottla/broker/testing/reference.ts'
 import {
   BROKER_DYNAMIC_ONLY_KEYS,

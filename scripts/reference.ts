@@ -1,12 +1,12 @@
 /**
- * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their comments, and the pages of
- * settings, metrics, commands and HTTP routes from the tables that the code uses, the log events from the calls that log them, and the
- * values of the limits from their constants:
+ * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their
+ * comments, and the pages of settings, metrics, commands and HTTP routes from the tables that the code uses, the log
+ * events from the calls that log them, and the values of the limits from their constants:
  *
  *     npm run reference
  *
- * `npm run check` fails if the pages are stale, or if a declaration has no comment (scripts/tidy.ts). A new export needs no registration:
- * the folder of its file determines its page.
+ * `npm run check` fails if the pages are stale, or if a declaration has no comment (scripts/tidy.ts). A new export
+ * needs no registration: the folder of its file determines its page.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -201,7 +201,9 @@ function pageFor({ unit }: Export): Page {
   return fits.toSorted((left, right) => right.length - left.length)[0]!.page
 }
 
-/** Renders a page: first the classes and functions, in the order of the entry point, and then the types that they use. */
+/**
+ * Renders a page: first the classes and functions, in the order of the entry point, and then the types that they use.
+ */
 function pageText({ title, about, module }: Page, entries: readonly Entry[]): string {
   const sorted = [...entries.filter(({ isType }) => !isType), ...entries.filter(({ isType }) => isType)]
   const head = `# ${title}\n\n\`import … from '${module}'\`. ${about}`

@@ -1,4 +1,7 @@
-/** Tests the components of `npm test` with purpose-written test files. A runner that misses a failure would hide every other bug. */
+/**
+ * Tests the components of `npm test` with purpose-written test files. A runner that misses a failure would hide every
+ * other bug.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
 /**
- * `npm test`: runs the tiers of test-tiers.ts in their order. Failures are printed when they happen, and do not stop the run. Exit code 1
- * if anything has failed.
+ * `npm test`: runs the tiers of test-tiers.ts in their order. Failures are printed when they happen, and do not stop
+ * the run. Exit code 1 if anything has failed.
  *
  *   run-tests.ts                the checks and the quick tests
  *   run-tests.ts rest           all other tests
@@ -33,14 +33,18 @@ const BLOCKED_MS_MAX = 10_000
 const STEP = { cores: 1, silenceMsMax: 900_000 }
 
 /**
- * By default V8 collects the whole heap whenever Buffers have grown by 64 MB, which is expensive in the large heap that test files share.
- * The tiers that start other programs do without these flags, because Node keeps a separate compile cache for each set of flags.
+ * By default V8 collects the whole heap whenever Buffers have grown by 64 MB, which is expensive in the large heap that
+ * test files share. The tiers that start other programs do without these flags, because Node keeps a separate compile
+ * cache for each set of flags.
  */
 const HEAP_FLAGS = ['--external-memory-accounted-in-global-limit', '--initial-old-space-size=512']
 
 const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), ...STEP }))
 
-/** `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the cache is written. */
+/**
+ * `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the
+ * cache is written.
+ */
 const BUILD: Job = {
   name: 'build',
   command: ['sh', '-c', 'npm run --silent build && sh scripts/node26 dist/ottla.cjs start --warm'],
@@ -48,7 +52,8 @@ const BUILD: Job = {
 }
 
 /**
- * These tiers run the built package, as users do. The built broker starts in a third of the CPU time that a broker run from source needs.
+ * These tiers run the built package, as users do. The built broker starts in a third of the CPU time that a broker run
+ * from source needs.
  */
 const BUILT_PACKAGE = {
   OTTLA: join(ROOT, 'dist/ottla.cjs'),

@@ -1,4 +1,7 @@
-/** `npm start -- ARGUMENTS`: runs `ottla start ARGUMENTS` from the sources. The broker shuts down when npm is terminated. */
+/**
+ * `npm start -- ARGUMENTS`: runs `ottla start ARGUMENTS` from the sources. The broker shuts down when npm is
+ * terminated.
+ */
 import { terminateWithNpm } from './npm-exit.ts'
 
 terminateWithNpm()

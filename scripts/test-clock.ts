@@ -1,6 +1,7 @@
 /**
- * The clock of all tests that run in real time. It is the system's clock, except that a stall of the test's process does not count, so a
- * long garbage collection or a descheduled process expires no session and no timeout. Child processes and threads keep the system's clock.
+ * The clock of all tests that run in real time. It is the system's clock, except that a stall of the test's process
+ * does not count, so a long garbage collection or a descheduled process expires no session and no timeout. Child
+ * processes and threads keep the system's clock.
  */
 import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 
@@ -49,7 +50,10 @@ export class StallFreeTime implements Source {
     } while (leftMs > 0)
   }
 
-  /** Returns a function that says how much longer a timer must wait after the source's timer has fired. Without a stall, that is 0. */
+  /**
+   * Returns a function that says how much longer a timer must wait after the source's timer has fired. Without a stall,
+   * that is 0.
+   */
   #countDown(delayMs: number): () => number {
     const dueMs = this.monotonicMs() + delayMs
     const stalledMs = this.#stalledMs
@@ -65,7 +69,9 @@ export class StallFreeTime implements Source {
   }
 }
 
-/** Makes `systemClock` and `systemTimers` ignore stalls, for the tests and for the brokers and clients in this process. */
+/**
+ * Makes `systemClock` and `systemTimers` ignore stalls, for the tests and for the brokers and clients in this process.
+ */
 export function ignoreStalls(): void {
   const time = new StallFreeTime({
     monotonicMs: systemClock.monotonicMs,

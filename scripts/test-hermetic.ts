@@ -1,6 +1,6 @@
 /**
- * Enforces that unit tests are hermetic: they start no process and connect to no other host, so they need no installed tool and no
- * download. This guards against mistakes in tests and is not a sandbox: it does not cover worker threads.
+ * Enforces that unit tests are hermetic: they start no process and connect to no other host, so they need no installed
+ * tool and no download. This guards against mistakes in tests and is not a sandbox: it does not cover worker threads.
  */
 import childProcess from 'node:child_process'
 import { syncBuiltinESMExports } from 'node:module'
@@ -13,7 +13,10 @@ const BOOT_ID_READERS = /^\/usr\/sbin\/sysctl$|\\System32\\reg\.exe$/
 const FILTER_TRIAL = '// ottla: trial of the system call filter'
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1|0\.0\.0\.0|::)$/
 
-/** Makes each violation throw an error. The error is also passed to `onViolation`, because the code under test may catch it. */
+/**
+ * Makes each violation throw an error. The error is also passed to `onViolation`, because the code under test may catch
+ * it.
+ */
 export function forbidExternalAccess(onViolation: (error: Error) => void): void {
   const forbid = (action: string): never => {
     const error = new Error(`A unit test cannot ${action}. Move its file to another tier in scripts/test-tiers.ts`)
@@ -38,7 +41,10 @@ export function forbidExternalAccess(onViolation: (error: Error) => void): void 
   }
 }
 
-/** Extracts the host from the arguments of `connect`, which may be an options object, a port and a host, or a socket path. */
+/**
+ * Extracts the host from the arguments of `connect`, which may be an options object, a port and a host, or a socket
+ * path.
+ */
 function hostOf([first, second]: readonly unknown[]): string {
   const host = typeof first === 'object' && first !== null && 'host' in first ? first.host : second
   return typeof host === 'string' ? host : 'localhost'

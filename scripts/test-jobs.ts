@@ -1,9 +1,10 @@
 /**
- * Runs the jobs of `npm test` as child processes, and collects their results. A job is a check, a preparation such as the build, or a
- * process with tests. run-tests.ts creates the jobs and prints the results.
+ * Runs the jobs of `npm test` as child processes, and collects their results. A job is a check, a preparation such as
+ * the build, or a process with tests. run-tests.ts creates the jobs and prints the results.
  *
- * The processes of a test in real time have deadlines that no test controls, such as a lease in etcd. They must not wait for a core. So the
- * cores are never overbooked, and such a test never runs beside a CPU-bound job, which would leave no room for its bursts.
+ * The processes of a test in real time have deadlines that no test controls, such as a lease in etcd. They must not
+ * wait for a core. So the cores are never overbooked, and such a test never runs beside a CPU-bound job, which would
+ * leave no room for its bursts.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +24,10 @@ export interface Job {
   readonly isRealTime?: boolean
   /** The job is stopped and fails if it neither exits nor reports a test event for this long. */
   readonly silenceMsMax: number
-  /** The jobs that must finish first. If one of them fails, this job fails without running. They must come earlier in the list. */
+  /**
+   * The jobs that must finish first. If one of them fails, this job fails without running. They must come earlier in
+   * the list.
+   */
   readonly after?: readonly Job[]
 }
 
@@ -35,7 +39,10 @@ export interface JobResult {
   readonly output: string
   readonly startMs: number
   readonly endMs: number
-  /** The CPU time of the job, including the child processes that it has waited for. The value is 0 on systems other than Linux. */
+  /**
+   * The CPU time of the job, including the child processes that it has waited for. The value is 0 on systems other than
+   * Linux.
+   */
   readonly cpuSeconds: number
 }
 
@@ -51,15 +58,17 @@ export interface PoolOptions {
 const OUTPUT_CHARS_MAX = 20_000
 /** The time to wait for a job's pipes to close, because a process that the job left running keeps them open. */
 const DRAIN_MS_MAX = 2_000
-/** The time to wait after SIGTERM before killing the job, because a process in an endless loop cannot handle SIGTERM. */
+/**
+ * The time to wait after SIGTERM before killing the job, because a process in an endless loop cannot handle SIGTERM.
+ */
 const TERMINATE_MS_MAX = 5_000
 const TICKS_PER_SECOND = 100
 /** Each job leads a process group, so that the servers that it has started end with it, however it ends. */
 const HAS_GROUPS = process.platform !== 'win32'
 
 /**
- * Returns the job to start now, if any: the first one that is ready and fits on the free cores. It overtakes only jobs of its own kind. A job
- * that needs more cores than there are runs alone.
+ * Returns the job to start now, if any: the first one that is ready and fits on the free cores. It overtakes only jobs
+ * of its own kind. A job that needs more cores than there are runs alone.
  */
 export function nextJob(
   waiting: readonly Job[],
@@ -168,7 +177,10 @@ export class JobPool {
     return { problem: isExplained ? null : ending + place, output: state.output, cpuSeconds }
   }
 
-  /** Returns the CPU time of the job that just exited. The kernel adds a child's CPU time to its parent's total when the child exits. */
+  /**
+   * Returns the CPU time of the job that just exited. The kernel adds a child's CPU time to its parent's total when the
+   * child exits.
+   */
   #chargeCpu(): number {
     const before = this.#chargedSeconds
     this.#chargedSeconds = childrenCpuSeconds()

@@ -1,6 +1,6 @@
 /**
- * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
- * starts this script, and decides which files share a process.
+ * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3.
+ * run-tests.ts starts this script, and decides which files share a process.
  *
  *   test-process.ts [--hermetic] --timeout MS FILE...
  */
@@ -35,9 +35,9 @@ function failRunningTest(error: unknown): void {
 }
 
 /**
- * node:test installs an async hook that sees every promise, only to attribute uncaught errors to tests. The hook accounts for more than a
- * quarter of the CPU time of tests with a fake clock. Here uncaught errors are attributed to the test that started last instead. This must
- * run before node:test is loaded.
+ * node:test installs an async hook that sees every promise, only to attribute uncaught errors to tests. The hook
+ * accounts for more than a quarter of the CPU time of tests with a fake clock. Here uncaught errors are attributed to
+ * the test that started last instead. This must run before node:test is loaded.
  */
 function disablePromiseTracking(): void {
   const hooks = process.getBuiltinModule('node:async_hooks')
@@ -73,8 +73,8 @@ function onFail({ name, file = '', todo, details: { error } }: EventData.TestFai
 }
 
 /**
- * node:test ignores the error of a file that throws after it has declared a test, although the file's remaining tests never run. A second
- * import does not evaluate the file again, but rejects with the same error.
+ * node:test ignores the error of a file that throws after it has declared a test, although the file's remaining tests
+ * never run. A second import does not evaluate the file again, but rejects with the same error.
  */
 async function reportLoadErrors(files: readonly string[]): Promise<void> {
   for (const file of files.map((path) => resolve(path)).filter((path) => !failedFiles.has(path))) {
@@ -104,7 +104,8 @@ process.once('exit', (code) => {
 const { describe, run, test } = await import('node:test')
 for (const declare of [describe, test]) Object.assign(declare, { only: rejectOnly })
 run({ files: positionals, isolation: 'none', timeout: Number(values.timeout) })
-  // Node would write the cache only at exit, and the processes that start meanwhile would strip and compile the same files again.
+  // Node would write the cache only at exit, and the processes that start meanwhile would strip and compile the same
+  // files again.
   .once('test:dequeue', () => flushCompileCache())
   .on('test:dequeue', ({ name, file = '' }) => {
     running = { name, file }

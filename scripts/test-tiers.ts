@@ -4,8 +4,9 @@
  * An entry that lists a file by its exact path takes precedence over the patterns of other entries. So a new test of a
  * package is a unit test, and a new test in tests/ is an end-to-end test, unless it is listed here.
  *
- * For most files, loading the code takes longer than running the tests, so files share processes. The grouping is fixed here and does not
- * depend on the number of cores. Within a tier, processes start in the order of the entries: list slow entries first.
+ * For most files, loading the code takes longer than running the tests, so files share processes. The grouping is fixed
+ * here and does not depend on the number of cores. Within a tier, processes start in the order of the entries: list
+ * slow entries first.
  */
 import { globSync, readFileSync } from 'node:fs'
 import { dirname, join, matchesGlob, relative, resolve, sep } from 'node:path'
@@ -21,7 +22,10 @@ export interface Entry {
   readonly files: readonly string[]
   /** The average number of cores that one process uses, including its children. Default: 1. */
   readonly cores?: number
-  /** Whether `npm test` runs these files, as it does all unit tests. They must need nothing outside the clone. Default: false. */
+  /**
+   * Whether `npm test` runs these files, as it does all unit tests. They must need nothing outside the clone. Default:
+   * false.
+   */
   readonly isQuick?: boolean
 }
 
@@ -67,10 +71,11 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'registry', files: ['packages/registry/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
-    // These tests need their own process because they inspect that process: the first counts its timers and sockets, and the second
-    // searches its heap.
+    // These tests need their own process because they inspect that process: the first counts its timers and sockets,
+    // and the second searches its heap.
     { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
-    // This test replaces the timers of its process. They drive the scheduler, which the brokers of other files would lose permanently.
+    // This test replaces the timers of its process. They drive the scheduler, which the brokers of other files would
+    // lose permanently.
     { files: ['packages/service/src/caller-clients.model'] },
     // This test takes over the warnings of its process.
     { files: ['packages/ottla/src/ignored-options'] },
@@ -202,7 +207,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.5,
     },
-    // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with the browser tests.
+    // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with
+    // the browser tests.
     {
       name: 'browser, hosts',
       files: [
@@ -272,7 +278,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['tests/mutation/trials'] },
     { files: within('tests/compat', 'round-trip', 'manual-languages'), cores: 0.7 },
   ],
-  // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run ends.
+  // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run
+  // ends.
   simulation: [
     { files: within('packages/simulator/src', 'search/first-seed', 'how-it-works/pages'), isQuick: true },
     { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
@@ -315,7 +322,9 @@ const LEFT_OUT: Readonly<Record<Exclude<TierName, 'unit'>, string>> = {
   long: 'upgrades from each release, their programs, and all seeds of the models',
 }
 
-/** The tests of these folders that need a real server are in tests/. A folder argument of `npm test` selects them too. */
+/**
+ * The tests of these folders that need a real server are in tests/. A folder argument of `npm test` selects them too.
+ */
 const TESTS_WITH_SERVERS: Readonly<Record<string, string>> = {
   'packages/metadata/src/store/postgres': 'tests/chaos/postgres/!(cluster).test.ts',
   'packages/metadata/src/store/etcd': 'tests/chaos/etcd/{accounts,faults,store,went-back}.test.ts',
@@ -343,8 +352,8 @@ export interface Selection {
 }
 
 /**
- * Interprets the arguments of `npm test`: none, `rest`, `all`, or tiers, test files and folders. For paths, the long tier runs only if it or
- * one of its files is named.
+ * Interprets the arguments of `npm test`: none, `rest`, `all`, or tiers, test files and folders. For paths, the long
+ * tier runs only if it or one of its files is named.
  */
 export function selectTests(args: readonly string[]): Selection {
   const all = testFiles()

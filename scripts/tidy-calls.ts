@@ -30,8 +30,8 @@ function purityFindings(unit: SourceUnit): Finding[] {
 }
 
 /**
- * Reports log calls without an `event` field, which operators can still match after a message is reworded. A call that passes its fields in
- * a variable is not checked, because the fields come from a caller.
+ * Reports log calls without an `event` field, which operators can still match after a message is reworded. A call that
+ * passes its fields in a variable is not checked, because the fields come from a caller.
  */
 function eventFindings(unit: SourceUnit): Finding[] {
   return callsOf(unit, SyntaxKind.CallExpression).flatMap((call) => {

@@ -1,6 +1,7 @@
 /**
- * Checks which packages, and which folders within a package, may import each other (ARCHITECTURE.md). This includes type imports. The
- * `exports` of each package.json define that package's public entry points, and the type checker enforces them.
+ * Checks which packages, and which folders within a package, may import each other (ARCHITECTURE.md). This includes
+ * type imports. The `exports` of each package.json define that package's public entry points, and the type checker
+ * enforces them.
  */
 import { type Finding, finding, importsOf, ownPath, type SourceUnit } from './tidy-source.ts'
 
@@ -61,15 +62,15 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * These packages are not part of the npm package. They may import all product packages, but may import only `SHARED_SUPPORT` from each
- * other. The tests of every package may import it too.
+ * These packages are not part of the npm package. They may import all product packages, but may import only
+ * `SHARED_SUPPORT` from each other. The tests of every package may import it too.
  */
 const TOOLS = ['simulator', 'bench', 'tests', 'examples', 'scripts']
 const SHARED_SUPPORT = 'tests/support/'
 
 /**
- * The layers of a folder, from the lowest to the highest. A subfolder may import lower layers, but not other subfolders of its own layer.
- * The files directly in the folder have no layer, and are subject only to the import cycle check.
+ * The layers of a folder, from the lowest to the highest. A subfolder may import lower layers, but not other subfolders
+ * of its own layer. The files directly in the folder have no layer, and are subject only to the import cycle check.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'packages/base/src/': [
@@ -139,7 +140,10 @@ export function layerFindings(units: readonly SourceUnit[]): Finding[] {
   )
 }
 
-/** Checks that the table of ARCHITECTURE.md has a row for each product package, below the rows of the packages that it may import. */
+/**
+ * Checks that the table of ARCHITECTURE.md has a row for each product package, below the rows of the packages that it
+ * may import.
+ */
 export function packageTableFindings(page: string): Finding[] {
   const rows = page.split('\n').map((line) => /^\| \[(\w+)\]\(packages\/\1\/README\.md\)/.exec(line)?.[1])
   return Object.entries(PRODUCT).flatMap(([name, imports]) => {
@@ -176,7 +180,10 @@ function layerViolation(from: string, target: string): string | null {
   return null
 }
 
-/** Checks imports within the broker. Only `lifecycle/` may import the files directly in `src`, which wire the components together. */
+/**
+ * Checks imports within the broker. Only `lifecycle/` may import the files directly in `src`, which wire the components
+ * together.
+ */
 function brokerViolation(from: string, target: string): string | null {
   const folder = folderIn(BROKER, from)
   if (folder === null || folder === LEGACY) return null

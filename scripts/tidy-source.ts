@@ -1,6 +1,6 @@
 /**
- * Parses the project's files, and defines the type of lint findings. The API of the TypeScript compiler is not stable yet, so
- * package.json pins the TypeScript version.
+ * Parses the project's files, and defines the type of lint findings. The API of the TypeScript compiler is not stable
+ * yet, so package.json pins the TypeScript version.
  */
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -81,8 +81,8 @@ export function lineOf(source: SourceFile, position: number): number {
 }
 
 /**
- * The nodes of each file are cached, because every rule walks every file, and walking the compiler's tree is much slower than walking an
- * array.
+ * The nodes of each file are cached, because every rule walks every file, and walking the compiler's tree is much
+ * slower than walking an array.
  */
 const nodesOfFiles = new WeakMap<Node, readonly Node[]>()
 
@@ -108,7 +108,9 @@ export function* importsOf(unit: SourceUnit): Generator<Import> {
   }
 }
 
-/** Whether type stripping removes the import. It is false for `import { type A }`, because Node still loads the module. */
+/**
+ * Whether type stripping removes the import. It is false for `import { type A }`, because Node still loads the module.
+ */
 export function isErased(node: Node): boolean {
   return node.kind === SyntaxKind.ImportType || /^(import|export)\s+type\b/.test(node.getText())
 }
@@ -138,8 +140,8 @@ function asLiteral(node: Node | undefined): Literal | undefined {
 }
 
 /**
- * The path of an imported file in this repository; null for a Node built-in or an npm package. Throws for an entry point that does not
- * exist.
+ * The path of an imported file in this repository; null for a Node built-in or an npm package. Throws for an entry
+ * point that does not exist.
  */
 export function ownPath(unit: SourceUnit, specifier: string): string | null {
   if (specifier.startsWith('.')) return join(dirname(unit.path), specifier).replaceAll('\\', '/')

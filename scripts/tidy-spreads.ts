@@ -1,4 +1,7 @@
-/** Reports `...{ a, b }` inside an object. It only saves lines, and it hides a misspelled property from the type checker. */
+/**
+ * Reports `...{ a, b }` inside an object. It only saves lines, and it hides a misspelled property from the type
+ * checker.
+ */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Checks that no module has mutable state, because many brokers may run in one process. A module may fill a table while it loads.
- * Functions must not modify such a table later.
+ * Checks that no module has mutable state, because many brokers may run in one process. A module may fill a table while
+ * it loads. Functions must not modify such a table later.
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
@@ -59,8 +59,8 @@ function* moduleVariables(unit: SourceUnit): Generator<{ declaration: Declaratio
 }
 
 /**
- * Returns the target that the node writes to, or null if it writes nothing. The target is `a.b` in `a.b = 1`, `a.b++`, `delete a.b` and
- * `a.b.push(1)`.
+ * Returns the target that the node writes to, or null if it writes nothing. The target is `a.b` in `a.b = 1`, `a.b++`,
+ * `delete a.b` and `a.b.push(1)`.
  */
 function writtenTarget(node: Node): Node | null {
   const { left, operatorToken, operator, operand, expression } = node as Node &

@@ -1,6 +1,7 @@
 /**
- * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls and spreads, and whether
- * docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code 1. The comment
+ * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls and spreads, and
+ * whether docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code 1. The
+ * comment
  * `// tidy-ignore RULE: REASON` suppresses a rule for the next line.
  */
 import { readFileSync } from 'node:fs'

@@ -6,14 +6,19 @@ function read(path: string): string {
   return readFileSync(new URL(`../${path}`, import.meta.url), 'utf8')
 }
 
-/** Returns the code blocks of a page without their comments and the labels of sequence diagrams, because those are translated. */
+/**
+ * Returns the code blocks of a page without their comments and the labels of sequence diagrams, because those are
+ * translated.
+ */
 function codeOf(text: string): string[] {
   return [...text.matchAll(/^```(\w+)\n(.*?)^```$/gms)].map(([, language, code]) =>
     code!.replaceAll(language === 'mermaid' ? /(:| as) .*$/gm : / *(#|\/\/) .*$/gm, '').trim(),
   )
 }
 
-/** Returns the targets of a page's links to other pages. A link to a translation is treated as a link to its original. */
+/**
+ * Returns the targets of a page's links to other pages. A link to a translation is treated as a link to its original.
+ */
 function linksOf(text: string): string[] {
   return [...text.matchAll(/\]\(([^#)][^)]*)\)/g)].map(([, link]) => link!.replace('.zh-CN', ''))
 }

@@ -1,6 +1,6 @@
 /**
- * Bundles the adapter, Ottla's client and the portable codecs into dist/index.cjs. npm runs this script before it packs. The bundle is one
- * CommonJS file without `import()`, which Jest could not load by default.
+ * Bundles the adapter, Ottla's client and the portable codecs into dist/index.cjs. npm runs this script before it
+ * packs. The bundle is one CommonJS file without `import()`, which Jest could not load by default.
  */
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,8 +1,10 @@
 /**
- * `npm run pack:kafkajs [-- DIRECTORY]` builds the adapter and writes its two packed files, by default into the repository's root.
+ * `npm run pack:kafkajs [-- DIRECTORY]` builds the adapter and writes its two packed files, by default into the
+ * repository's root.
  *
- * They differ only in package.json. Tracers recognize kafkajs by the name of its folder, which pnpm takes from the package's own name. So
- * the second file has the name `kafkajs`. That name belongs to another project, so this file is private, and npm refuses to publish it.
+ * They differ only in package.json. Tracers recognize kafkajs by the name of its folder, which pnpm takes from the
+ * package's own name. So the second file has the name `kafkajs`. That name belongs to another project, so this file is
+ * private, and npm refuses to publish it.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * The parts of the build that `ottla` and `ottla-kafkajs` share. They let the built code run in an application's bundle and under jsdom, and
- * collect the licenses of bundled packages.
+ * The parts of the build that `ottla` and `ottla-kafkajs` share. They let the built code run in an application's bundle
+ * and under jsdom, and collect the licenses of bundled packages.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,7 +21,10 @@ export const INJECTED: Record<string, [string, string]> = {
   AsyncDisposableStack: [join(ROOT, 'packages/ottla/src/async-disposable-stack.ts'), 'AsyncDisposableStack'],
 }
 
-/** Embeds the WebAssembly of the portable LZ4 codec, which its package reads from a file that an application's bundler would not copy. */
+/**
+ * Embeds the WebAssembly of the portable LZ4 codec, which its package reads from a file that an application's bundler
+ * would not copy.
+ */
 export const embeddedWasm: Rolldown.Plugin = {
   name: 'embedded-wasm',
   transform: {
@@ -39,14 +42,14 @@ export const embeddedWasm: Rolldown.Plugin = {
 }
 
 /**
- * These Node modules are loaded lazily, because they are slow to load and a client needs neither. Node 22 also prints a warning for
- * `node:sqlite`.
+ * These Node modules are loaded lazily, because they are slow to load and a client needs neither. Node 22 also prints a
+ * warning for `node:sqlite`.
  */
 const LATE = ['node:sqlite', 'node:worker_threads']
 
 /**
- * Loads Node's built-in modules without `require`, which is undefined in an application bundled into one ES module. `__filename` is missing
- * there as well, so sibling files cannot be found, but packages can.
+ * Loads Node's built-in modules without `require`, which is undefined in an application bundled into one ES module.
+ * `__filename` is missing there as well, so sibling files cannot be found, but packages can.
  */
 export const nodeModules: Rolldown.Plugin = {
   name: 'node-modules',

@@ -1,13 +1,14 @@
 /**
- * Builds the npm package `ottla` into `dist/`: JavaScript, a declaration file for each entry point, the command, and the licenses of
- * bundled packages. npm runs this script before packing (scripts/prepare.cjs).
+ * Builds the npm package `ottla` into `dist/`: JavaScript, a declaration file for each entry point, the command, and
+ * the licenses of bundled packages. npm runs this script before packing (scripts/prepare.cjs).
  *
- * The output is CommonJS, because ES modules can import its named exports, while CommonJS code, Jest and bundlers cannot load ES modules
- * without configuration. A second build for ES modules would duplicate each error class in applications that use both.
+ * The output is CommonJS, because ES modules can import its named exports, while CommonJS code, Jest and bundlers
+ * cannot load ES modules without configuration. A second build for ES modules would duplicate each error class in
+ * applications that use both.
  *
- * The code is bundled, because a broker starts twice as fast from a few files as from 400. Packages with native code, and packages that are
- * loaded on first use, remain dependencies. Comments are omitted and non-ASCII characters are escaped, because a single such character
- * would double the memory that Node needs for a file's source text.
+ * The code is bundled, because a broker starts twice as fast from a few files as from 400. Packages with native code,
+ * and packages that are loaded on first use, remain dependencies. Comments are omitted and non-ASCII characters are
+ * escaped, because a single such character would double the memory that Node needs for a file's source text.
  */
 import { createHash } from 'node:crypto'
 import { chmodSync, copyFileSync, globSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -40,8 +41,8 @@ const PAGES = join(SOURCES, 'console/src/pages')
 const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
 
 /**
- * The suffix of every file that is loaded on first use. A running process thus never loads a file of a version that was installed after its
- * start (packages/base/src/installation.ts).
+ * The suffix of every file that is loaded on first use. A running process thus never loads a file of a version that was
+ * installed after its start (packages/base/src/installation.ts).
  */
 const BUILD_ID = buildId()
 
@@ -53,7 +54,10 @@ function buildId(): string {
   return hash.digest('hex').slice(0, 8)
 }
 
-/** The names of entry points have no build id. If other files import one, its code moves to a file that has, and it only forwards. */
+/**
+ * The names of entry points have no build id. If other files import one, its code moves to a file that has, and it only
+ * forwards.
+ */
 const importedEntries: Rolldown.Plugin = {
   name: 'imported-entries',
   generateBundle(_options, bundle) {
@@ -72,8 +76,8 @@ const importedEntries: Rolldown.Plugin = {
 }
 
 /**
- * Matches `new URL('./name.ts', import.meta.url)`, which is how the code references thread and process entry modules. Each such module
- * becomes a separate file.
+ * Matches `new URL('./name.ts', import.meta.url)`, which is how the code references thread and process entry modules.
+ * Each such module becomes a separate file.
  */
 const THREAD_MODULE = /new URL\('\.\/([\w-]+)\.ts', import\.meta\.url\)/g
 
@@ -88,8 +92,8 @@ const threadModules: Rolldown.Plugin = {
       return { code: code.replaceAll(THREAD_MODULE, `new URL('./$1-${BUILD_ID}.cjs', import.meta.url)`), map: null }
     },
   },
-  // Checks that no file imports the entry module of a thread or process. Such a module runs when it is loaded, so it would run in the wrong
-  // thread or process.
+  // Checks that no file imports the entry module of a thread or process. Such a module runs when it is loaded, so it
+  // would run in the wrong thread or process.
   generateBundle(_options, bundle) {
     const chunks = Object.values(bundle).filter((file) => file.type === 'chunk')
     const runs = (id: string): boolean =>
@@ -107,8 +111,8 @@ const LAZY_ENTRY_IMPORT = /(const \{([^}]*)\} = await import\()'(@ottla\/[^']+)'
 const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
 
 /**
- * Replaces imports of a package's `index.ts` with imports of the files that it re-exports. Otherwise each chunk that needs one function of
- * an entry point would depend on all its files.
+ * Replaces imports of a package's `index.ts` with imports of the files that it re-exports. Otherwise each chunk that
+ * needs one function of an entry point would depend on all its files.
  */
 const directImports: Rolldown.Plugin = {
   name: 'direct-imports',
@@ -143,8 +147,8 @@ function sourceOf(name: string, specifier: string): string {
 }
 
 /**
- * Binds a chunk's imports once, at load time. By default, each use of an import calls a getter on the exporting chunk. That is only
- * necessary for circular imports, so this plugin rejects them.
+ * Binds a chunk's imports once, at load time. By default, each use of an import calls a getter on the exporting chunk.
+ * That is only necessary for circular imports, so this plugin rejects them.
  */
 const importsOnce: Rolldown.Plugin = {
   name: 'imports-once',
@@ -168,8 +172,8 @@ const GETTER =
   /Object\.defineProperty\(exports, ["']([\w$]+)["'], \{\s*enumerable: true,\s*get: function ?\(\) \{\s*return ([\w$]+);\s*\}\s*\}\);/g
 
 /**
- * Binds the imports of one `require` to constants. A name that occurs elsewhere in the file, even as a property, gets a suffix of `$$` and
- * a number, which the bundler never generates.
+ * Binds the imports of one `require` to constants. A name that occurs elsewhere in the file, even as a property, gets a
+ * suffix of `$$` and a number, which the bundler never generates.
  */
 function readOnce(code: string, [line, name, source]: RegExpExecArray, index: number): string {
   const uses = new RegExp(`\\b${name}\\.([\\w$]+)`, 'g')
@@ -193,8 +197,8 @@ const STARTED = [
 ]
 
 /**
- * The entry module of the thread that each broker starts for its metadata store. The thread loads only one other file, because loaded code
- * adds to the broker's memory use.
+ * The entry module of the thread that each broker starts for its metadata store. The thread loads only one other file,
+ * because loaded code adds to the broker's memory use.
  */
 const STORE_THREAD = join(SOURCES, 'metadata/src/store/thread/store-thread.ts')
 /** The same applies to the disk watchdog's thread. */
@@ -203,10 +207,10 @@ const WATCHDOG_THREAD = join(SOURCES, 'base/src/process/disk-watchdog-thread.ts'
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Groups the startup code into five files, because each file adds almost a millisecond to startup. The metadata store's thread loads only
- * the first file, which also contains the code that starts that thread, so the thread initializes while the other files load. A process
- * that only starts other brokers does not load the last file. Each file includes the imports of its modules, unless an earlier file already
- * does.
+ * Groups the startup code into five files, because each file adds almost a millisecond to startup. The metadata store's
+ * thread loads only the first file, which also contains the code that starts that thread, so the thread initializes
+ * while the other files load. A process that only starts other brokers does not load the last file. Each file includes
+ * the imports of its modules, unless an earlier file already does.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, WATCHDOG_THREAD, COMMAND.start], holds: () => true },
@@ -239,8 +243,8 @@ function importedBy(ids: readonly string[], graph: Rolldown.ChunkingContext): Re
 }
 
 /**
- * Minification halves the size of the files that contain only third-party packages. Class names are preserved, because some packages read
- * them.
+ * Minification halves the size of the files that contain only third-party packages. Class names are preserved, because
+ * some packages read them.
  */
 const smallPackages: Rolldown.Plugin = {
   name: 'small-packages',
@@ -262,8 +266,9 @@ const COMMON: InlineConfig = {
   clean: false,
   logLevel: 'warn',
   report: false,
-  // These warnings are suppressed: the advice to write ES modules, plugin timings, the notice that the TypeScript 7.0 API will change in
-  // 7.1, and the use of `import.meta.resolve`, which locates the console's frontend dependencies in a source checkout.
+  // These warnings are suppressed: the advice to write ES modules, plugin timings, the notice that the TypeScript 7.0
+  // API will change in 7.1, and the use of `import.meta.resolve`, which locates the console's frontend dependencies in
+  // a source checkout.
   suppressWarnings: /ESM format|PLUGIN_TIMINGS|tsgo|EMPTY_IMPORT_META/,
   target: TARGET,
   platform: 'node',
@@ -272,7 +277,10 @@ const COMMON: InlineConfig = {
   hash: false,
 }
 
-/** Bundles the console's pages into one module. The output files have the names that packages/console/src/page-files.ts serves. */
+/**
+ * Bundles the console's pages into one module. The output files have the names that packages/console/src/page-files.ts
+ * serves.
+ */
 async function buildPages(): Promise<void> {
   const outDir = join(DIST, 'pages')
   await build({
@@ -326,7 +334,8 @@ async function main(): Promise<void> {
     outExtensions: () => ({ dts: '.d.cts' }),
     dts: { dtsOnly: true },
     plugins: [undefinedOptions],
-    // Add reference directives, because a user's project may not include Node's types, or may target a version without `ErrorOptions`.
+    // Add reference directives, because a user's project may not include Node's types, or may target a version without
+    // `ErrorOptions`.
     banner: { dts: '/// <reference types="node" />\n/// <reference lib="es2022.error" />' },
     tsconfig: join(SOURCES, 'ottla/tsconfig.json'),
   })

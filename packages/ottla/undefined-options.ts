@@ -1,6 +1,7 @@
 /**
- * Lets the published declarations accept `undefined` for an option, which the code treats as an omitted option. A project with
- * `exactOptionalPropertyTypes` could otherwise not pass `process.env.CLIENT_ID`. The types of results stay as they are.
+ * Lets the published declarations accept `undefined` for an option, which the code treats as an omitted option. A
+ * project with `exactOptionalPropertyTypes` could otherwise not pass `process.env.CLIENT_ID`. The types of results stay
+ * as they are.
  */
 import { parseSync } from 'rolldown/utils'
 import type { Rolldown } from 'tsdown'
@@ -41,7 +42,10 @@ function withUndefined(code: string): string {
     .reduce((all, { at, text }) => all.slice(0, at) + text + all.slice(at), code)
 }
 
-/** Returns the types of the optional properties that the application sets. A callback's parameters are set by the library. */
+/**
+ * Returns the types of the optional properties that the application sets. A callback's parameters are set by the
+ * library.
+ */
 function optionTypes(value: unknown, isInput: boolean): Node[] {
   if (typeof value !== 'object' || value === null) return []
   const node = value as Node

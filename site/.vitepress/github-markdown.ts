@@ -1,4 +1,6 @@
-/** Makes VitePress read Markdown as GitHub does: its anchors, README files, links to source files, and Mermaid diagrams. */
+/**
+ * Makes VitePress read Markdown as GitHub does: its anchors, README files, links to source files, and Mermaid diagrams.
+ */
 import { cpSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { MarkdownRenderer } from 'vitepress'
@@ -52,7 +54,9 @@ export class GitHubMarkdown {
     for (const path of this.#linkedFiles) cpSync(join(this.#root, path), join(outDir, `${path}.txt`))
   }
 
-  /** A source file is served as text, which a browser shows. A folder has no page, so a link to one becomes plain text. */
+  /**
+   * A source file is served as text, which a browser shows. A folder has no page, so a link to one becomes plain text.
+   */
   #redirect(link: Token, page: string): void {
     const href = link.attrGet('href')!
     if (/^(#|\w+:)/.test(href)) return

@@ -1,4 +1,6 @@
-/** Tunes VitePress's search, which runs in the browser, for questions in everyday words and for the names of settings. */
+/**
+ * Tunes VitePress's search, which runs in the browser, for questions in everyday words and for the names of settings.
+ */
 import type { DefaultTheme } from 'vitepress'
 
 /** The pages for users. The READMEs of the code and the indexes would crowd them out. */

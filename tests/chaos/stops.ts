@@ -1,6 +1,7 @@
 /**
- * `npm run interop -- stops` stops whole clusters of the built package with SIGTERM: during their startup, when idle, and under load. Each
- * process must exit with code 0, without the help of a deadline, and the next start must find each acknowledged record.
+ * `npm run interop -- stops` stops whole clusters of the built package with SIGTERM: during their startup, when idle,
+ * and under load. Each process must exit with code 0, without the help of a deadline, and the next start must find each
+ * acknowledged record.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -28,7 +29,10 @@ const LAYOUTS: readonly Layout[] = [
   { brokers: 3, kind: 'separate, on etcd' },
   { brokers: 3, kind: 'in one process' },
 ]
-/** Each cluster goes through these in turn. The last one is idle, so that its start checks the records of all earlier ones. */
+/**
+ * Each cluster goes through these in turn. The last one is idle, so that its start checks the records of all earlier
+ * ones.
+ */
 const MOMENTS = ['under load', 'during startup', 'idle'] as const
 const PAUSE_MS_MAX = 1_000
 const DEADLINE_EVENT = /"event":"(shutdown\.(timed-out|killed)|supervisor\.broker-killed)"/

@@ -1,6 +1,6 @@
 /**
- * Validates audit events against OCSF. The Python package ocsf-json-schema contains the schema that OCSF publishes for each version, and
- * converts it to JSON Schemas that reject unknown attributes.
+ * Validates audit events against OCSF. The Python package ocsf-json-schema contains the schema that OCSF publishes for
+ * each version, and converts it to JSON Schemas that reject unknown attributes.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

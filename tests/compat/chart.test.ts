@@ -1,4 +1,7 @@
-/** Tests what Helm renders from the chart. Skipped unless `helm` is on the PATH. `npm run interop -- chart` installs the chart. */
+/**
+ * Tests what Helm renders from the chart. Skipped unless `helm` is on the PATH. `npm run interop -- chart` installs the
+ * chart.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { cpSync, globSync, readFileSync } from 'node:fs'

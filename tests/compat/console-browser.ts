@@ -1,6 +1,7 @@
 /**
- * Opens the console of an in-process broker, or of a given cluster, in Debian's Chromium. Each page has a fresh browser context. `problems` collects anything that
- * fails the test: errors, requests to other hosts, and content security policy violations.
+ * Opens the console of an in-process broker, or of a given cluster, in Debian's Chromium. Each page has a fresh browser
+ * context. `problems` collects anything that fails the test: errors, requests to other hosts, and content security
+ * policy violations.
  */
 
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

@@ -502,7 +502,8 @@ describe('the console', available, () => {
     ]) {
       const page = await console.open('/access?tab=quotas', { viewport })
       for (const text of ['1 MiB/s', '0.5/s', '20/s']) await page.getByText(text, { exact: true }).waitFor()
-      // A missing limit is shown as a dash in the table. On a phone, each limit has its own label, and missing limits are hidden.
+      // A missing limit is shown as a dash in the table. On a phone, each limit has its own label, and missing limits
+      // are hidden.
       const isPhone = viewport.width < 700
       assert.equal(await page.getByText('–', { exact: true }).first().isVisible(), !isPhone)
       await page.context().close()
@@ -675,7 +676,10 @@ describe('the console', available, () => {
   }
 })
 
-/** Playwright's `waitForFunction` polls the expression with `eval`, which the content security policy of the console forbids. */
+/**
+ * Playwright's `waitForFunction` polls the expression with `eval`, which the content security policy of the console
+ * forbids.
+ */
 async function untilTrueIn(page: Page, expression: string): Promise<void> {
   await waitUntil(expression, async () => (await page.evaluate(expression)) === true)
 }

@@ -1,6 +1,6 @@
 /**
- * Tests the container's start script with the environment variables of the apache/kafka image. The image itself needs a container
- * engine: see compose/run.ts.
+ * Tests the container's start script with the environment variables of the apache/kafka image. The image itself needs a
+ * container engine: see compose/run.ts.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -27,7 +27,10 @@ function container(): TempDirectory {
   return directory
 }
 
-/** Runs a command line in the imitated container. The broker listens on 127.0.0.1, not on all addresses as in a real container. */
+/**
+ * Runs a command line in the imitated container. The broker listens on 127.0.0.1, not on all addresses as in a real
+ * container.
+ */
 function launch(directory: TempDirectory, variables: readonly string[], command: readonly string[]): BrokerProcess {
   const path = `PATH=${directory.of('bin')}:${process.env['PATH']}`
   const places = [`KAFKA_LOG_DIRS=${directory.of('data')}`, `OTTLA_CONFIG=${directory.of('server.properties')}`]
@@ -47,7 +50,8 @@ test("Testcontainers' apache/kafka module starts the container and detects readi
     ...['KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1', 'KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1'],
     ...['KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807', 'KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0'],
   ]
-  // The client port is known only once the container is running. The Testcontainers module then copies this script into the container.
+  // The client port is known only once the container is running. The Testcontainers module then copies this script into
+  // the container.
   const starter = directory.of('testcontainers_start.sh')
   const advertised = `PLAINTEXT://localhost:${port},BROKER://localhost:${innerPort}`
   writeFileSync(starter, `#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=${advertised}\n${SCRIPT} \n`)
@@ -197,7 +201,10 @@ test('a mounted server.properties is read, and environment variables override it
   assert.equal(client.metadata.topic('t')?.partitions.length, 5)
 })
 
-/** Returns environment variables that make the start script run `program` instead of the broker, and the path of the settings file. */
+/**
+ * Returns environment variables that make the start script run `program` instead of the broker, and the path of the
+ * settings file.
+ */
 function instead(directory: TempDirectory, program: string): { env: Record<string, string>; file: string } {
   const [file, command] = [directory.of('server.properties'), directory.of('told', 'ottla')]
   mkdirSync(directory.of('told'))

@@ -1,7 +1,8 @@
 /**
- * Checks that librdkafka, Java and a follower receive the same records whether a fetch sends ranges of files or copies them. Each value is
- * a function of its offset. The two consumers are suspended in the middle of a response while its segment is deleted, compacted or
- * truncated, and a follower catches up from the files. Needs the built package, for the oldest supported Node.
+ * Checks that librdkafka, Java and a follower receive the same records whether a fetch sends ranges of files or copies
+ * them. Each value is a function of its offset. The two consumers are suspended in the middle of a response while its
+ * segment is deleted, compacted or truncated, and a follower catches up from the files. Needs the built package, for
+ * the oldest supported Node.
  *
  * npm run build && npm run interop -- file-ranges [sendfile|disabled|oldest …]
  */

@@ -1,7 +1,7 @@
 /**
- * Measures the time from starting a broker until a Python test has consumed its first record in a group, for `ottla start --memory` and for
- * Apache Kafka. Kafka's time includes formatting its directory, and the test creates its topic. Kafka gets the settings and JVM options that
- * make a test fast. Build the package first.
+ * Measures the time from starting a broker until a Python test has consumed its first record in a group, for
+ * `ottla start --memory` and for Apache Kafka. Kafka's time includes formatting its directory, and the test creates its
+ * topic. Kafka gets the settings and JVM options that make a test fast. Build the package first.
  */
 import { ApacheKafka, KAFKA_VERSION, TOOL_JVM } from '../support/apache-kafka.ts'
 import { BrokerProcess } from '../support/broker-process.ts'

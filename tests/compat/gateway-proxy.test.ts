@@ -1,4 +1,7 @@
-/** Runs the gateway's users behind Debian's nginx: syslog-ng with the manual's configuration, a signed webhook, and a page in Chromium. */
+/**
+ * Runs the gateway's users behind Debian's nginx: syslog-ng with the manual's configuration, a signed webhook, and a
+ * page in Chromium.
+ */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { mkdirSync } from 'node:fs'

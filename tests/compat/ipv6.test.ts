@@ -1,4 +1,7 @@
-/** Tests wildcard addresses with IPv4, IPv6 and both. Each test has its own network namespace, so its fixed ports collide with nothing. */
+/**
+ * Tests wildcard addresses with IPv4, IPv6 and both. Each test has its own network namespace, so its fixed ports
+ * collide with nothing.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { test } from 'node:test'
@@ -56,7 +59,8 @@ for (const store of ['SQLite', 'etcd']) {
   test(`a pod of the chart on ${store} passes its probes and serves clients with only IPv6`, options, async () => {
     using directory = new TempDirectory('ipv6')
     using network = await NetworkNamespace.create(
-      // A real pod always has 127.0.0.1. Go needs it to detect that a wildcard can serve both families, but the broker does not.
+      // A real pod always has 127.0.0.1. Go needs it to detect that a wildcard can serve both families, but the broker
+      // does not.
       ...(store === 'etcd' ? [] : ['ip address del 127.0.0.1/8 dev lo']),
       `ip address add ${POD_ADDRESS} dev lo nodad`,
       `mount --bind ${directory.write('hosts', [`${POD_ADDRESS} ${POD_HOST} etcd.ottla.svc`])} /etc/hosts`,

@@ -1,4 +1,7 @@
-/** `ottla cluster restart` and `ottla broker can-stop` on three nodes of Apache Kafka that are both brokers and KRaft controllers. */
+/**
+ * `ottla cluster restart` and `ottla broker can-stop` on three nodes of Apache Kafka that are both brokers and KRaft
+ * controllers.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { kafkaObstacle } from '../support/apache-kafka.ts'

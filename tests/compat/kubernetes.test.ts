@@ -1,4 +1,7 @@
-/** Tests what can be tested in deploy/ without Helm, Kubernetes or Docker. `npm run interop -- chart` installs the chart. */
+/**
+ * Tests what can be tested in deploy/ without Helm, Kubernetes or Docker. `npm run interop -- chart` installs the
+ * chart.
+ */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * Runs the manual's programs in Python, Java and Go: its tests, each of which starts a broker, and its applications. Those in Java and Go
- * are skipped unless their tools and libraries are installed.
+ * Runs the manual's programs in Python, Java and Go: its tests, each of which starts a broker, and its applications.
+ * Those in Java and Go are skipped unless their tools and libraries are installed.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, globSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -27,7 +27,10 @@ interface Language {
 const JUNIT_JARS =
   '/usr/share/java/{junit-jupiter-{api,engine},junit-platform-*[a-z],opentest4j*,apiguardian-api,picocli}.jar'
 
-/** The manual leaves the client for Java and Go to the reader, so these tests use the command line at the address that it yields. */
+/**
+ * The manual leaves the client for Java and Go to the reader, so these tests use the command line at the address that
+ * it yields.
+ */
 const ROUND_TRIP = 'echo books | ottla produce orders --partition 2 -b $0 && ottla consume orders -b $0'
 
 const JAVA_RECORD = `

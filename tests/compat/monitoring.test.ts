@@ -1,4 +1,6 @@
-/** The alert rules and the dashboard in deploy/monitoring must load, and must query only metrics that a broker exposes. */
+/**
+ * The alert rules and the dashboard in deploy/monitoring must load, and must query only metrics that a broker exposes.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

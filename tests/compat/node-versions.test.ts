@@ -1,6 +1,6 @@
 /**
- * Runs the network layer's tests on each older Node release line that the package supports, because that layer uses Node internals
- * (packages/base/src/network/socket-internals.ts). The unit tests cover the repository's own Node.
+ * Runs the network layer's tests on each older Node release line that the package supports, because that layer uses
+ * Node internals (packages/base/src/network/socket-internals.ts). The unit tests cover the repository's own Node.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Clients authenticate with tokens from an identity provider (OAUTHBEARER): Ottla's client, Java, librdkafka and kafkajs. */
+/**
+ * Clients authenticate with tokens from an identity provider (OAUTHBEARER): Ottla's client, Java, librdkafka and
+ * kafkajs.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Installs older Node versions that package.json supports. They come from npm, like the repository's own Node, but only on demand, because
- * each version is as large as all other dependencies combined.
+ * Installs older Node versions that package.json supports. They come from npm, like the repository's own Node, but only
+ * on demand, because each version is as large as all other dependencies combined.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,10 @@ export function oldestNode(): Promise<string | null> {
   return nodeOf(`${/\d+\.\d+/.exec(engines.node)![0]}.0`)
 }
 
-/** Returns the path of the binary, or null if npm cannot install it, for example without a network. Throws instead if CI=true. */
+/**
+ * Returns the path of the binary, or null if npm cannot install it, for example without a network. Throws instead if
+ * CI=true.
+ */
 export async function nodeOf(version: string): Promise<string | null> {
   const platform = `${process.platform}-${process.arch}`
   const name = platform === 'darwin-arm64' ? `node-bin-${platform}` : `node-${platform}`

@@ -1,7 +1,7 @@
 /**
- * Tests the package as users receive it: packed, installed into an empty folder, and used by the CLI, a third-party client, and TypeScript
- * and CommonJS applications. The applications run on the Node version of these tests, and one application also runs on the oldest supported
- * version.
+ * Tests the package as users receive it: packed, installed into an empty folder, and used by the CLI, a third-party
+ * client, and TypeScript and CommonJS applications. The applications run on the Node version of these tests, and one
+ * application also runs on the oldest supported version.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -28,11 +28,17 @@ const TSC = `${REPOSITORY}node_modules/.bin/tsc`
 /** The package's declaration files are type-checked, but the compiler's built-in declarations are not. */
 const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
 const MEGABYTE = 1e6
-/** These limits leave room for growth. They catch a broken build, such as one that bundles a large library or loads it at startup. */
+/**
+ * These limits leave room for growth. They catch a broken build, such as one that bundles a large library or loads it
+ * at startup.
+ */
 const PACKED_BYTES_MAX = 5 * MEGABYTE
 const START_FILES_MAX = 20
 const START_BYTES_MAX = 3 * MEGABYTE
-/** An idle broker should need 100 MB. The rest allows for other machines, and for a first start, which fills the compile cache. */
+/**
+ * An idle broker should need 100 MB. The rest allows for other machines, and for a first start, which fills the compile
+ * cache.
+ */
 const IDLE_BYTES_MAX = 120 * MEGABYTE
 
 const PROGRAM = `
@@ -63,8 +69,8 @@ main()
 `
 
 /**
- * Loads CommonJS in its own VM context, as Jest does. There \`import()\` fails, and Node's modules come from the outer context, so their
- * errors are instances of a different \`Error\` class.
+ * Loads CommonJS in its own VM context, as Jest does. There \`import()\` fails, and Node's modules come from the outer
+ * context, so their errors are instances of a different \`Error\` class.
  */
 const LIKE_JEST = `
 const { readFileSync } = require('node:fs')
@@ -94,8 +100,8 @@ load(require('node:path').resolve(process.argv[2]))
 `
 
 /**
- * Fake timers that never fire, modeled on those of Vitest and Jest: each fake refers to a clock object that retains the original timer
- * functions.
+ * Fake timers that never fire, modeled on those of Vitest and Jest: each fake refers to a clock object that retains the
+ * original timer functions.
  */
 const FAKE_TIMERS_PROGRAM = `
 function useFakeTimers() {
@@ -164,7 +170,9 @@ async function main() {
 main()
 `
 
-/** A TypeScript library that is compiled to CommonJS. Its declaration files must name the return types of its functions. */
+/**
+ * A TypeScript library that is compiled to CommonJS. Its declaration files must name the return types of its functions.
+ */
 const LIBRARY = `
 import { type BatchResult, type Client, type ConsumerRecord, type FetchedBatch, formats, Kafka, TypedTopic } from 'ottla'
 import { SchemaRegistry } from 'ottla/registry'
@@ -289,8 +297,8 @@ test('every unbundled module is declared as a dependency at the tested version',
 function packagesIn(path: string): string[] {
   const text = readFileSync(user.of('node_modules/ottla', path), 'utf8')
   const loads = /\b(?:(?<!\w\.)require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
-  // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a package.
-  // pg loads its native bindings only on request, which Ottla never makes.
+  // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a
+  // package. pg loads its native bindings only on request, which Ottla never makes.
   const isUnused = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name) || name === 'pg-native'
   const isOther = (name: string): boolean => !name.startsWith('.') && !isUnused(name) && !isBuiltin(name)
   const reads = /\breadPackageFile[\w$]*\("((?:@[^/]+\/)?[^/]+)\//g

@@ -1,6 +1,6 @@
 /**
- * Runs the examples and the manual's programs of each release, unchanged, on the built package. The release's own tests drive them, so the
- * expected results are those of the release too.
+ * Runs the examples and the manual's programs of each release, unchanged, on the built package. The release's own tests
+ * drive them, so the expected results are those of the release too.
  */
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -20,12 +20,16 @@ const TESTS = [
   'tests/e2e/manual.test.ts',
   'tests/compat/manual-languages.test.ts',
 ]
-/** In a clone, examples and tests import workspaces. Each of these names resolves to the public entry point with the same exports. */
+/**
+ * In a clone, examples and tests import workspaces. Each of these names resolves to the public entry point with the
+ * same exports.
+ */
 const ENTRY_POINTS = { client: 'index', broker: 'broker', server: 'broker', streams: 'streams', testing: 'testing' }
 /**
- * The only programs that are changed: by release, a file and the id of a stream application in it. In 0.2.0 event time followed the clock
- * by default, which dropped a paused producer's records as late. 0.3.0 corrected that, and one default cannot serve the programs of both.
- * These three rely on the clock, and get the option that docs/reference/old-releases.md names.
+ * The only programs that are changed: by release, a file and the id of a stream application in it. In 0.2.0 event time
+ * followed the clock by default, which dropped a paused producer's records as late. 0.3.0 corrected that, and one
+ * default cannot serve the programs of both. These three rely on the clock, and get the option that
+ * docs/reference/old-releases.md names.
  */
 const RELYING_ON_THE_CLOCK: Readonly<Record<string, readonly (readonly [file: string, id: string])[]>> = {
   '0.2.0': [
@@ -36,7 +40,10 @@ const RELYING_ON_THE_CLOCK: Readonly<Record<string, readonly (readonly [file: st
 }
 const RUN_MS_MAX = 600_000
 
-/** Lays out a clone in which the pages, examples and tests are those of the release, and everything else is this version. */
+/**
+ * Lays out a clone in which the pages, examples and tests are those of the release, and everything else is this
+ * version.
+ */
 async function layOut(clone: TempDirectory, { name, commit }: Release): Promise<void> {
   await extract(commit, { into: clone.path, paths: ['README.md', 'docs', 'examples', 'tests'] })
   for (const [file, id] of RELYING_ON_THE_CLOCK[name] ?? []) {

@@ -1,4 +1,7 @@
-/** Lets the client of release 0.3.0 and today's client take turns on one queue, as in an upgrade, an overlap and a rollback. */
+/**
+ * Lets the client of release 0.3.0 and today's client take turns on one queue, as in an upgrade, an overlap and a
+ * rollback.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'

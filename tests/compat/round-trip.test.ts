@@ -130,9 +130,10 @@ interface DataFile {
 }
 
 /**
- * Real data for round trips: at least the first 10,000 lines and 1 MB of the Japanese-English dictionary EDICT, from a small Debian package
- * (4 MB download, 19 MB, 267,381 lines). It is encoded in EUC-JP, so most lines are not valid UTF-8, and code that treats bytes as text
- * corrupts them. Returns the file, or `test` options with a skip reason if it is missing. Throws if it is missing and CI=true.
+ * Real data for round trips: at least the first 10,000 lines and 1 MB of the Japanese-English dictionary EDICT, from a
+ * small Debian package (4 MB download, 19 MB, 267,381 lines). It is encoded in EUC-JP, so most lines are not valid
+ * UTF-8, and code that treats bytes as text corrupts them. Returns the file, or `test` options with a skip reason if it
+ * is missing. Throws if it is missing and CI=true.
  */
 async function dataFile(): Promise<DataFile | { readonly skip: string }> {
   const { skip } = await needs(PACKAGE)

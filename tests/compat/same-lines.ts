@@ -1,10 +1,12 @@
 /**
- * Compares the records that were read with the lines that were written. The lines of a file are spread over partitions. Each partition must
- * contain its lines in file order, and the partitions together must contain each line as many times as the file does. This also works for
- * lines that occur several times.
+ * Compares the records that were read with the lines that were written. The lines of a file are spread over partitions.
+ * Each partition must contain its lines in file order, and the partitions together must contain each line as many times
+ * as the file does. This also works for lines that occur several times.
  */
 
-/** Describes the first difference, or returns null if there is none. Each entry of `partitions` has one line per record. */
+/**
+ * Describes the first difference, or returns null if there is none. Each entry of `partitions` has one line per record.
+ */
 export function difference(fileLines: readonly string[], partitions: readonly Buffer[]): string | null {
   const places = placesOf(fileLines)
   const left = new Map([...places].map(([line, at]) => [line, at.length]))
@@ -17,7 +19,8 @@ export function difference(fileLines: readonly string[], partitions: readonly Bu
 }
 
 /**
- * Removes the lines of a partition from `left`. Matches each line to its first occurrence in the file after the previous line.
+ * Removes the lines of a partition from `left`. Matches each line to its first occurrence in the file after the
+ * previous line.
  */
 function misplaced(
   lines: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * Third-party clients, Ottla's client and the CLI authenticate with a username and password, with and without TLS. A wrong password results
- * in the client's own error, and one log line with the user and the address.
+ * Third-party clients, Ottla's client and the CLI authenticate with a username and password, with and without TLS. A
+ * wrong password results in the client's own error, and one log line with the user and the address.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

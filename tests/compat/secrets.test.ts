@@ -1,6 +1,6 @@
 /**
- * A broker configured with every kind of secret leaks none of them: not in its log, responses, errors, config descriptions, process
- * arguments or metadata store. Each secret is a unique string.
+ * A broker configured with every kind of secret leaks none of them: not in its log, responses, errors, config
+ * descriptions, process arguments or metadata store. Each secret is a unique string.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -244,7 +244,8 @@ test('a broker does not expose any of its secrets', await needs('etcd-server', '
     isHidden('the log', broker.logLines.join('\n'))
     isHidden('the arguments', read(`/proc/${broker.pid}/cmdline`))
     isHidden('the data directory', contentOf(directory.of('data')))
-    // The entries are checked instead of etcd's files, because etcd writes the passwords of its own accounts to those files.
+    // The entries are checked instead of etcd's files, because etcd writes the passwords of its own accounts to those
+    // files.
     await using store = await openStore({ addresses: [etcd.address], prefix: '/hidden', account: operator.root })
     const { entries } = await store.read('')
     assert.ok(entries.some(({ value }) => value.includes('letters')))

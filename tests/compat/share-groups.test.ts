@@ -1,6 +1,6 @@
 /**
- * Tests Apache Kafka's share consumers against a broker process: the Java client, whose consumers accept, reject and release records,
- * and the console tool. Needs `java`, and Apache Kafka's jars, which tools/run.ts fetches.
+ * Tests Apache Kafka's share consumers against a broker process: the Java client, whose consumers accept, reject and
+ * release records, and the console tool. Needs `java`, and Apache Kafka's jars, which tools/run.ts fetches.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,9 +1,10 @@
 /**
- * Determines durability from a system call trace: when a response started to be sent, were all bytes written to a log also synced?
+ * Determines durability from a system call trace: when a response started to be sent, were all bytes written to a log
+ * also synced?
  *
- * The trace comes from strace with -f and -yy. A call has one line, or two (`<unfinished ...>`, `<... resumed>`) if another thread made a
- * call meanwhile. A thread waits until strace has logged its call, so the lines are in causal order. A sync covers the bytes written before
- * it started, and takes effect when it returns 0.
+ * The trace comes from strace with -f and -yy. A call has one line, or two (`<unfinished ...>`, `<... resumed>`) if
+ * another thread made a call meanwhile. A thread waits until strace has logged its call, so the lines are in causal
+ * order. A sync covers the bytes written before it started, and takes effect when it returns 0.
  */
 
 /** The state at the time when the first byte of a response was written to the socket. */

@@ -1,6 +1,7 @@
 /**
- * `kill -9` preserves the page cache, so it cannot prove that data was fsynced. These tests therefore run a broker under strace. Each
- * acks=all response must be sent after the completion of an fsync that began after its batch was written.
+ * `kill -9` preserves the page cache, so it cannot prove that data was fsynced. These tests therefore run a broker
+ * under strace. Each acks=all response must be sent after the completion of an fsync that began after its batch was
+ * written.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -111,7 +112,10 @@ function logAt({ written, synced }: TracedReply, log: string): LogAtReply {
   return { ...at(log), journal: at(written.keys().find((path) => path.includes('/.ottla_journal_')) ?? '') }
 }
 
-/** Each connection has one request in flight, and its requests start with a different partition. Returns the connections' ports. */
+/**
+ * Each connection has one request in flight, and its requests start with a different partition. Returns the
+ * connections' ports.
+ */
 async function produceToEach(
   broker: BrokerProcess,
   { acks, perRequest }: { acks: number; perRequest: number | undefined },

@@ -1,4 +1,7 @@
-/** For syncfs.test.ts: syncs the file system of its first argument twice, and prints the verdicts of the other arguments. */
+/**
+ * For syncfs.test.ts: syncs the file system of its first argument twice, and prints the verdicts of the other
+ * arguments.
+ */
 import { NodeDisk } from '@ottla/base/disk'
 import { NodeFileSystemSync } from '@ottla/base/process'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

@@ -15,7 +15,10 @@ const PARTITIONS = 200
 const skip = process.platform === 'linux' ? syncfsObjection(release(), statfsSync(tmpdir()).type) : 'needs Linux'
 const options = skip === null ? await needs('gcc', 'strace') : { skip }
 
-/** Writes a record to each new partition, stops the broker, and reads the records' offsets in the next process. Returns the first one's log. */
+/**
+ * Writes a record to each new partition, stops the broker, and reads the records' offsets in the next process. Returns
+ * the first one's log.
+ */
 async function writeAndRestart(dataDir: string, wrapper: readonly string[]): Promise<string> {
   const partitions = Array.from({ length: PARTITIONS }, (_, index) => index)
   await using broker = await BrokerProcess.start({ dataDir, wrapper })

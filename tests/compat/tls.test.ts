@@ -1,6 +1,6 @@
 /**
- * Third-party clients, Ottla's client and the CLI on a TLS listener that requires client certificates. A client with a missing or untrusted
- * certificate fails quickly with its own error, and one log line names its address.
+ * Third-party clients, Ottla's client and the CLI on a TLS listener that requires client certificates. A client with a
+ * missing or untrusted certificate fails quickly with its own error, and one log line names its address.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

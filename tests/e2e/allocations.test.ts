@@ -1,8 +1,10 @@
 /**
- * Limits the broker's allocations per Produce request, because garbage evicts the partitions' state from the processor's caches.
+ * Limits the broker's allocations per Produce request, because garbage evicts the partitions' state from the
+ * processor's caches.
  *
- * The counts do not depend on the machine's load: the optimizing compilers are off, and the heap profiler samples at fixed intervals. The
- * interpreter allocates more than optimized code, so the bounds are higher than the allocations of a production broker.
+ * The counts do not depend on the machine's load: the optimizing compilers are off, and the heap profiler samples at
+ * fixed intervals. The interpreter allocates more than optimized code, so the bounds are higher than the allocations of
+ * a production broker.
  */
 import assert from 'node:assert/strict'
 import type { HeapProfiler } from 'node:inspector'
@@ -83,7 +85,10 @@ test('a batch that is replicated to three brokers allocates a bounded number of 
   )
 })
 
-/** Returns the promises and bytes allocated per request. Using the median and the cheapest round excludes the broker's periodic tasks. */
+/**
+ * Returns the promises and bytes allocated per request. Using the median and the cheapest round excludes the broker's
+ * periodic tasks.
+ */
 async function costOf(connection: RawConnection, { acks, batches }: { acks: number; batches: number }) {
   const partitionData = Array.from({ length: batches }, (_, index) => ({ index, records: batchOf(['x'.repeat(100)]) }))
   const request = { acks, timeoutMs: 30_000, topicData: [{ name: TOPIC, partitionData }] }
@@ -124,8 +129,8 @@ async function bytesDuring(work: () => Promise<void>): Promise<number> {
 }
 
 /**
- * Sums the allocations of the broker's functions and their callees, except for the simulated disk. The test's client runs in the same
- * process.
+ * Sums the allocations of the broker's functions and their callees, except for the simulated disk. The test's client
+ * runs in the same process.
  */
 function brokerBytesOf(node: HeapProfiler.SamplingHeapProfileNode, isCalledByBroker: boolean): number {
   const { url } = node.callFrame

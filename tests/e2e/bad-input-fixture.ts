@@ -1,6 +1,6 @@
 /**
- * A broker that receives bad input, and a second client, the bystander, whose connection must stay open and be served meanwhile. Tests can
- * query the log lines that an input caused.
+ * A broker that receives bad input, and a second client, the bystander, whose connection must stay open and be served
+ * meanwhile. Tests can query the log lines that an input caused.
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
@@ -10,7 +10,10 @@ import { int32 } from '../support/raw-frames.ts'
 import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
-/** A frame size that no other client sends. The resulting log line acts as a barrier: once it appears, all earlier lines have arrived. */
+/**
+ * A frame size that no other client sends. The resulting log line acts as a barrier: once it appears, all earlier lines
+ * have arrived.
+ */
 const MARKER_SIZE = -77
 
 export class BadInputFixture implements AsyncDisposable {

@@ -1,4 +1,7 @@
-/** An identity provider's token at the console's API, the registry and the gateway: in `ottla start`, and with `ottla serve`. */
+/**
+ * An identity provider's token at the console's API, the registry and the gateway: in `ottla start`, and with
+ * `ottla serve`.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { openClient } from '@ottla/client'

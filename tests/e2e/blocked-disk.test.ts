@@ -1,6 +1,6 @@
 /**
- * Blocks a write of a real broker on its event loop, as a frozen file system does. A module that Node loads first plants the fault.
- * `packages/base/src/process/blocked-call.test.ts` has the quick tests.
+ * Blocks a write of a real broker on its event loop, as a frozen file system does. A module that Node loads first
+ * plants the fault. `packages/base/src/process/blocked-call.test.ts` has the quick tests.
  */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'

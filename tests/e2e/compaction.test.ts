@@ -1,6 +1,6 @@
 /**
- * Tests compaction in a broker process. The broker compacts in a separate thread while clients write and read. After a kill, it must still
- * have the newest value of every key.
+ * Tests compaction in a broker process. The broker compacts in a separate thread while clients write and read. After a
+ * kill, it must still have the newest value of every key.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'

@@ -1,6 +1,6 @@
 /**
- * Tests examples/programs as a user would use them: next to the built package, type-checked, and run against a broker. Their effects are
- * verified on the broker.
+ * Tests examples/programs as a user would use them: next to the built package, type-checked, and run against a broker.
+ * Their effects are verified on the broker.
  */
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** With `produce.validation=checksum`, the batches of a faulty producer may fail a reader's request, but no process or service. */
+/**
+ * With `produce.validation=checksum`, the batches of a faulty producer may fail a reader's request, but no process or
+ * service.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LocalCluster } from '@ottla/broker/local-cluster'
@@ -11,7 +14,9 @@ import { OTTLA, run } from '../support/processes.ts'
 import { produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
-/** The faults that make a client's decoder throw. It returns the other records with their wrong offsets or timestamps. */
+/**
+ * The faults that make a client's decoder throw. It returns the other records with their wrong offsets or timestamps.
+ */
 const UNDECODABLE = BATCH_FAULTS.filter((fault) => !/offsets|timestamps/.test(fault))
 
 const gatewayPage = (partition: number): string => `/topics/t/records?partition=${partition}&from=1&limit=1`

@@ -1,6 +1,6 @@
 /**
- * When producers fill a disk, only producers are affected. Without a reserve, a broker reports an error for each partition and keeps
- * running. In both cases it has every record that it acknowledged.
+ * When producers fill a disk, only producers are affected. Without a reserve, a broker reports an error for each
+ * partition and keeps running. In both cases it has every record that it acknowledged.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, symlinkSync } from 'node:fs'
@@ -73,7 +73,10 @@ for (const brokers of [1, 3]) {
   )
 }
 
-/** Returns the error that a producer gets in the end. A slow machine can exceed the short timeouts too, so other errors do not stop it. */
+/**
+ * Returns the error that a producer gets in the end. A slow machine can exceed the short timeouts too, so other errors
+ * do not stop it.
+ */
 async function fillUntilRejected(client: Client): Promise<string> {
   await using producer = new Producer(client, { deliveryTimeoutMs: 2000, requestTimeoutMs: 1500 })
   let failure = 'no failure'

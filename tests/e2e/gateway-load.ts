@@ -1,7 +1,8 @@
 /**
- * Measures the HTTP gateway of one broker process: single and batched POSTs compared with the native client, 1,000 streaming readers,
- * and a native producer beside a flood of POSTs. Set OTTLA to measure another version. The load comes from this process, so the machine must otherwise be idle. Linux only, because it reads the broker's CPU time and memory
- * from /proc.
+ * Measures the HTTP gateway of one broker process: single and batched POSTs compared with the native client, 1,000
+ * streaming readers, and a native producer beside a flood of POSTs. Set OTTLA to measure another version. The load
+ * comes from this process, so the machine must otherwise be idle. Linux only, because it reads the broker's CPU time
+ * and memory from /proc.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

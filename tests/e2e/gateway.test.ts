@@ -1,5 +1,6 @@
 /**
- * Tests the HTTP gateway of a broker process: the manual's curl commands, the request guard, and the other services on the same listener.
+ * Tests the HTTP gateway of a broker process: the manual's curl commands, the request guard, and the other services on
+ * the same listener.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

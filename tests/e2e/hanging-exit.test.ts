@@ -1,6 +1,6 @@
 /**
- * Makes the shutdown of the real commands hang, and waits for their real deadlines. A module that Node loads first plants the fault.
- * `packages/base/src/process/exit-deadline.test.ts` has the quick tests.
+ * Makes the shutdown of the real commands hang, and waits for their real deadlines. A module that Node loads first
+ * plants the fault. `packages/base/src/process/exit-deadline.test.ts` has the quick tests.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'

@@ -1,4 +1,6 @@
-/** A broker of `ottla start` exports the judgement of `ottla top`, although no user may do anything without credentials. */
+/**
+ * A broker of `ottla start` exports the judgement of `ottla top`, although no user may do anything without credentials.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'

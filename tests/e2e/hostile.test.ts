@@ -1,6 +1,6 @@
 /**
- * Sends invalid input to a broker process. For each kind of input, the broker returns Kafka's error or closes the connection, logs one
- * line, and keeps serving another client's connection.
+ * Sends invalid input to a broker process. For each kind of input, the broker returns Kafka's error or closes the
+ * connection, logs one line, and keeps serving another client's connection.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

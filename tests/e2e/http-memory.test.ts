@@ -1,8 +1,10 @@
 /**
- * Sends every route of the generated reference the worst requests within its body limit, as a user without ACLs and as one with them. The
- * broker must stay within the documented minimum of memory. Linux only, because the peak is read from /proc.
+ * Sends every route of the generated reference the worst requests within its body limit, as a user without ACLs and as
+ * one with them. The broker must stay within the documented minimum of memory. Linux only, because the peak is read
+ * from /proc.
  *
- * Bodies of several MiB are slow to parse. Outside the long run, a route that accepts them gets only its most expensive one.
+ * Bodies of several MiB are slow to parse. Outside the long run, a route that accepts them gets only its most expensive
+ * one.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** Tests ids, schedules, results, priorities, pauses, rate limits, retries and stopping. The `queues` scenario tests them under faults. */
+/**
+ * Tests ids, schedules, results, priorities, pauses, rate limits, retries and stopping. The `queues` scenario tests
+ * them under faults.
+ */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { aborted, deferred } from '@ottla/base'

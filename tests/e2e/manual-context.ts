@@ -1,6 +1,7 @@
 /**
- * Provides the context that the manual's examples assume: names that an earlier block declared, and the application's own functions and
- * modules. A block that uses any other name fails with a ReferenceError until that name is added here.
+ * Provides the context that the manual's examples assume: names that an earlier block declared, and the application's
+ * own functions and modules. A block that uses any other name fails with a ReferenceError until that name is added
+ * here.
  */
 
 /** The text that the example application's handlers print. */
@@ -49,8 +50,9 @@ export const MODULES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Returns a module that defines a fragment's undeclared names as globals. Its client closes when the fragment ends, or at SIGTERM
- * unless the fragment handles the signal itself. The module is empty for a whole program, which must import and close everything itself.
+ * Returns a module that defines a fragment's undeclared names as globals. Its client closes when the fragment ends, or
+ * at SIGTERM unless the fragment handles the signal itself. The module is empty for a whole program, which must import
+ * and close everything itself.
  */
 export function contextFor(code: string): string {
   const own = code.replaceAll(/\/\/ .*|'[^'\n]*'/g, '')

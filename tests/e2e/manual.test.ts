@@ -1,7 +1,8 @@
 /**
- * Runs each TypeScript block of the manual to completion, using the built package and a dedicated cluster. A block that consumes
- * gets records until it has handled a record, and then receives SIGTERM. It must exit with 0, print what the page shows, and
- * leave its groups. New blocks are discovered automatically; manual-context.ts defines the names that a block may use without declaring them.
+ * Runs each TypeScript block of the manual to completion, using the built package and a dedicated cluster. A block that
+ * consumes gets records until it has handled a record, and then receives SIGTERM. It must exit with 0, print what the
+ * page shows, and leave its groups. New blocks are discovered automatically; manual-context.ts defines the names that a
+ * block may use without declaring them.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,6 @@
 /**
- * Compares the metrics that a running broker exposes with docs/reference/metrics.md, after using the features that have their own metrics.
+ * Compares the metrics that a running broker exposes with docs/reference/metrics.md, after using the features that have
+ * their own metrics.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'

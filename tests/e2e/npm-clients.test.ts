@@ -1,4 +1,7 @@
-/** The foreign clients from npm against a broker process. tests/compat has them with each codec, and beside Debian's clients. */
+/**
+ * The foreign clients from npm against a broker process. tests/compat has them with each codec, and beside Debian's
+ * clients.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'

@@ -1,6 +1,7 @@
 /**
- * A thousand clients send large fetches and read no responses. At the same time, two hundred clients send large batches, and most of them
- * stall in the middle of a request. The broker stays within its memory budget and serves another client meanwhile.
+ * A thousand clients send large fetches and read no responses. At the same time, two hundred clients send large
+ * batches, and most of them stall in the middle of a request. The broker stays within its memory budget and serves
+ * another client meanwhile.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

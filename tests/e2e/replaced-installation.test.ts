@@ -1,4 +1,7 @@
-/** A broker whose package is replaced while it runs, as happens when configuration management installs first and restarts later. */
+/**
+ * A broker whose package is replaced while it runs, as happens when configuration management installs first and
+ * restarts later.
+ */
 import assert from 'node:assert/strict'
 import { cpSync, readdirSync, renameSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'

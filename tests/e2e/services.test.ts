@@ -1,6 +1,6 @@
 /**
- * Adds a service as packages/server/README.md describes, using that page's example code, to a copy of the packages `server` and
- * `cli`. All other packages, including the broker, are used directly from the repository.
+ * Adds a service as packages/server/README.md describes, using that page's example code, to a copy of the packages
+ * `server` and `cli`. All other packages, including the broker, are used directly from the repository.
  */
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

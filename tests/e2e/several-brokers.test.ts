@@ -115,7 +115,9 @@ async function partitionOf(client: Client) {
   return topic!.partitions[0]!
 }
 
-/** Sends at least one round of numbered records, and continues while `more` is true. Returns the acknowledged values. */
+/**
+ * Sends at least one round of numbered records, and continues while `more` is true. Returns the acknowledged values.
+ */
 async function produce(producer: Producer, sent: string[], more: () => boolean | Promise<boolean>): Promise<string[]> {
   do {
     const values = Array.from({ length: TOGETHER }, (_, i) => String(sent.length + i))

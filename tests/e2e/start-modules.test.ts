@@ -1,6 +1,6 @@
 /**
- * The modules that a broker loads at startup from a source checkout. Each module adds to startup time and memory. package.test.ts checks
- * the same for the installed package.
+ * The modules that a broker loads at startup from a source checkout. Each module adds to startup time and memory.
+ * package.test.ts checks the same for the installed package.
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'

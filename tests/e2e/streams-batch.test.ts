@@ -1,5 +1,6 @@
 /**
- * Compares the results of `ottla/streams` with a batch computation by DuckDB. To search further, set STREAMS_SEEDS to a range such as 2-50.
+ * Compares the results of `ottla/streams` with a batch computation by DuckDB. To search further, set STREAMS_SEEDS to a
+ * range such as 2-50.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -304,8 +305,8 @@ function inTurns(options: Partial<StreamsAppOptions>): StreamsApp[] {
 }
 
 /**
- * Each partition has its own producer, which falls up to days of event time behind the others. Partition 0 stays empty. Returns the results
- * that the continuous runs have emitted, and all results after the end of the input.
+ * Each partition has its own producer, which falls up to days of event time behind the others. Partition 0 stays empty.
+ * Returns the results that the continuous runs have emitted, and all results after the end of the input.
  */
 async function uploadInTurns(fixture: RuntimeFixture, { seed, faults, options }: Turns) {
   const [apps, random] = [inTurns(options), seededRandom(seed)]

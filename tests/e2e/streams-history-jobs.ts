@@ -1,4 +1,7 @@
-/** The seeded files of streams-history.test.ts, and a job for each kind of join and window, with the query that gives its results. */
+/**
+ * The seeded files of streams-history.test.ts, and a job for each kind of join and window, with the query that gives
+ * its results.
+ */
 import type { Random } from '@ottla/base'
 import { formats, TypedTopic } from '@ottla/client'
 import {

@@ -1,4 +1,7 @@
-/** Real brokers return from a night off, and the command that their log names ends the wait. The simulator's `time-off` has the other cases. */
+/**
+ * Real brokers return from a night off, and the command that their log names ends the wait. The simulator's `time-off`
+ * has the other cases.
+ */
 import assert from 'node:assert/strict'
 import { globSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'

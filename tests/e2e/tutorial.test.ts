@@ -1,6 +1,7 @@
 /**
- * Follows docs/start/tutorial.md with real processes: runs each command verbatim, and compares the output with the page. Only the
- * ports and the process IDs are replaced. scripts/translations.test.ts checks that the Chinese page has the same blocks.
+ * Follows docs/start/tutorial.md with real processes: runs each command verbatim, and compares the output with the
+ * page. Only the ports and the process IDs are replaced. scripts/translations.test.ts checks that the Chinese page has
+ * the same blocks.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -40,7 +41,10 @@ function openTerminal(page: ManualPage, part: string) {
   }
 }
 
-/** Compares the lines of the start, and returns the process ID of broker 2, to which the page's `kill` commands then refer. */
+/**
+ * Compares the lines of the start, and returns the process ID of broker 2, to which the page's `kill` commands then
+ * refer.
+ */
 async function checkStart(page: ManualPage, cluster: BrokerProcess): Promise<number> {
   const logged = cluster.logLines.filter((line) => / pid=\d+$/.test(line))
   const started = [...logged.map((line) => line.replace(/^.* process=/, '… process=')), cluster.output].join('\n')

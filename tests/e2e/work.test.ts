@@ -1,6 +1,6 @@
 /**
- * The cost of a request or change must not grow with the broker's unrelated state. The cost is counted in statements, not time: once with
- * 20 other entities, and once with 2,000. A test fails if a loop iterates over all entities.
+ * The cost of a request or change must not grow with the broker's unrelated state. The cost is counted in statements,
+ * not time: once with 20 other entities, and once with 2,000. A test fails if a loop iterates over all entities.
  */
 import assert from 'node:assert/strict'
 import { Session } from 'node:inspector/promises'
@@ -108,13 +108,15 @@ for (const { name, fill, change } of PROMISES) {
 }
 
 /**
- * Counts the broker's executed statements with V8's coverage, so that a test can assert a constant cost without measuring time. Loops
- * inside V8, as in `new Map(other)`, are counted once.
+ * Counts the broker's executed statements with V8's coverage, so that a test can assert a constant cost without
+ * measuring time. Loops inside V8, as in `new Map(other)`, are counted once.
  */
 class WorkCounter implements Disposable {
   readonly #session = new Session()
 
-  /** Must be called before the broker is started: V8 does not count the loops of functions that were compiled earlier. */
+  /**
+   * Must be called before the broker is started: V8 does not count the loops of functions that were compiled earlier.
+   */
   static async start(): Promise<WorkCounter> {
     const counter = new WorkCounter()
     counter.#session.connect()

@@ -46,8 +46,8 @@ export async function changedFiles(range: string, { root, paths, testFiles }: Ch
 }
 
 /**
- * Returns the file's own tests, those of its folder, and those of its package that were changed together with it. A shared commit counts
- * less the more files it has.
+ * Returns the file's own tests, those of its folder, and those of its package that were changed together with it. A
+ * shared commit counts less the more files it has.
  */
 export function nearestTests(
   path: string,

@@ -1,6 +1,7 @@
 /**
- * Stands in for `node:test` in a mutation run. `node:test` runs each test once for each process, and loading a test file takes a hundred
- * times as long as running the few tests that reach a mutant. This module collects the tests instead, so that they can run repeatedly.
+ * Stands in for `node:test` in a mutation run. `node:test` runs each test once for each process, and loading a test
+ * file takes a hundred times as long as running the few tests that reach a mutant. This module collects the tests
+ * instead, so that they can run repeatedly.
  */
 import { pathToFileURL } from 'node:url'
 

@@ -1,6 +1,7 @@
 /**
- * Plants bugs in source text with Stryker's instrumenter. An instrumented file contains all of its mutants, each behind a switch, and counts
- * which of them are reached. The types are the parts of Stryker's and Babel's that are used here, because both are installed on demand.
+ * Plants bugs in source text with Stryker's instrumenter. An instrumented file contains all of its mutants, each behind
+ * a switch, and counts which of them are reached. The types are the parts of Stryker's and Babel's that are used here,
+ * because both are installed on demand.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -93,7 +94,10 @@ export async function plant(paths: readonly string[], root: string): Promise<Pla
   }
 }
 
-/** Each prefix of the result is a uniform sample. A mutant keeps its rank when other files change, so a run can be repeated after a fix. */
+/**
+ * Each prefix of the result is a uniform sample. A mutant keeps its rank when other files change, so a run can be
+ * repeated after a fix.
+ */
 export function shuffled(mutants: readonly Mutant[], seed: string): Mutant[] {
   const rankOf = ({ fileName, location: { start, end }, replacement }: Mutant): number => {
     const key = [seed, fileName, start.line, start.column, end.line, end.column, replacement].join()
@@ -103,7 +107,10 @@ export function shuffled(mutants: readonly Mutant[], seed: string): Mutant[] {
   return mutants.toSorted((a, b) => ranks.get(a)! - ranks.get(b)!)
 }
 
-/** Returns why a piece of code is not mutated, or undefined. No decision depends on assertions, log lines, probes or the words of a message. */
+/**
+ * Returns why a piece of code is not mutated, or undefined. No decision depends on assertions, log lines, probes or the
+ * words of a message.
+ */
 function shouldIgnore(path: SyntaxPath): string | undefined {
   const { type, key } = path.node
   const call = type === 'ExpressionStatement' ? path.get('expression') : path

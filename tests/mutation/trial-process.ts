@@ -1,6 +1,6 @@
 /**
- * The process in which trials.ts runs tests. It loads the instrumented text in place of each mutated file, so no file on disk changes. The
- * first message is a `Setup`. Each further one is a `Step`, and gets a `StepResult`.
+ * The process in which trials.ts runs tests. It loads the instrumented text in place of each mutated file, so no file
+ * on disk changes. The first message is a `Setup`. Each further one is a `Step`, and gets a `StepResult`.
  */
 import { on } from 'node:events'
 import { registerHooks } from 'node:module'

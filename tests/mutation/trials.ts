@@ -1,7 +1,8 @@
 /**
- * Finds out whether the tests notice a mutant, at the least cost. A test file runs once without mutants, when it is first needed, which
- * shows what each of its tests reaches. A mutant then gets only the tests that reach it, the nearest file and the quickest test first,
- * until one fails. The tests stay loaded in a child process (trial-process.ts).
+ * Finds out whether the tests notice a mutant, at the least cost. A test file runs once without mutants, when it is
+ * first needed, which shows what each of its tests reaches. A mutant then gets only the tests that reach it, the
+ * nearest file and the quickest test first, until one fails. The tests stay loaded in a child process
+ * (trial-process.ts).
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,7 +1,7 @@
 /**
- * Runs Apache Kafka locally: its jars, which Maven fetches into a cache outside the repository; a combined broker and controller process on
- * free ports; and its command-line tools. Needs `java` (17 or later) and, the first time, `mvn`. OTTLA_KAFKA_JARS names a directory of jars
- * to use instead. Callers choose the broker's settings.
+ * Runs Apache Kafka locally: its jars, which Maven fetches into a cache outside the repository; a combined broker and
+ * controller process on free ports; and its command-line tools. Needs `java` (17 or later) and, the first time, `mvn`.
+ * OTTLA_KAFKA_JARS names a directory of jars to use instead. Callers choose the broker's settings.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
@@ -111,8 +111,8 @@ export async function runKafkaTool(
 }
 
 /**
- * Resolves when the broker lists itself in Metadata. At that point the broker is unfenced, and topics can be created. Default of
- * `advertisedPort`: the port of the address.
+ * Resolves when the broker lists itself in Metadata. At that point the broker is unfenced, and topics can be created.
+ * Default of `advertisedPort`: the port of the address.
  */
 export async function untilServing(
   address: BrokerAddress & { readonly advertisedPort?: number },
@@ -290,7 +290,10 @@ function javaArgs(jvm: readonly string[], jars: string, rest: readonly string[])
   return [...jvm, '-cp', join(jars, '*'), ...rest]
 }
 
-/** Returns a directory with these artifacts of `org.apache.kafka` and their dependencies. Maven fetches them on first use. */
+/**
+ * Returns a directory with these artifacts of `org.apache.kafka` and their dependencies. Maven fetches them on first
+ * use.
+ */
 export function mavenJars(version: string, artifacts: readonly string[] = ['kafka_2.13']): Promise<string> {
   return installOnce(join(cacheDirectory(version), 'lib'), async (directory) => {
     const pom = join(cacheDirectory(version), 'pom.xml')

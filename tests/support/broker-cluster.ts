@@ -78,8 +78,8 @@ export class BrokerCluster implements AsyncDisposable {
   }
 
   /**
-   * Restarts a broker with its existing data, optionally as another version. Resolves when the broker is ready. Without `listen` it gets a
-   * new port, which idle clients do not discover.
+   * Restarts a broker with its existing data, optionally as another version. Resolves when the broker is ready. Without
+   * `listen` it gets a new port, which idle clients do not discover.
    */
   async restart(id: number, { ottla = OTTLA }: { ottla?: string } = {}): Promise<void> {
     await this.#launch(id, ottla).ready()

@@ -1,6 +1,6 @@
 /**
- * One broker in its own process, started as users start it. The broker is ready when it prints its `ready` line. Its log (standard error)
- * is stored as lines, so that tests can check it.
+ * One broker in its own process, started as users start it. The broker is ready when it prints its `ready` line. Its
+ * log (standard error) is stored as lines, so that tests can check it.
  */
 import { Child } from './child.ts'
 import { OTTLA } from './processes.ts'
@@ -21,8 +21,8 @@ const SENDFILE = /\bevent\W+sendfile\.(enabled|disabled)\b/
 const READY = /^ready kafka:\/\/(.+):(\d+)$/m
 
 /**
- * Settings for all brokers of this version, such as `log.journal=false`; an older version may not support them. A test's own settings take
- * precedence.
+ * Settings for all brokers of this version, such as `log.journal=false`; an older version may not support them. A
+ * test's own settings take precedence.
  */
 const SETTINGS = (process.env['OTTLA_SET'] ?? '').split(' ').flatMap((one) => (one === '' ? [] : ['--set', one]))
 

@@ -29,7 +29,10 @@ export class CertificateAuthority implements Disposable {
     return this.#directory.of('ca.key')
   }
 
-  /** Issues a certificate that is valid both for a server at 127.0.0.1 or the given DNS names, and for client authentication. */
+  /**
+   * Issues a certificate that is valid both for a server at 127.0.0.1 or the given DNS names, and for client
+   * authentication.
+   */
   async certify(name: string, hosts: readonly string[] = []): Promise<CertifiedKey> {
     const signer = ['-CA', this.cert, '-CAkey', this.key]
     const names = ['IP:127.0.0.1', ...hosts.map((host) => `DNS:${host}`)]

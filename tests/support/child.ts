@@ -151,7 +151,10 @@ export class Child implements AsyncDisposable {
     if (this.#hasStarted) await this.kill()
   }
 
-  /** Resolves with the first result of `find` that is not null, or with null once the output has ended. A timeout kills the process. */
+  /**
+   * Resolves with the first result of `find` that is not null, or with null once the output has ended. A timeout kills
+   * the process.
+   */
   protected async watchOutput<T>(what: string, find: () => T | null, timeoutMs = HANG_MS): Promise<T | null> {
     if (!this.#hasStarted) await this.exited
     const watch = async (): Promise<T | null> => {

@@ -16,8 +16,8 @@ test('CONTRIBUTING.md lists the Debian packages that the test runner installs', 
 })
 
 /**
- * A machine with stand-ins for Debian's commands. `installed` lists its packages, and `calls` records what has changed it. The package
- * `server` has a service, and `syslog-ng-core` conflicts with `rsyslog`.
+ * A machine with stand-ins for Debian's commands. `installed` lists its packages, and `calls` records what has changed
+ * it. The package `server` has a service, and `syslog-ng-core` conflicts with `rsyslog`.
  */
 function machine(directory: TempDirectory, installed: readonly string[]) {
   const [packages, calls] = [directory.write('installed', installed), directory.write('calls', [])]

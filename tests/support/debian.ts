@@ -1,7 +1,8 @@
 /**
- * The Debian packages that the tests and the benchmark need. As root, missing packages are installed, unless OTTLA_TEST_INSTALL=false.
- * Otherwise their tests are skipped with a message that names the package. With CI=true, a missing package is a failure, so that no test is
- * skipped unnoticed. A package that would replace one of the machine's is never installed, and its tests are skipped in CI too.
+ * The Debian packages that the tests and the benchmark need. As root, missing packages are installed, unless
+ * OTTLA_TEST_INSTALL=false. Otherwise their tests are skipped with a message that names the package. With CI=true, a
+ * missing package is a failure, so that no test is skipped unnoticed. A package that would replace one of the machine's
+ * is never installed, and its tests are skipped in CI too.
  */
 import { existsSync, globSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +15,9 @@ export const CHROMIUM = '/usr/bin/chromium-headless-shell'
 /** The pattern of the library that shifts a process's clock. */
 export const FAKETIME = '/usr/lib/*/faketime/libfaketime.so.1'
 
-/** Debian keeps the server's programs off the PATH, in a folder for each version. `POSTGRES_BIN` names another folder. */
+/**
+ * Debian keeps the server's programs off the PATH, in a folder for each version. `POSTGRES_BIN` names another folder.
+ */
 export function postgresProgram(name: string): string {
   const [installed = ''] = globSync('/usr/lib/postgresql/*/bin/initdb').toSorted().slice(-1)
   return join(process.env['POSTGRES_BIN'] ?? dirname(installed), name)
@@ -90,8 +93,8 @@ const LOCK_SECONDS_MAX = 300
 const INSTALL_MS_MAX = 420_000
 
 /**
- * Options for `test`: empty if all tools work (missing tools are installed first), and otherwise `skip` with the reason.
- * Throws instead if CI=true.
+ * Options for `test`: empty if all tools work (missing tools are installed first), and otherwise `skip` with the
+ * reason. Throws instead if CI=true.
  */
 export async function needs(...names: readonly ToolName[]): Promise<{ skip?: string }> {
   const missing = await installMissing(names)
@@ -131,7 +134,10 @@ function canInstall(): boolean {
   return process.getuid?.() === 0 && existsSync('/usr/bin/apt-get') && process.env['OTTLA_TEST_INSTALL'] !== 'false'
 }
 
-/** Returns the installed packages that conflict with these tools, as rsyslog does with syslog-ng. Needs no root, and changes nothing. */
+/**
+ * Returns the installed packages that conflict with these tools, as rsyslog does with syslog-ng. Needs no root, and
+ * changes nothing.
+ */
 async function removedBy(names: readonly ToolName[]): Promise<string[]> {
   const args = ['install', '--simulate', '--no-install-recommends', ...packagesOf(names)]
   const plan = await run('apt-get', args).then(
@@ -149,8 +155,8 @@ async function harmlessOf(names: readonly ToolName[]): Promise<readonly ToolName
 }
 
 /**
- * A failure is only printed, because the caller checks the tools again. If one package is not available, apt-get installs none, and each
- * test then tries its own packages.
+ * A failure is only printed, because the caller checks the tools again. If one package is not available, apt-get
+ * installs none, and each test then tries its own packages.
  */
 async function install(names: readonly ToolName[]): Promise<void> {
   const packages = packagesOf(await harmlessOf(names))

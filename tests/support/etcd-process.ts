@@ -1,6 +1,6 @@
 /**
- * Runs etcd processes, as a single member or a cluster. Each member has its own data directory and free ports. Elections are
- * short, so that tests need not wait for them.
+ * Runs etcd processes, as a single member or a cluster. Each member has its own data directory and free ports.
+ * Elections are short, so that tests need not wait for them.
  */
 import { cpSync } from 'node:fs'
 import type { CertifiedKey } from './certificates.ts'

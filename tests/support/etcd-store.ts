@@ -43,7 +43,9 @@ export async function committed(store: MetadataStore, key: string, value: string
   return outcome.type === 'committed' ? outcome.revision : 0
 }
 
-/** Retries until a commit is known to have succeeded. While the store is unavailable, this may take several attempts. */
+/**
+ * Retries until a commit is known to have succeeded. While the store is unavailable, this may take several attempts.
+ */
 export async function committedInTheEnd(store: MetadataStore, key: string, value: string): Promise<void> {
   for (;;) if ((await store.commit(put(key, value))).type === 'committed') return
 }

@@ -7,7 +7,10 @@ export interface HttpCall {
   readonly method?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string | Uint8Array
-  /** Announces the body, but does not send it. The response therefore arrives only if the server does not wait for the body. Its text is not read. */
+  /**
+   * Announces the body, but does not send it. The response therefore arrives only if the server does not wait for the
+   * body. Its text is not read.
+   */
   readonly withholdsBody?: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * An identity provider for tests on 127.0.0.1, over HTTP or HTTPS. `/keys` returns its public key, `/token` issues tokens to one client,
- * and `/token-for-others` issues tokens whose audience is not the broker.
+ * An identity provider for tests on 127.0.0.1, over HTTP or HTTPS. `/keys` returns its public key, `/token` issues
+ * tokens to one client, and `/token-for-others` issues tokens whose audience is not the broker.
  */
 import { readFileSync } from 'node:fs'
 import { createServer as createHttpServer, type Server } from 'node:http'

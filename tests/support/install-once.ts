@@ -1,11 +1,16 @@
-/** Fills a cache directory, so that an installation that is interrupted or times out is never taken for a complete one. */
+/**
+ * Fills a cache directory, so that an installation that is interrupted or times out is never taken for a complete one.
+ */
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { succeed } from './processes.ts'
 
 const NPM_MS_MAX = 300_000
 
-/** Unless `place` exists, calls `fill` with an empty directory beside it, and then renames that directory. Returns `place`. */
+/**
+ * Unless `place` exists, calls `fill` with an empty directory beside it, and then renames that directory. Returns
+ * `place`.
+ */
 export async function installOnce(place: string, fill: (directory: string) => Promise<unknown>): Promise<string> {
   if (existsSync(place)) return place
   mkdirSync(dirname(place), { recursive: true })

@@ -1,4 +1,7 @@
-/** Installs npm packages that only a few tests need into a cache outside the repository, so that `npm install` stays quick. */
+/**
+ * Installs npm packages that only a few tests need into a cache outside the repository, so that `npm install` stays
+ * quick.
+ */
 import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
 import { join } from 'node:path'

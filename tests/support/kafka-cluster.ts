@@ -1,4 +1,7 @@
-/** Runs several brokers of Apache Kafka, as broker-cluster.ts does for Ottla. Owns their data directories and ports, which outlive the processes. */
+/**
+ * Runs several brokers of Apache Kafka, as broker-cluster.ts does for Ottla. Owns their data directories and ports,
+ * which outlive the processes.
+ */
 import { mkdirSync } from 'node:fs'
 import { ApacheKafka, type ApacheKafkaOptions, reserveKafkaPorts, TOOL_JVM } from './apache-kafka.ts'
 import { TempDirectory } from './temp-directory.ts'
@@ -7,7 +10,9 @@ export type Settings = Readonly<Record<string, string>>
 
 export interface KafkaClusterOptions extends Pick<ApacheKafkaOptions, 'moreListener' | 'environment'> {
   readonly brokers: number
-  /** Whether every broker is also a controller. Default: only the first is, so no leader is elected while it is down. */
+  /**
+   * Whether every broker is also a controller. Default: only the first is, so no leader is elected while it is down.
+   */
   readonly hasQuorum?: boolean
   /** Additional settings, for each startup of a broker. */
   readonly settings?: (id: number, dataDirectory: string) => Settings

@@ -1,4 +1,7 @@
-/** The code blocks of the manual: the README and the pages in docs/, without the API reference, which has only signatures. */
+/**
+ * The code blocks of the manual: the README and the pages in docs/, without the API reference, which has only
+ * signatures.
+ */
 import { readdirSync, readFileSync } from 'node:fs'
 import { REPOSITORY } from './processes.ts'
 

@@ -1,7 +1,7 @@
 /**
- * Follows a page of the manual as a reader does: runs its commands in a shell, and compares what they print with the page. The output
- * of an `sh` block is the `text` block directly below it, and a command without such a block must print nothing. A test selects a block by
- * a part of its text, and gets the first one that it has not used yet.
+ * Follows a page of the manual as a reader does: runs its commands in a shell, and compares what they print with the
+ * page. The output of an `sh` block is the `text` block directly below it, and a command without such a block must
+ * print nothing. A test selects a block by a part of its text, and gets the first one that it has not used yet.
  *
  * With `UPDATE_MANUAL=1`, an output that differs is written into the page instead (CONTRIBUTING.md).
  */
@@ -75,7 +75,10 @@ export class ManualPage implements Disposable {
     this.#omitted.push(line)
   }
 
-  /** Adds a step that removes what differs between runs. It gets the lines of both the page and the output, with single spaces. */
+  /**
+   * Adds a step that removes what differs between runs. It gets the lines of both the page and the output, with single
+   * spaces.
+   */
   mask(step: (lines: string[]) => string[]): void {
     this.#masks.push(step)
   }
@@ -114,7 +117,10 @@ export class ManualPage implements Disposable {
     return finished.output
   }
 
-  /** The arguments that start a command in the page's directory. The command replaces the shell, so it receives the signals. */
+  /**
+   * The arguments that start a command in the page's directory. The command replaces the shell, so it receives the
+   * signals.
+   */
   commandLine(command: string): string[] {
     const variables = Object.entries(this.env).map(([name, value]) => `${name}=${value}`)
     return ['env', ...variables, 'sh', '-c', `cd "$HOME" && exec ${command}`]

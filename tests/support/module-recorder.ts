@@ -1,6 +1,7 @@
 /**
- * Records the modules that a process loads, for tests: `node --import=URL?to=FILE`, where URL is that of this file. When the process exits,
- * FILE contains the URLs of all loaded modules, and the names of Node's built-in modules, as JSON (loaded-modules.ts).
+ * Records the modules that a process loads, for tests: `node --import=URL?to=FILE`, where URL is that of this file.
+ * When the process exits, FILE contains the URLs of all loaded modules, and the names of Node's built-in modules, as
+ * JSON (loaded-modules.ts).
  */
 import { registerHooks } from 'node:module'
 

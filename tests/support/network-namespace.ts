@@ -1,4 +1,6 @@
-/** A network namespace that has only a loopback interface, so that a test can bind wildcard addresses and fixed ports. */
+/**
+ * A network namespace that has only a loopback interface, so that a test can bind wildcard addresses and fixed ports.
+ */
 import { spawnSync } from 'node:child_process'
 import { Child } from './child.ts'
 import { type Finished, type RunOptions, succeed } from './processes.ts'
@@ -15,13 +17,17 @@ export class NetworkNamespace implements Disposable {
     this.wrapper = ['nsenter', `--target=${holder.pid}`, ...UNSHARE, '--wd']
   }
 
-  /** Options for `test`: empty if this process may create a namespace with IPv6, and otherwise `skip` with the reason. */
+  /**
+   * Options for `test`: empty if this process may create a namespace with IPv6, and otherwise `skip` with the reason.
+   */
   static needed(): { skip?: string } {
     const { status } = spawnSync('unshare', [...UNSHARE, 'ip', '-6', 'address', 'add', 'fd00::1', 'dev', 'lo'])
     return status === 0 ? {} : { skip: 'needs root, iproute2, IPv6 and network namespaces' }
   }
 
-  /** Runs the shell commands in the new namespace, which also has its own mounts. It lasts no longer than this process. */
+  /**
+   * Runs the shell commands in the new namespace, which also has its own mounts. It lasts no longer than this process.
+   */
   static async create(...commands: readonly string[]): Promise<NetworkNamespace> {
     const script = ['ip link set lo up', ...commands, 'echo ready', 'exec cat'].join(' && ')
     const holder = new Child(['unshare', ...UNSHARE, 'sh', '-c', script], { stdin: 'pipe' })

@@ -1,6 +1,6 @@
 /**
- * Creates a hanging transaction: it is open in a partition, but unknown to its coordinator. Delayed writes could cause this before
- * Kafka 3.6.
+ * Creates a hanging transaction: it is open in a partition, but unknown to its coordinator. Delayed writes could cause
+ * this before Kafka 3.6.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
@@ -11,7 +11,8 @@ import { BatchBuilder } from '@ottla/protocol/records'
 import { newProducerId } from '../compat/tools/idempotent-producer.ts'
 
 /**
- * The last Produce version without implicit partition registration. In later versions, the leader adds the partition to the transaction.
+ * The last Produce version without implicit partition registration. In later versions, the leader adds the partition to
+ * the transaction.
  */
 const UNVERIFIED_VERSION_MAX = 11
 

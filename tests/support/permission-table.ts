@@ -84,7 +84,10 @@ export class PermissionTable {
     assert.deepEqual([...listed.symmetricDifference(new Set(served))], [], 'Update docs/reference/permissions.md')
   }
 
-  /** A denied user lacks one permission of each alternative, and has all others. Every weaker set is a part of such a user's. */
+  /**
+   * A denied user lacks one permission of each alternative, and has all others. Every weaker set is a part of such a
+   * user's.
+   */
   #trialsOf(alternatives: readonly Permission[][]): Trial[] {
     const gaps = alternatives.reduce<Permission[][]>(
       (sets, needs) => sets.flatMap((set) => needs.map((need) => [...set, need])),

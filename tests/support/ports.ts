@@ -10,8 +10,9 @@ const PORT_MIN = 10_000
 const EPHEMERAL_PORT_MIN = 32_768
 
 /**
- * Returns a port that belongs to this process until it exits. The system never assigns it, because it lies below the ephemeral range. No
- * other test reserves it, not even in another clone, because this process holds the UDP port with the same number as a lock.
+ * Returns a port that belongs to this process until it exits. The system never assigns it, because it lies below the
+ * ephemeral range. No other test reserves it, not even in another clone, because this process holds the UDP port with
+ * the same number as a lock.
  */
 export async function reservePort(): Promise<number> {
   for (;;) {

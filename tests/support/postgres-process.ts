@@ -1,6 +1,6 @@
 /**
- * Runs PostgreSQL servers and PgBouncer on free ports of 127.0.0.1. Neither runs as root, so root starts them as `nobody`. Each server
- * begins as a copy of one data directory, so a process runs initdb only once.
+ * Runs PostgreSQL servers and PgBouncer on free ports of 127.0.0.1. Neither runs as root, so root starts them as
+ * `nobody`. Each server begins as a copy of one data directory, so a process runs initdb only once.
  */
 import { appendFileSync, chmodSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import pg from 'pg'
@@ -95,7 +95,10 @@ async function initdb(): Promise<TempDirectory> {
 export interface PostgresOptions {
   /** The server's certificate, and the CA of client certificates. */
   readonly tls?: CertifiedKey & { readonly ca: string }
-  /** For measurements. Tests kill the server but not its machine, so fsyncs would only expose them to stalls of the disk. Default: false. */
+  /**
+   * For measurements. Tests kill the server but not its machine, so fsyncs would only expose them to stalls of the
+   * disk. Default: false.
+   */
   readonly fsync?: boolean
 }
 
@@ -202,7 +205,10 @@ export class PostgresServer implements AsyncDisposable {
     await this.sql('SELECT pg_promote()')
   }
 
-  /** Starts the process with the existing data, and with additional environment variables. Resolves when it accepts connections. */
+  /**
+   * Starts the process with the existing data, and with additional environment variables. Resolves when it accepts
+   * connections.
+   */
   async launch(variables: Readonly<Record<string, string>> = {}): Promise<void> {
     const daemon = new Daemon(
       postgresProgram('postgres'),
@@ -249,7 +255,10 @@ export interface PgBouncer extends AsyncDisposable {
   readonly port: number
 }
 
-/** Starts PgBouncer in transaction mode. It alternates between few server connections, so that any session state would be noticed. */
+/**
+ * Starts PgBouncer in transaction mode. It alternates between few server connections, so that any session state would
+ * be noticed.
+ */
 export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer> {
   const directory = new TempDirectory('pgbouncer')
   const port = await reservePort()

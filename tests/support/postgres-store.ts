@@ -15,7 +15,10 @@ export const PAUSED_THREADS: BackgroundThreads = {
   start: () => ({ post() {}, keepProcess() {}, async [Symbol.asyncDispose]() {} }),
 }
 
-/** Timers whose pauses, of up to a second, run in `time`. The timeouts never end, so the server may be as slow as it likes. */
+/**
+ * Timers whose pauses, of up to a second, run in `time`. The timeouts never end, so the server may be as slow as it
+ * likes.
+ */
 export function pausesIn(time: FakeTime): Timers {
   const never = new FakeTime()
   const timersFor = (delayMs: number): Timers => (delayMs <= 1_000 ? time : never)

@@ -1,6 +1,6 @@
 /**
- * A TCP connection that sends arbitrary bytes, like a hostile or broken client. The broker's frames are buffered until the test requests
- * them, unless the test has stopped reading.
+ * A TCP connection that sends arbitrary bytes, like a hostile or broken client. The broker's frames are buffered until
+ * the test requests them, unless the test has stopped reading.
  */
 import { connect, type Socket } from 'node:net'
 import { type Deferred, deferred } from '@ottla/base'

@@ -1,4 +1,7 @@
-/** The releases whose programs and data must keep working, from the table in CONTRIBUTING.md, and the files of their commits. */
+/**
+ * The releases whose programs and data must keep working, from the table in CONTRIBUTING.md, and the files of their
+ * commits.
+ */
 import { readFileSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Raw requests that the tests send over Ottla's own connection: create a topic, produce prepared batches, and read a whole partition. Error
- * codes are returned as names, so that a test can compare them.
+ * Raw requests that the tests send over Ottla's own connection: create a topic, produce prepared batches, and read a
+ * whole partition. Error codes are returned as names, so that a test can compare them.
  */
 import { NodeNetwork } from '@ottla/base/network'
 import { systemClock, systemTimers } from '@ottla/base/time'

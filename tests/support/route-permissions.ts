@@ -1,4 +1,7 @@
-/** Tries the routes of a service with the users of a table of permissions. The broker and the services run in this thread. */
+/**
+ * Tries the routes of a service with the users of a table of permissions. The broker and the services run in this
+ * thread.
+ */
 import assert from 'node:assert/strict'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { systemTimers } from '@ottla/base/time'

@@ -14,8 +14,8 @@ export type Named =
   | {
       readonly name: string
       /**
-       * Runs the part, and appends its commands to the steps. Returns its findings, or an empty string if there are none. Throws SkipError
-       * if the part cannot run.
+       * Runs the part, and appends its commands to the steps. Returns its findings, or an empty string if there are
+       * none. Throws SkipError if the part cannot run.
        */
       readonly run: (steps: Step[]) => Promise<string>
     }

@@ -1,4 +1,7 @@
-/** Delays the fsyncs of other processes in chosen directories, with the library slow-disks.c. Needs Linux and a C compiler. */
+/**
+ * Delays the fsyncs of other processes in chosen directories, with the library slow-disks.c. Needs Linux and a C
+ * compiler.
+ */
 import { realpathSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { succeed } from './processes.ts'

@@ -1,5 +1,6 @@
 /**
- * A member of a streams group, without Kafka Streams: it reads one topic and has a state store, whose changelog topic the broker creates.
+ * A member of a streams group, without Kafka Streams: it reads one topic and has a state store, whose changelog topic
+ * the broker creates.
  */
 import { systemTimers } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'

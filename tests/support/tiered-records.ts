@@ -24,7 +24,8 @@ async function untilTiered(broker: BrokerProcess, startOffset: number): Promise<
 }
 
 /**
- * Checks that records are offloaded to the object store, and are read from it after kill -9. `objectStore` is the value of `object.store`.
+ * Checks that records are offloaded to the object store, and are read from it after kill -9. `objectStore` is the value
+ * of `object.store`.
  */
 export async function readBackAfterKill(objectStore: string): Promise<void> {
   using directory = new TempDirectory('tiered')

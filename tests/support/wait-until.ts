@@ -1,9 +1,12 @@
-/** The ways in which a test waits in real time. All of them use the clock of scripts/test-clock.ts, which ignores stalls. */
+/**
+ * The ways in which a test waits in real time. All of them use the clock of scripts/test-clock.ts, which ignores
+ * stalls.
+ */
 import { systemClock, systemTimers } from '@ottla/base/time'
 
 /**
- * The time after which any single wait of a test counts as a hang. It is no performance bound. It is shorter than the timeout of a test, so
- * that the failure says what the test waited for.
+ * The time after which any single wait of a test counts as a hang. It is no performance bound. It is shorter than the
+ * timeout of a test, so that the failure says what the test waited for.
  */
 export const HANG_MS = 120_000
 const INTERVAL_MS = 50
@@ -18,7 +21,10 @@ export interface WaitOptions {
   readonly intervalMs?: number
 }
 
-/** Polls until `check` returns true or `{ found }`, and resolves with the found value. Rejects on timeout, or if `check` throws. */
+/**
+ * Polls until `check` returns true or `{ found }`, and resolves with the found value. Rejects on timeout, or if `check`
+ * throws.
+ */
 export async function waitUntil<T = void>(
   what: string,
   check: () => boolean | CheckResult<T> | Promise<boolean | CheckResult<T>>,
@@ -36,8 +42,8 @@ export async function waitUntil<T = void>(
 }
 
 /**
- * Lets a duration of the product pass, such as a lease's TTL during an outage. The test must also pass if this takes much longer, so never
- * use it to wait for something to happen.
+ * Lets a duration of the product pass, such as a lease's TTL during an outage. The test must also pass if this takes
+ * much longer, so never use it to wait for something to happen.
  */
 export function outlast(durationMs: number): Promise<void> {
   return systemTimers.sleep(durationMs)

@@ -1,4 +1,7 @@
-/** The input to the planner (plan.ts): brokers, and partitions with their replicas. snapshot.ts fetches it from the cluster. */
+/**
+ * The input to the planner (plan.ts): brokers, and partitions with their replicas. snapshot.ts fetches it from the
+ * cluster.
+ */
 
 export interface BalancedBroker {
   readonly id: number
@@ -6,11 +9,14 @@ export interface BalancedBroker {
   /** The host, if known. Replicas are spread over hosts first, and then over racks. */
   readonly host?: string
   /**
-   * The number of bytes that may be copied to the broker, excluding the reserved disk space. Undefined if the broker does not report its
-   * free space, in which case there is no limit.
+   * The number of bytes that may be copied to the broker, excluding the reserved disk space. Undefined if the broker
+   * does not report its free space, in which case there is no limit.
    */
   readonly freeBytes?: number
-  /** The size of the largest replica that may be copied to it, if that is less: a replica must fit into one log directory. */
+  /**
+   * The size of the largest replica that may be copied to it, if that is less: a replica must fit into one log
+   * directory.
+   */
   readonly replicaBytesMax?: number
   /** Brokers with the same value share their free space. */
   readonly disk?: string
@@ -28,8 +34,8 @@ export interface BalancedPartition {
   readonly topic: string
   readonly partition: number
   /**
-   * The broker ids of the replicas, with the preferred leader first. For a partition that is being reassigned, these are the target
-   * replicas.
+   * The broker ids of the replicas, with the preferred leader first. For a partition that is being reassigned, these
+   * are the target replicas.
    */
   readonly replicas: readonly number[]
   /** The id of the leader, or −1 if the partition has no leader. */
@@ -47,8 +53,8 @@ export interface BalancedPartition {
   /** The replicas on running brokers whose log or log directory has failed. */
   readonly offline?: readonly number[]
   /**
-   * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so a replica may stay on a drained
-   * broker if no other broker can host it.
+   * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so a replica may
+   * stay on a drained broker if no other broker can host it.
    */
   readonly inSync?: readonly number[]
 }
@@ -56,7 +62,10 @@ export interface BalancedPartition {
 export interface ClusterState {
   /** The running brokers, sorted by id. */
   readonly brokers: readonly BalancedBroker[]
-  /** The host of each registered broker by its id, including the stopped ones. If omitted, only those of `brokers` are known. */
+  /**
+   * The host of each registered broker by its id, including the stopped ones. If omitted, only those of `brokers` are
+   * known.
+   */
   readonly hosts?: ReadonlyMap<number, string>
   /** The same for their racks. */
   readonly racks?: ReadonlyMap<number, string | null>

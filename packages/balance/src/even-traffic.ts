@@ -1,7 +1,10 @@
 /** The planner's steps that even out the brokers' loads (loads.ts). This file has no side effects. */
 import type { Placement } from './placement.ts'
 
-/** Each pass visits every partition that has traffic. A later pass finds the transfers that an earlier one has made possible. */
+/**
+ * Each pass visits every partition that has traffic. A later pass finds the transfers that an earlier one has made
+ * possible.
+ */
 const PASSES_MAX = 10
 
 /** Transfers leadership to less loaded replicas, busiest partition first. This copies nothing. */
@@ -21,7 +24,10 @@ export function evenTrafficByLeaders(placement: Placement): void {
   }
 }
 
-/** Moves replicas off the brokers that are still overloaded, starting with those that shift the most load for each copied byte. */
+/**
+ * Moves replicas off the brokers that are still overloaded, starting with those that shift the most load for each
+ * copied byte.
+ */
 export function evenTrafficByCopies(placement: Placement, brokers: readonly number[]): void {
   const { loads } = placement
   const benefit = (index: number): number => {

@@ -1,6 +1,7 @@
 /**
- * A throttled plan moves 26 partitions of two topics, one of which is already moving. The cluster rejects moves, loses responses, and shows
- * the end of a move late. The operator may interrupt the run, and another client may cancel a move.
+ * A throttled plan moves 26 partitions of two topics, one of which is already moving. The cluster rejects moves, loses
+ * responses, and shows the end of a move late. The operator may interrupt the run, and another client may cancel a
+ * move.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +20,10 @@ import { RATES } from './throttle.ts'
 const TOPICS = ['t', 'u']
 const OK = { errorCode: 0, errorMessage: null }
 
-/** The metadata does not show an `ending` move as done yet. An `outdated` one is of a topic that has changed since the plan. */
+/**
+ * The metadata does not show an `ending` move as done yet. An `outdated` one is of a topic that has changed since the
+ * plan.
+ */
 type State = 'planned' | 'running' | 'ending' | 'done' | 'cancelled' | 'denied' | 'outdated'
 
 async function startCluster(walk: Walk, { isOfUser }: { isOfUser: boolean }) {

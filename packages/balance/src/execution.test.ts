@@ -8,7 +8,10 @@ import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partiti
 import { Execution, ExecutionError, type ExecutionOptions, MOVES_IN_FLIGHT_MAX } from './execution.ts'
 import { Throttle } from './throttle.ts'
 
-/** Moves partitions of `t` from broker 1 to `target` on a scripted broker, in fake time. A move ends only when the test ends it. */
+/**
+ * Moves partitions of `t` from broker 1 to `target` on a scripted broker, in fake time. A move ends only when the test
+ * ends it.
+ */
 async function start(
   count: number,
   { target = 1, rejected = -1, ...options }: Partial<ExecutionOptions> & { target?: number; rejected?: number } = {},

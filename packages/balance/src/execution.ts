@@ -1,11 +1,12 @@
 /**
- * Executes a plan: starts a bounded number of moves, starts further moves as the cluster completes them, and finally elects the preferred
- * leaders. If a topic is deleted or its replication factor changes before its move starts, the move is skipped and left to the next plan.
- * A move that is rejected, or whose topic rejects the throttle, is skipped and reported at the end.
+ * Executes a plan: starts a bounded number of moves, starts further moves as the cluster completes them, and finally
+ * elects the preferred leaders. If a topic is deleted or its replication factor changes before its move starts, the
+ * move is skipped and left to the next plan. A move that is rejected, or whose topic rejects the throttle, is skipped
+ * and reported at the end.
  * While brokers or the controller are unavailable, requests are retried (retries.ts).
  *
- * The cluster continues moves that have started even if this process exits, and their throttle stays in place. A new run waits for these
- * moves and then removes the throttle.
+ * The cluster continues moves that have started even if this process exits, and their throttle stays in place. A new
+ * run waits for these moves and then removes the throttle.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -22,19 +23,21 @@ import { isTransientError, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts
 import { presentBrokers, type Snapshot } from './snapshot.ts'
 import { Throttle } from './throttle.ts'
 
-/** The maximum number of concurrent partition moves. Additional moves would only compete for disk and network bandwidth. */
+/**
+ * The maximum number of concurrent partition moves. Additional moves would only compete for disk and network bandwidth.
+ */
 export const MOVES_IN_FLIGHT_MAX = 20
 const CHECK_INTERVAL_MS = 500
 /**
- * How long a move may be neither in progress nor complete before it is treated as cancelled. The grace period is needed because Metadata
- * responses may reflect a completed move later than the list of reassignments does.
+ * How long a move may be neither in progress nor complete before it is treated as cancelled. The grace period is needed
+ * because Metadata responses may reflect a completed move later than the list of reassignments does.
  */
 const STRAY_MS_MAX = 5_000
 /** The maximum polling interval. Polling backs off while all moves are waiting for offline brokers or for a leader. */
 const STUCK_INTERVAL_MS_MAX = 30_000
 /**
- * How long all moves may be blocked before the run reports what they are waiting for. This is long enough for a broker restart. After
- * OUTAGE_MS_MAX the run fails.
+ * How long all moves may be blocked before the run reports what they are waiting for. This is long enough for a broker
+ * restart. After OUTAGE_MS_MAX the run fails.
  */
 const STUCK_REPORT_MS = 60_000
 /** How long a finished run waits for offline brokers to return, so that it can remove their throttle. */
@@ -55,15 +58,21 @@ export interface ExecutionOptions {
   /** The replication throttle, or null for no throttle. */
   readonly bytesPerSecond: number | null
   /**
-   * Whether the user supplied the plan. Such a plan may change the replication factor, and does not affect the leaders of other partitions.
+   * Whether the user supplied the plan. Such a plan may change the replication factor, and does not affect the leaders
+   * of other partitions.
    */
   readonly isOfUser: boolean
-  /** Whether all moves start at once. The cluster then completes the plan even if this process exits. Default: false. */
+  /**
+   * Whether all moves start at once. The cluster then completes the plan even if this process exits. Default: false.
+   */
   readonly isAllAtOnce?: boolean
   readonly onProgress: (progress: MoveProgress) => void
   /** Called once the first moves have started, with the errors of those that the cluster has rejected. */
   readonly onStarted?: (errors: readonly Error[]) => void
-  /** If it is given, the run first removes a throttle that an earlier run has left. That needs permission to read all settings. */
+  /**
+   * If it is given, the run first removes a throttle that an earlier run has left. That needs permission to read all
+   * settings.
+   */
   readonly onLeftoverThrottle?: () => void
   /** Called for a retriable error; the run continues once the error has cleared. */
   readonly onRetry: (error: Error) => void
@@ -87,7 +96,9 @@ export class Execution {
   readonly #inFlightMax: number
   #movesDone = 0
   #bytesDone = 0
-  /** How long some moves have been absent from the list of reassignments without having reached their target replicas. */
+  /**
+   * How long some moves have been absent from the list of reassignments without having reached their target replicas.
+   */
   #strayMs = 0
   /** How long all moves have waited for offline brokers or for a leader. */
   #stuckMs = 0
@@ -137,9 +148,9 @@ export class Execution {
   }
 
   /**
-   * Resolves with the errors of moves that the cluster rejected. Rejects when it is aborted, when the cluster is unreachable, or when all
-   * remaining moves are waiting for offline brokers or for a leader. If moves are still running then, the throttle remains, because
-   * otherwise up to MOVES_IN_FLIGHT_MAX moves would saturate the network.
+   * Resolves with the errors of moves that the cluster rejected. Rejects when it is aborted, when the cluster is
+   * unreachable, or when all remaining moves are waiting for offline brokers or for a leader. If moves are still
+   * running then, the throttle remains, because otherwise up to MOVES_IN_FLIGHT_MAX moves would saturate the network.
    */
   async run(): Promise<readonly Error[]> {
     const { onLeftoverThrottle, onStarted } = this.#options
@@ -160,7 +171,10 @@ export class Execution {
     return await retryDuringOutage(this.#client, request, this.#options)
   }
 
-  /** Returns the brokers, except those that joined after planning. The plan does not use them, and their addresses may be unknown. */
+  /**
+   * Returns the brokers, except those that joined after planning. The plan does not use them, and their addresses may
+   * be unknown.
+   */
   async #plannedBrokers(): Promise<number[]> {
     const present = await presentBrokers(this.#client, { signal: this.#options.signal })
     return this.#brokers.filter((id) => present.has(id))
@@ -223,7 +237,9 @@ export class Execution {
     if (!wasReported && this.#stuckMs >= STUCK_REPORT_MS) this.#options.onRetry(stuck)
   }
 
-  /** Returns the moves that are no longer in progress and have reached their target. Throws if any move was cancelled. */
+  /**
+   * Returns the moves that are no longer in progress and have reached their target. Throws if any move was cancelled.
+   */
   async #arrived(gone: ReadonlyMap<string, SizedMove>, pauseMs: number): Promise<[string, SizedMove][]> {
     const names = [...new Set(Array.from(gone.values(), ({ topic }) => topic))]
     const topics = await describeTopics(this.#client, names, { signal: this.#options.signal })
@@ -284,13 +300,17 @@ export class Execution {
       ...[...unthrottled.values()].filter((error) => !this.#errors.some(({ message }) => message === error.message)),
     )
     for (const [key, { topic }] of moves) if (unthrottled.has(topic)) moves.delete(key)
-    // Record the moves as running before the request is sent, because they may have started even if the response is lost.
+    // Record the moves as running before the request is sent, because they may have started even if the response is
+    // lost.
     for (const [key, move] of moves) this.#running.set(key, move)
     if (moves.size > 0) await this.#retry(() => this.#start(moves))
     this.#waiting.splice(0, next.length)
   }
 
-  /** Starts the moves, and removes each from `moves` once the cluster has returned its result. Starting a move is idempotent. */
+  /**
+   * Starts the moves, and removes each from `moves` once the cluster has returned its result. Starting a move is
+   * idempotent.
+   */
   async #start(moves: Map<string, SizedMove>): Promise<void> {
     const wanted = [...moves.values()].map(({ topic, partition, to: replicas }) => ({ topic, partition, replicas }))
     const rules = { allowReplicationFactorChange: this.#options.isOfUser }
@@ -318,7 +338,10 @@ export class Execution {
     await this.#throttle.removeReplicas([move])
   }
 
-  /** Returns the bytes that the running moves have copied so far. The value is only used for the progress line, so it is 0 on error. */
+  /**
+   * Returns the bytes that the running moves have copied so far. The value is only used for the progress line, so it is
+   * 0 on error.
+   */
   async #copiedBytes(present: ReadonlySet<number>): Promise<number> {
     const { signal } = this.#options
     const moves = [...this.#running.values()].filter(({ adding }) => adding.length > 0)

@@ -8,8 +8,8 @@ import { type BrokerLoad, planBalance } from './plan.ts'
 
 const RUNS = 200
 /**
- * With replication factor 1, only moving replicas can balance the cluster, so the largest partition must be small relative to a broker's
- * total size.
+ * With replication factor 1, only moving replicas can balance the cluster, so the largest partition must be small
+ * relative to a broker's total size.
  */
 const PARTITIONS_PER_BROKER = { one: 96, several: 48 }
 
@@ -90,8 +90,8 @@ test('after new brokers join, a single plan balances disk usage and leaders with
       assert.deepEqual(planBalance(carriedOut(state, plan)).moves, [])
       const sum = (values: readonly { readonly bytes: number }[]) => values.reduce((all, { bytes }) => all + bytes, 0)
       const added = sum(plan.after.filter(({ broker }) => broker > growth.from))
-      // Besides the data that the new brokers receive, the plan may move data to balance the old brokers and swap replicas to balance
-      // leaders.
+      // Besides the data that the new brokers receive, the plan may move data to balance the old brokers and swap
+      // replicas to balance leaders.
       assert.ok(sum(plan.moves) <= added + sum(plan.after) / 2, `${sum(plan.moves)} copied for ${added}`)
     }),
     { numRuns: RUNS },

@@ -1,17 +1,22 @@
 /**
- * Balances leaders by moving replicas, in cases where reordering replicas is not enough. For example, a new broker may hold its share of
- * the bytes in a few large partitions, so that it has too few replicas to lead its share of partitions. This file has no side effects.
+ * Balances leaders by moving replicas, in cases where reordering replicas is not enough. For example, a new broker may
+ * hold its share of the bytes in a few large partitions, so that it has too few replicas to lead its share of
+ * partitions. This file has no side effects.
  *
- * A broker that leads too many partitions transfers its smallest partitions to a broker that leads too few, as long as the disk usage of
- * both stays balanced. Otherwise the receiving broker returns one replica of the same size: either a replica that it does not lead, or a
- * replica that it leads in exchange for several smaller ones. Smaller replicas are tried first, to minimize data movement.
+ * A broker that leads too many partitions transfers its smallest partitions to a broker that leads too few, as long as
+ * the disk usage of both stays balanced. Otherwise the receiving broker returns one replica of the same size: either a
+ * replica that it does not lead, or a replica that it leads in exchange for several smaller ones. Smaller replicas are
+ * tried first, to minimize data movement.
  */
 import { firstIndex } from '@ottla/base'
 import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 import { boundsOfLeaders } from './preferred-leaders.ts'
 
-/** The maximum number of candidate replicas for a swap, and the maximum number of replicas that a broker receives in one step. */
+/**
+ * The maximum number of candidate replicas for a swap, and the maximum number of replicas that a broker receives in one
+ * step.
+ */
 const EXCHANGES_MAX = 256
 const GOT_MAX = 512
 
@@ -29,7 +34,8 @@ interface Pair {
 }
 
 /**
- * The range of total replica weight that can be transferred without unbalancing either broker or worsening an existing imbalance.
+ * The range of total replica weight that can be transferred without unbalancing either broker or worsening an existing
+ * imbalance.
  */
 interface Range {
   readonly least: number
@@ -43,8 +49,8 @@ class LeaderMoves {
   readonly #least: number
   readonly #meanWeight: number
   /**
-   * The broker pairs for which no move was found, with each broker's version counter at that time. A pair is retried only after one of its
-   * brokers has changed.
+   * The broker pairs for which no move was found, with each broker's version counter at that time. A pair is retried
+   * only after one of its brokers has changed.
    */
   readonly #exhaustedPairs = new Map<string, string>()
 
@@ -71,8 +77,8 @@ class LeaderMoves {
   }
 
   /**
-   * Yields pairs of brokers, starting with the brokers that have the most and the fewest leaders. In each pair, at least one broker is out
-   * of balance.
+   * Yields pairs of brokers, starting with the brokers that have the most and the fewest leaders. In each pair, at
+   * least one broker is out of balance.
    */
   *#pairs(): Generator<Pair> {
     const byCount = [...this.#counts].sort(([a, m], [b, n]) => n - m || a - b)
@@ -86,8 +92,8 @@ class LeaderMoves {
   }
 
   /**
-   * Returns the largest number of leaderships whose transfer improves the combined balance of the two brokers. One broker may become less
-   * balanced if the other improves by more.
+   * Returns the largest number of leaderships whose transfer improves the combined balance of the two brokers. One
+   * broker may become less balanced if the other improves by more.
    */
   #gainMax(many: number, few: number): number {
     const beyond = (count: number) => Math.max(0, count - this.#most, this.#least - count)
@@ -108,7 +114,10 @@ class LeaderMoves {
     return missing > 0 && spare > 0 && this.#exchange(this.#ledByOthers(movable, from), { from, to, gainMax: missing })
   }
 
-  /** Returns the movable partitions that other brokers lead, limited so that no broker drops below the minimum leader count. */
+  /**
+   * Returns the movable partitions that other brokers lead, limited so that no broker drops below the minimum leader
+   * count.
+   */
   #ledByOthers(movable: readonly number[], from: number): number[] {
     const taken = new Map<number, number>()
     return movable.filter((index) => {
@@ -120,7 +129,10 @@ class LeaderMoves {
     })
   }
 
-  /** Moves partitions from `led` (sorted by size) to `to`, swapping a replica back if needed. Returns whether a move was made. */
+  /**
+   * Moves partitions from `led` (sorted by size) to `to`, swapping a replica back if needed. Returns whether a move was
+   * made.
+   */
   #exchange(led: readonly number[], pair: Pair): boolean {
     const { from, to, gainMax } = pair
     if (led.length === 0) return false
@@ -146,7 +158,10 @@ class LeaderMoves {
     return false
   }
 
-  /** Returns the partitions that may move from one broker to the other, smallest first. Those with traffic are placed by their load. */
+  /**
+   * Returns the partitions that may move from one broker to the other, smallest first. Those with traffic are placed by
+   * their load.
+   */
   #movable(from: number, to: number): number[] {
     return this.#placement
       .heldBy(from)
@@ -158,8 +173,8 @@ class LeaderMoves {
   #rangeOf({ from, to }: Pair): Range {
     const [giver, taker] = [this.#placement.weightHeldBy(from), this.#placement.weightHeldBy(to)]
     const slack = this.#meanWeight * TOLERANCE
-    // Rack constraints may keep both brokers above or below the mean. In that case, they are considered balanced when their loads are
-    // equal.
+    // Rack constraints may keep both brokers above or below the mean. In that case, they are considered balanced when
+    // their loads are equal.
     const isApart =
       Math.min(giver, taker) > this.#meanWeight + slack || Math.max(giver, taker) < this.#meanWeight - slack
     const middle = isApart ? (giver + taker) / 2 : this.#meanWeight
@@ -172,8 +187,8 @@ class LeaderMoves {
   }
 
   /**
-   * Returns the smallest set of partitions whose total weight is in the range. They are consecutive in order of weight, except that the
-   * last one may be heavier.
+   * Returns the smallest set of partitions whose total weight is in the range. They are consecutive in order of weight,
+   * except that the last one may be heavier.
    */
   #fitting(led: readonly number[], range: Range, counts: { countMin: number; countMax: number }): number[] {
     const sums = [0]

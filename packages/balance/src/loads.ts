@@ -1,6 +1,6 @@
 /**
- * The planner's model of how traffic loads the brokers. A load is in bytes per second: every replica receives what is produced, and the
- * leader also serves the followers, the consumers and the requests.
+ * The planner's model of how traffic loads the brokers. A load is in bytes per second: every replica receives what is
+ * produced, and the leader also serves the followers, the consumers and the requests.
  */
 import type { BalancedPartition } from './cluster-state.ts'
 
@@ -65,7 +65,9 @@ export class Loads {
     return this.of(id) > this.#mean + this.#slack
   }
 
-  /** Whether the shift makes the loads more even, by a margin that keeps two brokers from merely swapping their loads. */
+  /**
+   * Whether the shift makes the loads more even, by a margin that keeps two brokers from merely swapping their loads.
+   */
   isImprovedBy({ from, to, load }: Shift): boolean {
     const isUneven = this.isOverloaded(from) || this.of(to) < this.#mean - this.#slack
     return load > 0 && isUneven && this.of(from) - this.of(to) - load >= this.#slack / 2

@@ -35,8 +35,8 @@ export function withAdded<Planned extends Omit<Move, 'bytes'>>(move: Planned): P
 }
 
 /**
- * Returns the offline brokers that block a move. These are its offline target replicas, and also its current replicas if none of them is
- * running.
+ * Returns the offline brokers that block a move. These are its offline target replicas, and also its current replicas
+ * if none of them is running.
  */
 export function missingFor({ from, to }: Pick<Move, 'from' | 'to'>, present: ReadonlySet<number>): number[] {
   const isGone = (id: number): boolean => !present.has(id)
@@ -44,8 +44,8 @@ export function missingFor({ from, to }: Pick<Move, 'from' | 'to'>, present: Rea
 }
 
 /**
- * Asks these brokers for the sizes of their replicas of the partitions. The function that it returns gives null for a broker that has not
- * answered, and 0 for a replica that does not exist yet.
+ * Asks these brokers for the sizes of their replicas of the partitions. The function that it returns gives null for a
+ * broker that has not answered, and 0 for a replica that does not exist yet.
  */
 export async function replicaSizes(
   client: Client,
@@ -66,8 +66,8 @@ export async function replicaSizes(
 }
 
 /**
- * Cancels the moves, and returns an outcome for each that was still in progress. The others have completed in the meantime, or an earlier
- * attempt has cancelled them and its response was lost.
+ * Cancels the moves, and returns an outcome for each that was still in progress. The others have completed in the
+ * meantime, or an earlier attempt has cancelled them and its response was lost.
  */
 export async function cancelMoves(
   client: Client,

@@ -1,9 +1,9 @@
 /**
- * Tracks the planned location of each replica during planning, and implements the steps that move replicas. plan.ts decides the order of
- * the steps. Planning is deterministic: the same cluster state always yields the same plan.
+ * Tracks the planned location of each replica during planning, and implements the steps that move replicas. plan.ts
+ * decides the order of the steps. Planning is deterministic: the same cluster state always yields the same plan.
  *
- * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
- * broker.
+ * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would
+ * never move to a new broker.
  */
 import { firstIndex, getOrInsert } from '@ottla/base'
 import type { BalancedBroker, ClusterState } from './cluster-state.ts'
@@ -11,13 +11,16 @@ import { type Cost, costsOf, Loads } from './loads.ts'
 import { FailureDomains } from './redundancy.ts'
 
 /**
- * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 % tolerance, because
- * writes continue while replicas move.
+ * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 %
+ * tolerance, because writes continue while replicas move.
  */
 export const TOLERANCE = 0.05
 /** The constant part of a partition's weight, as a fraction of the mean partition size. */
 const EMPTY_WEIGHT = 0.01
-/** The maximum number of similarly sized replicas to compare when choosing the move that distributes a topic most evenly. */
+/**
+ * The maximum number of similarly sized replicas to compare when choosing the move that distributes a topic most
+ * evenly.
+ */
 const SIMILAR_REPLICAS_MAX = 16
 const SIMILAR_SIZE_RATIO = 0.9
 
@@ -33,7 +36,10 @@ interface Placed {
   readonly original: readonly number[]
   /** The running brokers on which its log has failed. */
   readonly failedOn: readonly number[] | undefined
-  /** The number of replicas on offline brokers. The other replicas cannot move until the offline replicas are back in sync. */
+  /**
+   * The number of replicas on offline brokers. The other replicas cannot move until the offline replicas are back in
+   * sync.
+   */
   offlineCount: number
 }
 
@@ -41,7 +47,9 @@ interface Holder {
   readonly id: number
   readonly replicaBytesMax: number
   weight: number
-  /** The total weight of replicas that may still be copied to this broker's disks. Brokers on one disk share the object. */
+  /**
+   * The total weight of replicas that may still be copied to this broker's disks. Brokers on one disk share the object.
+   */
   readonly disk: { capacity: number }
   /** A counter that increases whenever the broker gains or loses a replica. */
   version: number
@@ -56,8 +64,8 @@ export class Placement {
   readonly #partitions: readonly Placed[]
   readonly #domains: FailureDomains
   /**
-   * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one call of `evenBytes`, a
-   * pair is retried only after one of its brokers has changed.
+   * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one
+   * call of `evenBytes`, a pair is retried only after one of its brokers has changed.
    */
   readonly #exhaustedPairs = new Map<string, string>()
   #changes = 0
@@ -144,7 +152,10 @@ export class Placement {
     return leader > 0 && this.leaderOf(index) === id ? replica + leader : replica
   }
 
-  /** Whether this replica may become the preferred leader. Its broker must be running and not cordoned, and have capacity for the load. */
+  /**
+   * Whether this replica may become the preferred leader. Its broker must be running and not cordoned, and have
+   * capacity for the load.
+   */
   mayLead(index: number, id: number): boolean {
     if (!this.#holders.has(id) || this.capacityOf(id) < 0) return false
     return !this.loads.isHarmedBy({ from: this.leaderOf(index)!, to: id, load: this.costOf(index).leader })
@@ -179,7 +190,10 @@ export class Placement {
     this.#changes++
   }
 
-  /** Moves a replica that cannot stay. It weakens the partition only if every broker with room would. Returns false if none has room. */
+  /**
+   * Moves a replica that cannot stay. It weakens the partition only if every broker with room would. Returns false if
+   * none has room.
+   */
   moveOffBroker(index: number, from: number): boolean {
     return this.#moveToBest(index, from, {}) || this.#moveToBest(index, from, { mayWeaken: true })
   }
@@ -214,7 +228,8 @@ export class Placement {
         const crowding = this.#crowdingOf(index, from)
         return crowding > 0 && this.#moveToBest(index, from, { crowdingMax: crowding - 1 })
       }
-      // The first replica is the preferred leader, so it is the last choice. Each move lowers the crowding, so this terminates.
+      // The first replica is the preferred leader, so it is the last choice. Each move lowers the crowding, so this
+      // terminates.
       while (replicas.toReversed().some(moveAway));
     }
   }
@@ -223,13 +238,14 @@ export class Placement {
   evenBytes(): void {
     // Retry all pairs, because a replica on a third broker that blocked a move may have moved since.
     this.#exhaustedPairs.clear()
-    // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in large sums.
+    // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in
+    // large sums.
     for (let steps = this.#partitions.length * 4; steps > 0; steps--) if (!this.#evenOne()) return
   }
 
   /**
-   * Makes one move, preferably from a broker above the mean to a broker below it. If rack constraints prevent that, moves a replica between
-   * any two brokers with unequal loads.
+   * Makes one move, preferably from a broker above the mean to a broker below it. If rack constraints prevent that,
+   * moves a replica between any two brokers with unequal loads.
    */
   #evenOne(): boolean {
     const mean = this.meanWeight
@@ -259,8 +275,8 @@ export class Placement {
   }
 
   /**
-   * Moves the heaviest replica for which neither broker's load crosses the mean. If there is none, moves the lightest replica that improves
-   * the balance.
+   * Moves the heaviest replica for which neither broker's load crosses the mean. If there is none, moves the lightest
+   * replica that improves the balance.
    */
   #giveOne(giver: Holder, taker: Holder, mean: number): boolean {
     const tried = `${giver.id}>${taker.id}@${mean}`
@@ -289,8 +305,8 @@ export class Placement {
   }
 
   /**
-   * Considers the replicas of about the same weight as the replica at index `at`, and returns the one whose move distributes its topic most
-   * evenly between the two brokers.
+   * Considers the replicas of about the same weight as the replica at index `at`, and returns the one whose move
+   * distributes its topic most evenly between the two brokers.
    */
   #bestOfSimilarSize(at: number, giver: Holder, taker: Holder): number {
     const first = giver.held[at]!
@@ -315,14 +331,20 @@ export class Placement {
     return isAsSpread && !this.#weakens(index, move)
   }
 
-  /** Whether the partition fits on the broker. Outgoing replicas free no space, because they are deleted only a minute after the move. */
+  /**
+   * Whether the partition fits on the broker. Outgoing replicas free no space, because they are deleted only a minute
+   * after the move.
+   */
   #hasCapacity(index: number, to: Holder): boolean {
     const { original, weight, bytes, failedOn } = this.#partitions[index]!
     if (failedOn?.includes(to.id) === true) return false
     return original.includes(to.id) || (weight <= to.disk.capacity && bytes <= to.replicaBytesMax)
   }
 
-  /** Moves a replica to the least crowded broker, and among equals to the least loaded one. Returns false if no broker qualifies. */
+  /**
+   * Moves a replica to the least crowded broker, and among equals to the least loaded one. Returns false if no broker
+   * qualifies.
+   */
   #moveToBest(
     index: number,
     from: number,

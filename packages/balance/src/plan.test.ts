@@ -299,7 +299,8 @@ test('does not move a leaderless partition, and reports it if its broker is bein
 })
 
 /**
- * A cluster of 18 brokers in four racks, plus two new brokers. Partitions have three replicas, and sizes from zero to 100 times the mean.
+ * A cluster of 18 brokers in four racks, plus two new brokers. Partitions have three replicas, and sizes from zero to
+ * 100 times the mean.
  */
 function large(): ClusterState {
   const random = seededRandom('large')

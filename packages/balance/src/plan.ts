@@ -1,18 +1,19 @@
 /**
- * Decides which replicas should move so that traffic, bytes, leaders and racks are balanced over the brokers, while copying few bytes. The
- * planner is a pure function that takes the cluster state and returns a list of moves.
+ * Decides which replicas should move so that traffic, bytes, leaders and racks are balanced over the brokers, while
+ * copying few bytes. The planner is a pure function that takes the cluster state and returns a list of moves.
  *
  * The steps, each of which preserves the result of the earlier ones:
  * 1. Move all replicas off the drained brokers, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
  * 2. Spread each partition as evenly as possible over the hosts and racks.
- * 3. Balance the traffic: by reordering replicas, and if a broker is still overloaded after the other steps, by moving replicas.
+ * 3. Balance the traffic: by reordering replicas, and if a broker is still overloaded after the other steps, by moving
+ *    replicas.
  * 4. Balance the bytes.
  * 5. Balance the leaders: by reordering replicas, and if that is not enough, by moving small replicas.
  *
  * These remain unchanged:
  * - the replication factor, and the position of a moved replica in the replica list;
- * - replicas on offline brokers, which may return, and all other replicas of such a partition, because a move ends only when all replicas
- *   are in sync;
+ * - replicas on offline brokers, which may return, and all other replicas of such a partition, because a move ends only
+ *   when all replicas are in sync;
  * - partitions without a leader, because nothing can be copied from them.
  *
  * Only the first step may weaken a partition (redundancy.ts), and only if no broker can take the replica without that.
@@ -39,7 +40,10 @@ export interface BrokerLoad {
   readonly rack: string | null
   readonly bytes: number
   readonly replicas: number
-  /** The number of partitions that the broker leads. It counts current leaders before the moves, and preferred leaders after them. */
+  /**
+   * The number of partitions that the broker leads. It counts current leaders before the moves, and preferred leaders
+   * after them.
+   */
   readonly leaders: number
   /** The bytes that clients produce to and consume from these partitions per second, and their requests. */
   readonly bytesPerSecond: number
@@ -50,17 +54,26 @@ export interface BalancePlan {
   readonly moves: readonly Move[]
   readonly before: readonly BrokerLoad[]
   readonly after: readonly BrokerLoad[]
-  /** The number of internal topic replicas that stay on the drained broker. Their records are fully replicated on other brokers. */
+  /**
+   * The number of internal topic replicas that stay on the drained broker. Their records are fully replicated on other
+   * brokers.
+   */
   readonly kept: number
   /** Partitions that stay on the drained broker because they have no leader to replicate from. */
   readonly leaderless: readonly BalancedPartition[]
-  /** The number of partitions that have several replicas on one host after the moves. It is 0 if the whole cluster is on one host. */
+  /**
+   * The number of partitions that have several replicas on one host after the moves. It is 0 if the whole cluster is on
+   * one host.
+   */
   readonly sharingHost: number
 }
 
 const ROUNDS_MAX = 20
 
-/** Thrown if too few brokers remain for the replicas of a partition, or if the remaining brokers have too little disk space. */
+/**
+ * Thrown if too few brokers remain for the replicas of a partition, or if the remaining brokers have too little disk
+ * space.
+ */
 export class TooFewBrokersError extends Error {}
 
 /** Computes the plan. Throws TooFewBrokersError if a broker cannot be drained. */
@@ -145,8 +158,8 @@ function moveOf({ topic, partition, replicas, bytes }: BalancedPartition, to: re
 }
 
 /**
- * Returns the load of each broker under `placement`, or its current load if `placement` is null. Offline brokers are included if they have
- * replicas.
+ * Returns the load of each broker under `placement`, or its current load if `placement` is null. Offline brokers are
+ * included if they have replicas.
  */
 function loads({ brokers, partitions }: ClusterState, placement: Placement | null): BrokerLoad[] {
   const empty = { bytes: 0, replicas: 0, leaders: 0, bytesPerSecond: 0, requestsPerSecond: 0 }

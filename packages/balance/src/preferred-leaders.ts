@@ -1,16 +1,18 @@
 /**
- * Balances the number of partitions for which each broker is the preferred leader. It only reorders replicas, so no data is copied. This
- * file has no side effects.
+ * Balances the number of partitions for which each broker is the preferred leader. It only reorders replicas, so no
+ * data is copied. This file has no side effects.
  *
- * A broker that leads too many partitions transfers the leadership of one partition to another replica. If that replica's broker then leads
- * too many, it transfers another leadership in turn. The shortest such chain that ends at a broker with too few leaderships is used.
+ * A broker that leads too many partitions transfers the leadership of one partition to another replica. If that
+ * replica's broker then leads too many, it transfers another leadership in turn. The shortest such chain that ends at a
+ * broker with too few leaderships is used.
  */
 import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 
 export function evenLeaders(placement: Placement, brokers: readonly BalancedBroker[]): void {
   const leading = new PreferredLeaders(placement, brokers)
-  // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too few.
+  // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too
+  // few.
   for (let steps = placement.count; steps > 0; steps--) if (!leading.transferOne()) return
 }
 
@@ -28,7 +30,9 @@ type Link = { readonly from: number; readonly index: number } | null
 
 class PreferredLeaders {
   readonly #placement: Placement
-  /** The partitions whose leadership can be transferred, indexed by the current leader and then by the receiving broker. */
+  /**
+   * The partitions whose leadership can be transferred, indexed by the current leader and then by the receiving broker.
+   */
   readonly #transferable = new Map<number, Map<number, Set<number>>>()
   readonly #counts = new Map<number, number>()
   readonly #most: number

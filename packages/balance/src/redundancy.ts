@@ -1,7 +1,7 @@
 /**
- * The rule for every change of a partition's replicas: count the in-sync replicas that are left after the worst loss of one broker, of one
- * host and of one rack. A step that lowers one of these counts weakens the partition. The balancer never takes such a step, the planner
- * only to drain a broker, and an operator is warned first. No side effects.
+ * The rule for every change of a partition's replicas: count the in-sync replicas that are left after the worst loss of
+ * one broker, of one host and of one rack. A step that lowers one of these counts weakens the partition. The balancer
+ * never takes such a step, the planner only to drain a broker, and an operator is warned first. No side effects.
  */
 import { namesAcrossRacks } from '@ottla/base'
 import type { RunningReassignment } from '@ottla/client/admin'
@@ -32,7 +32,10 @@ interface Assignments {
   readonly running: readonly RunningReassignment[]
 }
 
-/** The brokers that fail together. Without racks, each host is a rack. A broker whose host is unknown shares it with no other. */
+/**
+ * The brokers that fail together. Without racks, each host is a rack. A broker whose host is unknown shares it with no
+ * other.
+ */
 export class FailureDomains {
   /** Each domain is represented by the id of one of its brokers. */
   readonly #domains: Readonly<Record<Weakening['loss'], ReadonlyMap<number, number>>>
@@ -47,14 +50,20 @@ export class FailureDomains {
     this.#domains = { broker: new Map(), host: representativesOf(hostNames), rack: representativesOf(rackNames) }
   }
 
-  /** Returns the smallest loss that leaves fewer of the replicas `after` than of those `before`, or null if there is none. */
+  /**
+   * Returns the smallest loss that leaves fewer of the replicas `after` than of those `before`, or null if there is
+   * none.
+   */
   weakening(before: readonly number[], after: readonly number[]): Weakening | null {
     const loss = LOSSES.find((one) => this.#survivors(after, one) < this.#survivors(before, one))
     if (loss === undefined) return null
     return { loss, before: this.#survivors(before, loss), after: this.#survivors(after, loss) }
   }
 
-  /** Ranks the brokers that could take the place of the replica on `from`: the fewer other replicas share its host and rack, the lower. */
+  /**
+   * Ranks the brokers that could take the place of the replica on `from`: the fewer other replicas share its host and
+   * rack, the lower.
+   */
   crowding(replicas: readonly number[], { from, to }: { readonly from: number; readonly to: number }): number {
     let crowding = 0
     for (const id of replicas) {

@@ -1,6 +1,6 @@
 /**
- * Retries requests while brokers or the controller are unavailable, because moves can take days and a plan runs unattended. Use it
- * only for idempotent requests, because a request whose response was lost is sent again.
+ * Retries requests while brokers or the controller are unavailable, because moves can take days and a plan runs
+ * unattended. Use it only for idempotent requests, because a request whose response was lost is sent again.
  */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
 

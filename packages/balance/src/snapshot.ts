@@ -1,4 +1,6 @@
-/** Reads the cluster state that a plan needs: the brokers, the replicas with their sizes, and the ongoing reassignments. */
+/**
+ * Reads the cluster state that a plan needs: the brokers, the replicas with their sizes, and the ongoing reassignments.
+ */
 
 import type { Client } from '@ottla/client'
 import {
@@ -112,12 +114,16 @@ export function hasBroker({ brokers, hosts, partitions }: ClusterState, id: numb
 /** The fraction of each disk that is reserved for records that arrive while replicas are copied. */
 export const RESERVE_SHARE = 0.1
 
-/** The capacity of a broker whose log directories are all cordoned. It is negative so that even empty replicas do not fit. */
+/**
+ * The capacity of a broker whose log directories are all cordoned. It is negative so that even empty replicas do not
+ * fit.
+ */
 export const NO_CAPACITY = -1
 
 /**
- * Returns how many bytes may be copied to each broker that reports its free disk space. A broker places the same number of replicas in each
- * log directory that is not cordoned, so the fullest directory determines the limit. A broker whose directories have all failed has no room.
+ * Returns how many bytes may be copied to each broker that reports its free disk space. A broker places the same number
+ * of replicas in each log directory that is not cordoned, so the fullest directory determines the limit. A broker whose
+ * directories have all failed has no room.
  */
 export function freeBytesByBroker(directories: readonly LogDirectory[]): Map<number, number> {
   const free = new Map<number, number>()

@@ -1,4 +1,7 @@
-/** A plan throttles the moves of two topics on two brokers, among the operator's own settings, while brokers and topics reject changes. */
+/**
+ * A plan throttles the moves of two topics on two brokers, among the operator's own settings, while brokers and topics
+ * reject changes.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

@@ -1,10 +1,11 @@
 /**
- * Manages the replication throttle while a plan executes: the rates in the broker settings, and the lists of throttled replicas in the
- * topic settings. A run removes only the values that it has set. Other list entries are preserved, and each broker's previous rate is
- * restored.
+ * Manages the replication throttle while a plan executes: the rates in the broker settings, and the lists of throttled
+ * replicas in the topic settings. A run removes only the values that it has set. Other list entries are preserved, and
+ * each broker's previous rate is restored.
  *
- * An earlier run, or the console, may have left its throttle in place. Its list entries have the form `partition:broker`, never `*`. If no
- * topic has `*`, the rates on the brokers are also treated as left over from such a run, because nothing else uses them.
+ * An earlier run, or the console, may have left its throttle in place. Its list entries have the form
+ * `partition:broker`, never `*`. If no topic has `*`, the rates on the brokers are also treated as left over from such
+ * a run, because nothing else uses them.
  */
 
 import { getOrInsert } from '@ottla/base'
@@ -42,13 +43,18 @@ export interface ListPart {
 export interface FoundThrottle {
   /** The lowest rate of any broker, or null if none has a rate. */
   readonly bytesPerSecond: number | null
-  /** Whether a topic throttles all of its replicas. The rates then belong to the operator, and not to a reassignment. */
+  /**
+   * Whether a topic throttles all of its replicas. The rates then belong to the operator, and not to a reassignment.
+   */
   readonly isPermanent: boolean
   /** Whether `Throttle.removeLeftovers` would remove something. */
   readonly isRemovable: boolean
 }
 
-/** Reads the throttle from the cluster. The topics are read only if a broker has a rate, because a list has no effect without one. */
+/**
+ * Reads the throttle from the cluster. The topics are read only if a broker has a rate, because a list has no effect
+ * without one.
+ */
 export async function findThrottle(
   client: Client,
   { topics, brokers }: { readonly topics: () => Promise<readonly string[]>; readonly brokers: readonly number[] },
@@ -80,7 +86,8 @@ export class Throttle {
 
   async setRates(brokers: readonly number[], bytesPerSecond: number): Promise<void> {
     for (const id of brokers) {
-      // Save the previous rates only once. If this call is retried after a lost response, the broker may already have the new rate.
+      // Save the previous rates only once. If this call is retried after a lost response, the broker may already have
+      // the new rate.
       if (!this.#rates.has(id)) {
         const before = await ratesOf(this.#client, id)
         this.#rates.set(
@@ -94,8 +101,8 @@ export class Throttle {
   }
 
   /**
-   * Throttles these replicas. Must be called before their moves start. Does nothing if no rate is set. Returns the errors of the topics that
-   * have rejected the throttle.
+   * Throttles these replicas. Must be called before their moves start. Does nothing if no rate is set. Returns the
+   * errors of the topics that have rejected the throttle.
    */
   async addReplicas(copies: readonly Copy[]): Promise<ReadonlyMap<string, Error>> {
     const errors = new Map<string, Error>()
@@ -124,10 +131,11 @@ export class Throttle {
   }
 
   /**
-   * Removes the whole throttle. Idempotent. If the rate of one broker cannot be changed, it continues with the others and throws at the end.
+   * Removes the whole throttle. Idempotent. If the rate of one broker cannot be changed, it continues with the others
+   * and throws at the end.
    *
-   * Only a broker itself can change its settings, so the rates of offline brokers stay in place. Returns the ids of these brokers. When
-   * such a broker returns, its rate limit throttles no replica, and the next run removes the limit.
+   * Only a broker itself can change its settings, so the rates of offline brokers stay in place. Returns the ids of
+   * these brokers. When such a broker returns, its rate limit throttles no replica, and the next run removes the limit.
    */
   async removeAll(): Promise<number[]> {
     await this.#remove(await listsOf(this.#client, [...this.#topics]), ({ entries }) => entries)
@@ -216,7 +224,10 @@ async function ratesOf(client: Client, id: number, options: AdminOptions = {}): 
   return new Map(set.map(({ name, value }) => [name, value ?? '']))
 }
 
-/** Returns the rates that apply to this broker, also those that are set for all brokers or in its configuration file. Null asks for the former. */
+/**
+ * Returns the rates that apply to this broker, also those that are set for all brokers or in its configuration file.
+ * Null asks for the former.
+ */
 export async function describeRates(client: Client, id: number | null, options: AdminOptions): Promise<ConfigEntry[]> {
   const resource = { type: 'broker', name: String(id ?? '') } as const
   const [described] = await describeConfigs(client, [resource], { ...options, names: RATES })

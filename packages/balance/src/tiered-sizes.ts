@@ -1,6 +1,6 @@
 /**
- * Weighs a tiered partition by the size to which it will grow again. With KIP-1023, a new replica copies only what is not in the object
- * store. Judged by its disk, its broker would still look empty, and get more and more partitions.
+ * Weighs a tiered partition by the size to which it will grow again. With KIP-1023, a new replica copies only what is
+ * not in the object store. Judged by its disk, its broker would still look empty, and get more and more partitions.
  */
 import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
 import { describeConfigs, describeRemoteLogs } from '@ottla/client/admin'
@@ -36,7 +36,10 @@ export class TieredSizes {
     this.#client = client
   }
 
-  /** Raises the sizes of these partitions, and takes the difference from their brokers' free space. Rejects only if the signal aborts. */
+  /**
+   * Raises the sizes of these partitions, and takes the difference from their brokers' free space. Rejects only if the
+   * signal aborts.
+   */
   async weigh(snapshot: Snapshot, { signal }: { readonly signal: AbortSignal }): Promise<Snapshot> {
     const { state, directories } = snapshot
     await this.#refresh(snapshot, signal)
@@ -76,7 +79,8 @@ export class TieredSizes {
       for (const one of led) {
         const key = keyOf(one)
         const bytes = found === null ? null : found.get(key)
-        // A new leader may not know its remote log yet. Until the next estimate, the partition weighs what it did before its move.
+        // A new leader may not know its remote log yet. Until the next estimate, the partition weighs what it did
+        // before its move.
         const earlierBytes = before.get(key)?.layout === layoutOf(one) ? 0 : (this.#weights.get(key) ?? 0)
         estimates.set(key, { layout: layoutOf(one), atMs, bytes: bytes === null ? earlierBytes : (bytes ?? 0) })
       }
@@ -91,7 +95,10 @@ export class TieredSizes {
     this.#estimates = estimates
   }
 
-  /** Returns a size for each partition whose leader lacks records that are within its local retention, or null if that size is unknown. */
+  /**
+   * Returns a size for each partition whose leader lacks records that are within its local retention, or null if that
+   * size is unknown.
+   */
   async #estimate(led: readonly BalancedPartition[], asking: Asking): Promise<Map<string, number | null>> {
     const client = this.#client
     const { leader, localBytes, options } = asking

@@ -1,4 +1,7 @@
-/** Reads and changes the settings of thousands of topics in a few requests. A topic that was deleted in the meantime is skipped. */
+/**
+ * Reads and changes the settings of thousands of topics in a few requests. A topic that was deleted in the meantime is
+ * skipped.
+ */
 import type { Client } from '@ottla/client'
 import { adminRequest, type ConfigChange, errorOf } from '@ottla/client/admin'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'

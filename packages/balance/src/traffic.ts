@@ -1,6 +1,7 @@
 /**
- * Measures the traffic of each partition between two readings. Ottla's brokers count bytes and requests. Apache Kafka's protocol shows only
- * how the end offsets grow, so there the produced bytes are estimated from the mean size of a record, and consumers are not seen.
+ * Measures the traffic of each partition between two readings. Ottla's brokers count bytes and requests. Apache Kafka's
+ * protocol shows only how the end offsets grow, so there the produced bytes are estimated from the mean size of a
+ * record, and consumers are not seen.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import { adminRequest, errorOf } from '@ottla/client/admin'

@@ -1,4 +1,7 @@
-/** Indicates a bug in Ottla itself, never a fault of a client or another broker. CONTRIBUTING.md lists the kinds of errors. */
+/**
+ * Indicates a bug in Ottla itself, never a fault of a client or another broker. CONTRIBUTING.md lists the kinds of
+ * errors.
+ */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
@@ -8,7 +11,10 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message)
 }
 
-/** Call this in the default branch of a switch over a union. If a member is added to the union, the type checker reports the call. */
+/**
+ * Call this in the default branch of a switch over a union. If a member is added to the union, the type checker reports
+ * the call.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable: ${JSON.stringify(value)}`)
 }

@@ -1,6 +1,6 @@
 /**
- * A FIFO queue with a maximum length. When it is full, `push` returns false, and the caller applies backpressure or rejects the item. It is
- * a ring buffer, so the cost of an operation does not depend on the length.
+ * A FIFO queue with a maximum length. When it is full, `push` returns false, and the caller applies backpressure or
+ * rejects the item. It is a ring buffer, so the cost of an operation does not depend on the length.
  */
 import { assert } from './assert.ts'
 

@@ -1,8 +1,9 @@
 /**
- * Limits the memory that clients can make the broker allocate, for example for requests. Bytes are reserved here before they are allocated.
+ * Limits the memory that clients can make the broker allocate, for example for requests. Bytes are reserved here before
+ * they are allocated.
  *
- * Waiting callers are served in FIFO order, so small requests cannot starve a large one. A caller must release exactly the bytes that it
- * reserved, once. Bytes recorded with `add` are released with `remove`.
+ * Waiting callers are served in FIFO order, so small requests cannot starve a large one. A caller must release exactly
+ * the bytes that it reserved, once. Bytes recorded with `add` are released with `remove`.
  */
 import { assert } from './assert.ts'
 
@@ -44,8 +45,9 @@ export class ByteBudget {
   }
 
   /**
-   * Reserves the bytes if they are available and no other caller is waiting. If nothing is reserved, always succeeds, even if the request
-   * exceeds the whole budget or bytes recorded with `add` fill it, because the caller would otherwise wait forever.
+   * Reserves the bytes if they are available and no other caller is waiting. If nothing is reserved, always succeeds,
+   * even if the request exceeds the whole budget or bytes recorded with `add` fill it, because the caller would
+   * otherwise wait forever.
    */
   tryTake(bytes: number): boolean {
     if (this.#waiters.length > 0 || !this.#fits(bytes)) return false
@@ -53,7 +55,10 @@ export class ByteBudget {
     return true
   }
 
-  /** Reserves the bytes now and returns null, or calls `admitted` once they are reserved. The returned function cancels the wait. */
+  /**
+   * Reserves the bytes now and returns null, or calls `admitted` once they are reserved. The returned function cancels
+   * the wait.
+   */
   take(bytes: number, admitted: () => void): (() => void) | null {
     if (this.tryTake(bytes)) return null
     const waiter = { bytes, admitted }
@@ -62,8 +67,8 @@ export class ByteBudget {
   }
 
   /**
-   * Reserves the bytes even if they are not available, so usage may exceed the maximum. Use this for work that other callers are waiting
-   * for.
+   * Reserves the bytes even if they are not available, so usage may exceed the maximum. Use this for work that other
+   * callers are waiting for.
    */
   takeNow(bytes: number): void {
     this.#count(bytes)

@@ -1,9 +1,10 @@
 /**
- * Detects whether code is running inside a call that has not finished, directly or after any number of awaits. A function that waits for
- * the call to finish needs this check, because inside the call it would deadlock. Uses `node:async_hooks`.
+ * Detects whether code is running inside a call that has not finished, directly or after any number of awaits. A
+ * function that waits for the call to finish needs this check, because inside the call it would deadlock. Uses
+ * `node:async_hooks`.
  *
- * Node 22 retains each AsyncLocalStorage until it is disabled, and visits it for every promise in the process, so unused instances are
- * always disabled.
+ * Node 22 retains each AsyncLocalStorage until it is disabled, and visits it for every promise in the process, so
+ * unused instances are always disabled.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 
@@ -22,19 +23,25 @@ export class CallScope {
     }
   }
 
-  /** Whether the current code runs inside a scoped call that is still in progress. False in background work that outlives the call. */
+  /**
+   * Whether the current code runs inside a scoped call that is still in progress. False in background work that
+   * outlives the call.
+   */
   get isInside(): boolean {
     return this.#calls.getStore()?.isRunning ?? false
   }
 }
 
-/** An async-local value, which propagates through awaits and timers. It suits hot paths: its overhead is a fifth of a CallScope's. */
+/**
+ * An async-local value, which propagates through awaits and timers. It suits hot paths: its overhead is a fifth of a
+ * CallScope's.
+ */
 export class AsyncValue<Value> {
   readonly #storage = new AsyncLocalStorage<Value | null>()
 
   constructor() {
-    // Node 22 tracks promises only after the AsyncLocalStorage is first used. Inside an untracked promise, `enter` would set the value for
-    // unrelated code.
+    // Node 22 tracks promises only after the AsyncLocalStorage is first used. Inside an untracked promise, `enter`
+    // would set the value for unrelated code.
     this.#storage.run(null, () => {})
   }
 

@@ -1,5 +1,6 @@
 /**
- * Resolves variables in settings, as Kafka's `config.providers` do, so that a configuration file need not contain passwords:
+ * Resolves variables in settings, as Kafka's `config.providers` do, so that a configuration file need not contain
+ * passwords:
  *
  *   ${file:/etc/ottla/users.properties:alice}   the value of `alice` in a properties file
  *   ${directory:/run/secrets:alice}             the content of the file `alice` in a directory
@@ -30,7 +31,10 @@ const PROVIDERS = 'config.providers'
 export class ConfigProviders {
   readonly #providers: ReadonlyMap<string, Provider>
 
-  /** `settings` contains `config.providers`, and each provider's settings under that prefix. Throws ProviderSettingsError. */
+  /**
+   * `settings` contains `config.providers`, and each provider's settings under that prefix. Throws
+   * ProviderSettingsError.
+   */
   constructor(settings: ReadonlyMap<string, string>, sources: ProviderSources) {
     const names = listOf(settings.get(PROVIDERS))
     this.#providers = new Map(names.map((name) => [name, providerOf(name, settings, sources)]))
@@ -40,7 +44,10 @@ export class ConfigProviders {
     return [...this.#providers.keys()]
   }
 
-  /** Returns the text with its variables resolved. For each unresolved variable, adds a message that names the setting to `problems`. */
+  /**
+   * Returns the text with its variables resolved. For each unresolved variable, adds a message that names the setting
+   * to `problems`.
+   */
   provided(text: string, { setting, problems }: { readonly setting: string; readonly problems: string[] }): string {
     return text.replace(VARIABLE, (variable, provider: string, path: string | undefined, key: string) => {
       const find = this.#providers.get(provider)

@@ -1,6 +1,6 @@
 /**
- * Counters, gauges and histograms, which the broker's metrics endpoint reads on each scrape. Recording a value does not allocate. Names,
- * labels and units are defined in the broker's `metrics/` folder.
+ * Counters, gauges and histograms, which the broker's metrics endpoint reads on each scrape. Recording a value does not
+ * allocate. Names, labels and units are defined in the broker's `metrics/` folder.
  */
 
 /** A monotonically increasing metric. */
@@ -27,16 +27,24 @@ export class Gauge {
 
 /** With four buckets per power of two, a quantile is overestimated by at most 19 %. */
 const BUCKETS_PER_DOUBLING = 4
-/** The upper bound of the first bucket is 2^-10, about 0.001. For values in milliseconds, that is about one microsecond. */
+/**
+ * The upper bound of the first bucket is 2^-10, about 0.001. For values in milliseconds, that is about one microsecond.
+ */
 const FIRST_EXPONENT = -10
 /** The largest finite bucket bound is 2^40, about a trillion. An overflow bucket counts all larger values. */
 const LAST_EXPONENT = 40
 const BUCKET_COUNT = (LAST_EXPONENT - FIRST_EXPONENT) * BUCKETS_PER_DOUBLING + 2
 
-/** Counts values in logarithmic buckets, which are the same for every histogram. Negative values and NaN are recorded as 0. */
+/**
+ * Counts values in logarithmic buckets, which are the same for every histogram. Negative values and NaN are recorded
+ * as 0.
+ */
 export class Histogram {
   readonly #counts = new Float64Array(BUCKET_COUNT)
-  /** The count, sum and maximum. They are stored in a typed array, because V8 may allocate on each update of a floating-point field. */
+  /**
+   * The count, sum and maximum. They are stored in a typed array, because V8 may allocate on each update of a
+   * floating-point field.
+   */
   readonly #totals = new Float64Array(3)
 
   record(value: number): void {
@@ -59,7 +67,10 @@ export class Histogram {
     return this.#totals[2]!
   }
 
-  /** Returns the quantile given by `share` (0 to 1), rounded up to its bucket's upper bound, or 0 if the histogram is empty. */
+  /**
+   * Returns the quantile given by `share` (0 to 1), rounded up to its bucket's upper bound, or 0 if the histogram is
+   * empty.
+   */
   quantile(share: number): number {
     const wanted = Math.max(1, Math.ceil(this.count * share))
     let seen = 0
@@ -70,7 +81,10 @@ export class Histogram {
     return this.max
   }
 
-  /** Yields the non-empty buckets in ascending order. `end` is the inclusive upper bound, which is Infinity for the last bucket. */
+  /**
+   * Yields the non-empty buckets in ascending order. `end` is the inclusive upper bound, which is Infinity for the last
+   * bucket.
+   */
   *buckets(): Generator<{ end: number; count: number }> {
     for (let bucket = 0; bucket < BUCKET_COUNT; bucket++) {
       const count = this.#counts[bucket]!

@@ -1,6 +1,6 @@
 /**
- * Binary search: returns the first index from `from` (default: 0) for which `holds` is true, or `to` if there is none. `holds` must be true
- * for all later indexes too.
+ * Binary search: returns the first index from `from` (default: 0) for which `holds` is true, or `to` if there is none.
+ * `holds` must be true for all later indexes too.
  */
 export function firstIndex(
   holds: (index: number) => boolean,

@@ -1,10 +1,12 @@
 /**
- * Frees the memory of a buffer immediately, instead of at the next garbage collection. V8 runs a full collection after about every 60 MB of
- * buffer allocations. These collections took up to a third of the broker's CPU time, with a heap of only 15 MB.
+ * Frees the memory of a buffer immediately, instead of at the next garbage collection. V8 runs a full collection after
+ * about every 60 MB of buffer allocations. These collections took up to a third of the broker's CPU time, with a heap
+ * of only 15 MB.
  */
 
 /**
- * Detaches the buffer, so that its length becomes 0. Use this only if nothing else refers to the buffer or to another view of its memory.
+ * Detaches the buffer, so that its length becomes 0. Use this only if nothing else refers to the buffer or to another
+ * view of its memory.
  */
 export function freeBuffer(buffer: Buffer): void {
   const memory = buffer.buffer as ArrayBuffer

@@ -1,6 +1,6 @@
 /**
- * A pool of reusable objects of one kind. It tracks how many objects have been idle for a while, so that memory allocated during a burst is
- * eventually released.
+ * A pool of reusable objects of one kind. It tracks how many objects have been idle for a while, so that memory
+ * allocated during a burst is eventually released.
  */
 export class FreeList<T> {
   readonly #free: T[] = []

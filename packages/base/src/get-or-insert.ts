@@ -1,4 +1,7 @@
-/** Returns the value at `key`, and creates it with `make` if it is missing. Node 22 and 24 lack `Map.prototype.getOrInsertComputed`. */
+/**
+ * Returns the value at `key`, and creates it with `make` if it is missing. Node 22 and 24 lack
+ * `Map.prototype.getOrInsertComputed`.
+ */
 export function getOrInsert<Key, Value extends {}>(map: Map<Key, Value>, key: Key, make: () => Value): Value {
   const known = map.get(key)
   if (known !== undefined) return known

@@ -1,6 +1,6 @@
 /**
- * Parses the JAAS syntax of Kafka's `sasl.jaas.config`: `CLASS required name="value" name2="value2";`. Only the first entry is read. Names
- * and values may be double-quoted, single-quoted or unquoted, with Java's escapes inside quotes.
+ * Parses the JAAS syntax of Kafka's `sasl.jaas.config`: `CLASS required name="value" name2="value2";`. Only the first
+ * entry is read. Names and values may be double-quoted, single-quoted or unquoted, with Java's escapes inside quotes.
  */
 
 export interface JaasEntry {

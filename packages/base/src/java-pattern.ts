@@ -1,6 +1,6 @@
 /**
- * Translates Java regular expressions, which some Kafka settings use, to JavaScript. Constructs without an equivalent are rejected, because
- * JavaScript would interpret them differently and match too few or too many strings.
+ * Translates Java regular expressions, which some Kafka settings use, to JavaScript. Constructs without an equivalent
+ * are rejected, because JavaScript would interpret them differently and match too few or too many strings.
  */
 
 /** Thrown if a pattern is invalid or uses unsupported Java syntax. */
@@ -58,9 +58,9 @@ export function javaPattern(pattern: string, { isWhole = false, flags = '' } = {
 }
 
 /**
- * Expands the group references in a replacement. `found` holds the arguments of a String.replace callback: the match, its groups, the
- * offset, the input and any named groups. As in Java, `$12` may mean `$1` followed by a 2. `unknown` is called for each reference for which
- * Java would throw.
+ * Expands the group references in a replacement. `found` holds the arguments of a String.replace callback: the match,
+ * its groups, the offset, the input and any named groups. As in Java, `$12` may mean `$1` followed by a 2. `unknown` is
+ * called for each reference for which Java would throw.
  */
 export function javaReplacement(
   replacement: string,
@@ -105,7 +105,10 @@ class Translation {
     return source
   }
 
-  /** Translates a character class. In an intersection such as `[a-z&&[^x]]`, JavaScript requires brackets around each operand. */
+  /**
+   * Translates a character class. In an intersection such as `[a-z&&[^x]]`, JavaScript requires brackets around each
+   * operand.
+   */
   #class(): string {
     this.#at++
     const isNegated = this.#skip('^')

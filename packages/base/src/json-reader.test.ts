@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type JsonDialect, readJsonAs } from './json-reader.ts'
 
-/** Returns the value in a notation of its own, or the error. Strings are in `<>`, and `~` marks a truncated object or array. */
+/**
+ * Returns the value in a notation of its own, or the error. Strings are in `<>`, and `~` marks a truncated object or
+ * array.
+ */
 function read(text: string, options: Partial<JsonDialect<string>> = {}): string {
   try {
     return readJsonAs<string>(text, {

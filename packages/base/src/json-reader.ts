@@ -1,13 +1,16 @@
 /**
- * Parses JSON into values that the caller builds. Unlike `JSON.parse`, it preserves the digits of numbers, the order of members and
- * duplicate names. It imports nothing, because the console's pages run it in the browser.
+ * Parses JSON into values that the caller builds. Unlike `JSON.parse`, it preserves the digits of numbers, the order of
+ * members and duplicate names. It imports nothing, because the console's pages run it in the browser.
  */
 
 export interface JsonDialect<Value> {
   readonly depthMax: number
   /** Whether comments are skipped. Default: false. */
   readonly hasComments?: boolean
-  /** Whether the text is truncated. The first item that cannot be read then ends all open objects and arrays. Default: false. */
+  /**
+   * Whether the text is truncated. The first item that cannot be read then ends all open objects and arrays. Default:
+   * false.
+   */
   readonly isCut?: boolean
   object(members: [string, Value][], isCut: boolean): Value
   array(items: Value[], isCut: boolean): Value

@@ -1,4 +1,7 @@
-/** Measures JSON without building its values, so that a caller can reject a text whose values would take too much memory. */
+/**
+ * Measures JSON without building its values, so that a caller can reject a text whose values would take too much
+ * memory.
+ */
 
 export interface JsonShape {
   /** The deepest nesting of arrays and objects. */

@@ -10,8 +10,9 @@ export interface Krb5Login extends KerberosCredentials {
 }
 
 /**
- * `serviceName` is the value of `sasl.kerberos.service.name`. A problem follows the name of the JAAS setting, and quotes nothing of its
- * value, which may contain a password. If both a keytab and the ticket cache are enabled, the keytab is used.
+ * `serviceName` is the value of `sasl.kerberos.service.name`. A problem follows the name of the JAAS setting, and
+ * quotes nothing of its value, which may contain a password. If both a keytab and the ticket cache are enabled, the
+ * keytab is used.
  */
 export function parseKrb5Login(text: string, serviceName?: string | null): Krb5Login | { readonly problem: string } {
   const entry = parseJaas(text)

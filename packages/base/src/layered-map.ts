@@ -1,10 +1,10 @@
 /**
- * A map with cheap modified copies, for immutable state that changes often, such as cluster metadata. With a plain `Map`, changing one
- * topic would copy all topics.
+ * A map with cheap modified copies, for immutable state that changes often, such as cluster metadata. With a plain
+ * `Map`, changing one topic would copy all topics.
  *
- * The large layer is immutable and shared by all copies. The small layer holds later changes. A copy merges the two when the square of
- * the small layer's size exceeds the size of the large layer. So in a map of N entries each change copies about √N entries on average, and
- * two successive versions can be compared by their small layers alone.
+ * The large layer is immutable and shared by all copies. The small layer holds later changes. A copy merges the two
+ * when the square of the small layer's size exceeds the size of the large layer. So in a map of N entries each change
+ * copies about √N entries on average, and two successive versions can be compared by their small layers alone.
  */
 
 /** The tombstone that marks a removed entry in the small layer. */

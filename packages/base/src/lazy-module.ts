@@ -1,6 +1,7 @@
 /**
- * Loads native and large modules lazily. Loading all codecs at startup would cost tens of megabytes and milliseconds, and most processes
- * need few of them. A loader's only state is the loaded module, which never changes, so all brokers of a process can share it.
+ * Loads native and large modules lazily. Loading all codecs at startup would cost tens of megabytes and milliseconds,
+ * and most processes need few of them. A loader's only state is the loaded module, which never changes, so all brokers
+ * of a process can share it.
  */
 import { createRequire } from 'node:module'
 import { fs } from './node-modules.ts'
@@ -44,7 +45,8 @@ export class LazyModule<T> {
     })
     try {
       if (!this.#runsHere()) return missing('this CPU lacks the required instructions')
-      // `require` is created lazily, because an application that is bundled into one file may have no `import.meta.url`.
+      // `require` is created lazily, because an application that is bundled into one file may have no
+      // `import.meta.url`.
       return { module: (process.getBuiltinModule(this.#name) ?? createRequire(import.meta.url)(this.#name)) as T }
     } catch (cause) {
       return missing('reinstall the packages on this system, including optional dependencies', { cause })

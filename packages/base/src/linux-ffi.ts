@@ -13,7 +13,10 @@ export function linuxFfi(): typeof import('node:ffi') {
   return ffi
 }
 
-/** Node warns that the module is experimental when it is loaded. The callers' self-tests cover that risk, so an operator has nothing to do. */
+/**
+ * Node warns that the module is experimental when it is loaded. The callers' self-tests cover that risk, so an operator
+ * has nothing to do.
+ */
 function withoutWarnings<T>(load: () => T): T {
   const { emitWarning } = process
   process.emitWarning = () => {}

@@ -1,8 +1,9 @@
 /**
- * The globals of Node that a test environment such as jsdom removes, or replaces with a browser's. In the built packages, the code and the
- * bundled libraries import them from this file (packages/ottla/build-plugins.ts).
+ * The globals of Node that a test environment such as jsdom removes, or replaces with a browser's. In the built
+ * packages, the code and the bundled libraries import them from this file (packages/ottla/build-plugins.ts).
  *
- * Signals and disposal are shared with the application, so they stay those of its realm, and gain the standard members that they lack.
+ * Signals and disposal are shared with the application, so they stay those of its realm, and gain the standard members
+ * that they lack.
  */
 import { util } from './node-modules.ts'
 import { realTime } from './time/clock.ts'

@@ -13,7 +13,10 @@ export function nodeVersionAdvice(): string {
   return `Ottla needs Node ${NODE_VERSION_MIN} or later, but this is Node ${process.versions.node}`
 }
 
-/** Throws NodeVersionError on Node 21 and earlier. It tests features, because Bun and Deno report older versions than they implement. */
+/**
+ * Throws NodeVersionError on Node 21 and earlier. It tests features, because Bun and Deno report older versions than
+ * they implement.
+ */
 export function checkNodeVersion(): void {
   if (!Promise.withResolvers || !Map.groupBy || !('Iterator' in globalThis))
     throw new NodeVersionError(nodeVersionAdvice())

@@ -1,6 +1,6 @@
 /**
- * Lets several callers wait for the same event. `notifyAll` wakes all of them. A caller that stops waiting retains no memory, whereas a
- * callback on a shared promise would be retained until that promise settles.
+ * Lets several callers wait for the same event. `notifyAll` wakes all of them. A caller that stops waiting retains no
+ * memory, whereas a callback on a shared promise would be retained until that promise settles.
  */
 import { type Deferred, deferred } from './deferred.ts'
 

@@ -1,6 +1,7 @@
 /**
- * A set of offsets, stored as consecutive runs. A run takes about two bytes, regardless of its length, so millions of scattered offsets fit
- * into a few megabytes. Runs are packed in immutable blocks; an operation unpacks only the blocks that it touches. It performs no I/O.
+ * A set of offsets, stored as consecutive runs. A run takes about two bytes, regardless of its length, so millions of
+ * scattered offsets fit into a few megabytes. Runs are packed in immutable blocks; an operation unpacks only the blocks
+ * that it touches. It performs no I/O.
  *
  * The encoding is a sequence of blocks in ascending order. All numbers are packed (packed-numbers.ts):
  *
@@ -131,8 +132,8 @@ export class OffsetSet {
   }
 
   /**
-   * Encodes the blocks that end at or after `from`, up to `bytesMax` bytes but at least one block. `next` is the value of `from` for the
-   * following call, or null if all blocks are encoded.
+   * Encodes the blocks that end at or after `from`, up to `bytesMax` bytes but at least one block. `next` is the value
+   * of `from` for the following call, or null if all blocks are encoded.
    */
   encode({ from = 0, bytesMax = Infinity } = {}): { readonly bytes: Buffer; readonly next: number | null } {
     const parts: Uint8Array[] = []

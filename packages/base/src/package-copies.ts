@@ -1,6 +1,6 @@
 /**
- * Lets `instanceof` recognize the objects of another copy of this package. A process has two copies if a bundler such as that of Next.js
- * includes one in each route, or if two dependencies need different versions.
+ * Lets `instanceof` recognize the objects of another copy of this package. A process has two copies if a bundler such
+ * as that of Next.js includes one in each route, or if two dependencies need different versions.
  */
 
 const COPY = Symbol.for('ottla.copy')

@@ -1,6 +1,6 @@
 /**
- * Encodes lists of non-negative safe integers as unsigned LEB128, which is compact for data that consists mostly of small deltas. It has no
- * side effects.
+ * Encodes lists of non-negative safe integers as unsigned LEB128, which is compact for data that consists mostly of
+ * small deltas. It has no side effects.
  */
 
 const [DIGIT, MORE] = [128, 0x80]

@@ -1,6 +1,6 @@
 /**
- * Makes untrusted strings safe to display. Names of topics, groups and clients may contain any character and be up to 32,767 bytes long.
- * Also formats sizes for messages.
+ * Makes untrusted strings safe to display. Names of topics, groups and clients may contain any character and be up to
+ * 32,767 bytes long. Also formats sizes for messages.
  */
 
 /** Characters that move the cursor, change colours or reverse the direction of text. */

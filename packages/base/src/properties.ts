@@ -1,7 +1,8 @@
 /**
- * Parses the subset of Java's properties format that configuration files use. A line has the form `key=value`, `key: value` or `key value`.
- * Comments start with # or !, and a trailing backslash continues a line. The escapes are \t, \n, \r, \f, \uXXXX, and \ before any other
- * character. If a key is repeated, its last value wins. A byte order mark is skipped.
+ * Parses the subset of Java's properties format that configuration files use. A line has the form `key=value`,
+ * `key: value` or `key value`. Comments start with # or !, and a trailing backslash continues a line. The escapes are
+ * \t, \n, \r, \f, \uXXXX, and \ before any other character. If a key is repeated, its last value wins. A byte order
+ * mark is skipped.
  */
 export interface Property {
   readonly key: string

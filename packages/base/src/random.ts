@@ -1,4 +1,6 @@
-/** The only source of random numbers. `seededRandom` gives tests and the simulator the same numbers for the same seed. */
+/**
+ * The only source of random numbers. `seededRandom` gives tests and the simulator the same numbers for the same seed.
+ */
 import { randomFillSync } from 'node:crypto'
 import { assert } from './assert.ts'
 
@@ -10,12 +12,15 @@ export interface Random {
   bytes(size: number): Buffer
 }
 
-/** The largest bound that `below` accepts. It scales a 53-bit float, so up to this bound the bias is less than 1 in 2^21. */
+/**
+ * The largest bound that `below` accepts. It scales a 53-bit float, so up to this bound the bias is less than 1 in
+ * 2^21.
+ */
 const BELOW_MAX = 2 ** 32
 
 /**
- * A version 4 UUID in Kafka's text form. It never starts with '-', because Kafka's tools would parse it as an option. Kafka
- * reserves the ids 0 and 1, which are not version 4 UUIDs.
+ * A version 4 UUID in Kafka's text form. It never starts with '-', because Kafka's tools would parse it as an option.
+ * Kafka reserves the ids 0 and 1, which are not version 4 UUIDs.
  */
 export function randomUuid(random: Random): string {
   for (;;) {

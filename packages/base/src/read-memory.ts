@@ -1,9 +1,9 @@
 /**
  * Allocates large buffers into which the kernel copies data from sockets and files.
  *
- * A large Node Buffer starts 16 bytes after a page boundary. The kernel's data often starts at a page boundary, as does each 4 KB of a
- * file. With this relative alignment, a 2021 AMD EPYC copies at a third of its normal speed or less. So these buffers start further into
- * the page.
+ * A large Node Buffer starts 16 bytes after a page boundary. The kernel's data often starts at a page boundary, as does
+ * each 4 KB of a file. With this relative alignment, a 2021 AMD EPYC copies at a third of its normal speed or less. So
+ * these buffers start further into the page.
  */
 
 /** The padding before the buffer. Any size from 32 bytes to almost a page works equally well. */

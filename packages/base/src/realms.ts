@@ -1,6 +1,6 @@
 /**
- * Recognizes built-in objects of any realm, which `instanceof` cannot. Jest and jsdom give the application its own `Error` and `Uint8Array`,
- * while Node's errors and every Buffer keep the classes of the main realm.
+ * Recognizes built-in objects of any realm, which `instanceof` cannot. Jest and jsdom give the application its own
+ * `Error` and `Uint8Array`, while Node's errors and every Buffer keep the classes of the main realm.
  */
 import { util } from './node-modules.ts'
 

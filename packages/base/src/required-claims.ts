@@ -6,7 +6,10 @@ export type RequiredClaims = ReadonlyMap<string, readonly string[]>
 
 export const REQUIRED_CLAIMS_SYNTAX = 'NAME=VALUE, separated by commas, such as hd=example.com'
 
-/** A name that is repeated has several accepted values. Returns null if the text is invalid, as it is with an empty value. */
+/**
+ * A name that is repeated has several accepted values. Returns null if the text is invalid, as it is with an empty
+ * value.
+ */
 export function parseRequiredClaims(text: string): RequiredClaims | null {
   const required = new Map<string, string[]>()
   for (const item of text.split(',')) {

@@ -1,6 +1,7 @@
 /**
- * A limit on the sum of many parts, such as the partitions of a broker. The parts keep no common count, which each of their exits would
- * have to correct. Instead the sum is computed when it is needed, at most once a second, so it may exceed the limit by a second's growth.
+ * A limit on the sum of many parts, such as the partitions of a broker. The parts keep no common count, which each of
+ * their exits would have to correct. Instead the sum is computed when it is needed, at most once a second, so it may
+ * exceed the limit by a second's growth.
  */
 import type { LimitUse } from './counters.ts'
 

@@ -1,4 +1,7 @@
-/** Decodes text files. Editors, Windows and spreadsheets save files with or without a byte order mark, in UTF-8, UTF-16 or a code page. */
+/**
+ * Decodes text files. Editors, Windows and spreadsheets save files with or without a byte order mark, in UTF-8, UTF-16
+ * or a code page.
+ */
 import { isUtf8 } from 'node:buffer'
 
 const NEWLINE = 10
@@ -11,7 +14,9 @@ export interface DecodedText {
   readonly encoding: MarkedEncoding | 'windows-1252'
 }
 
-/** Returns the encoding that the byte order mark at the start of a file indicates, or null if the file has no such mark. */
+/**
+ * Returns the encoding that the byte order mark at the start of a file indicates, or null if the file has no such mark.
+ */
 export function markedEncoding(start: Uint8Array): MarkedEncoding | null {
   if (start[0] === 0xef && start[1] === 0xbb && start[2] === 0xbf) return 'utf-8'
   if (start[0] === 0xff && start[1] === 0xfe) return 'utf-16le'
@@ -19,8 +24,8 @@ export function markedEncoding(start: Uint8Array): MarkedEncoding | null {
 }
 
 /**
- * Like `markedEncoding`, but also detects UTF-16 without a byte order mark if the first character is ASCII, because one of its two bytes is
- * then zero.
+ * Like `markedEncoding`, but also detects UTF-16 without a byte order mark if the first character is ASCII, because one
+ * of its two bytes is then zero.
  */
 export function textEncoding(start: Uint8Array): MarkedEncoding | null {
   const marked = markedEncoding(start)
@@ -29,9 +34,9 @@ export function textEncoding(start: Uint8Array): MarkedEncoding | null {
 }
 
 /**
- * Decodes a whole file. In a file without a byte order mark, each line that is not valid UTF-8 is read as Windows-1252, a superset of
- * Latin-1, the encoding of Java's properties files. The other lines are still read as UTF-8. So an old comment in another encoding does not
- * corrupt a path in the same file.
+ * Decodes a whole file. In a file without a byte order mark, each line that is not valid UTF-8 is read as Windows-1252,
+ * a superset of Latin-1, the encoding of Java's properties files. The other lines are still read as UTF-8. So an old
+ * comment in another encoding does not corrupt a path in the same file.
  */
 export function decodeText(bytes: Uint8Array): DecodedText {
   const marked = textEncoding(bytes) ?? 'utf-8'

@@ -1,9 +1,9 @@
 /**
- * Caps the disk of some processes like a rented volume, with a cgroup that the bench creates. It needs root, and Linux's io controller in
- * either version of cgroups.
+ * Caps the disk of some processes like a rented volume, with a cgroup that the bench creates. It needs root, and
+ * Linux's io controller in either version of cgroups.
  *
- * Version 1 does not cap the kernel's own writeback. So the rows write their files back from inside the cgroup (`flush`), and count the
- * bytes on the whole device.
+ * Version 1 does not cap the kernel's own writeback. So the rows write their files back from inside the cgroup
+ * (`flush`), and count the bytes on the whole device.
  */
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -100,7 +100,10 @@ function diskOf(directory: string): string {
   return existsSync(join(device, 'partition')) ? dirname(device) : device
 }
 
-/** Returns MAJOR:MINOR. Linux keeps 12 bits of the major number between the low 8 and the high 12 bits of the minor number. */
+/**
+ * Returns MAJOR:MINOR. Linux keeps 12 bits of the major number between the low 8 and the high 12 bits of the minor
+ * number.
+ */
 export function deviceNumberOf(dev: bigint): string {
   return `${(dev >> 8n) & 0xfffn}:${(dev & 0xffn) | ((dev >> 12n) & 0xfff00n)}`
 }

@@ -33,7 +33,10 @@ export async function runCommand(file: string, argv: Argv, options: CommandOptio
   }
 }
 
-/** Runs a load generator, and resolves with the JSON in its last output line, which contains numbers and objects of numbers. */
+/**
+ * Runs a load generator, and resolves with the JSON in its last output line, which contains numbers and objects of
+ * numbers.
+ */
 export async function runGenerator(file: string, argv: Argv, options: CommandOptions): Promise<GeneratorResult> {
   const output = await runCommand(file, argv, options)
   return parseResult(file, output.trimEnd().split('\n').at(-1) ?? '')
@@ -50,7 +53,10 @@ export function parseResult(file: string, line: string): GeneratorResult {
 
 export type GeneratorResult = { readonly [name: string]: number | { readonly [name: string]: number } }
 
-/** Returns a required number from the generator's result. `name` can be a dot-separated path to a nested field, one level deep. */
+/**
+ * Returns a required number from the generator's result. `name` can be a dot-separated path to a nested field, one
+ * level deep.
+ */
 export function numberOf(result: GeneratorResult, name: string): number {
   const [outer = '', inner] = name.split('.')
   const found = result[outer]

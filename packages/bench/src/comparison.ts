@@ -6,7 +6,9 @@ export function isRate(metric: string): boolean {
   return metric.endsWith('/s')
 }
 
-/** Returns the median of the rounds, or their maximum for a metric named `longest …`; null if no round has the metric. */
+/**
+ * Returns the median of the rounds, or their maximum for a metric named `longest …`; null if no round has the metric.
+ */
 export function figureOf(entry: Entry | undefined, metric: string): number | null {
   const values = entry?.samples.flatMap((sample) => sample[metric] ?? []) ?? []
   if (values.length === 0) return null
@@ -14,8 +16,8 @@ export function figureOf(entry: Entry | undefined, metric: string): number | nul
 }
 
 /**
- * Summarizes the ratios within each round, which hold even if the speed of the machine varies between rounds. Above 1, `ours` is better.
- * Returns null if no round has a ratio.
+ * Summarizes the ratios within each round, which hold even if the speed of the machine varies between rounds. Above 1,
+ * `ours` is better. Returns null if no round has a ratio.
  */
 export function ratioOf(metric: string, { ours, theirs }: { ours: Entry; theirs: Entry | undefined }): Summary | null {
   const ratios = ours.samples.map((sample, round) => {
@@ -27,8 +29,8 @@ export function ratioOf(metric: string, { ours, theirs }: { ours: Entry; theirs:
 }
 
 /**
- * Whether a figure says more about the load generator than about the server: a rate if the generator needed more CPU time than the server,
- * and a p99 if the generator itself was late by more than half of it.
+ * Whether a figure says more about the load generator than about the server: a rate if the generator needed more CPU
+ * time than the server, and a p99 if the generator itself was late by more than half of it.
  */
 export function isGeneratorBound(entry: Entry, metric: string): boolean {
   if (isRate(metric)) return (figureOf(entry, GENERATOR) ?? 0) > 1

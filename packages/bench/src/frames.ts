@@ -1,8 +1,9 @@
 /**
- * Builds the requests for the raw load generators, and finds the positions of the fields that the generators modify or read.
+ * Builds the requests for the raw load generators, and finds the positions of the fields that the generators modify or
+ * read.
  *
- * A position is found by encoding a message twice, with 0 and with 1 in the field. The only byte that differs is the last
- * byte of the field.
+ * A position is found by encoding a message twice, with 0 and with 1 in the field. The only byte that differs is the
+ * last byte of the field.
  */
 import { assert } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
@@ -30,7 +31,10 @@ export interface ProduceFrameOptions {
   readonly timestampMs: number
 }
 
-/** The latest API versions that identify topics by name, and whose responses have fixed positions for all fields before the records. */
+/**
+ * The latest API versions that identify topics by name, and whose responses have fixed positions for all fields before
+ * the records.
+ */
 const PRODUCE_VERSION = 8
 const FETCH_VERSION = 11
 const REQUEST_TIMEOUT_MS = 30_000
@@ -110,7 +114,10 @@ function encodeFetch(topic: string, fetchOffset: number): Buffer {
   return Buffer.concat(encodeRequest(Fetch, FETCH_VERSION, { correlationId: 0, clientId: 'bench' }, request))
 }
 
-/** Encodes a Fetch response without records and without aborted transactions, which read_uncommitted consumers never receive. */
+/**
+ * Encodes a Fetch response without records and without aborted transactions, which read_uncommitted consumers never
+ * receive.
+ */
 function encodeFetched(topic: string, errorCode: number): Buffer {
   const partition = {
     partitionIndex: 0,

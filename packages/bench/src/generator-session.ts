@@ -45,7 +45,9 @@ export class GeneratorSession implements AsyncDisposable {
     return this.#greeting
   }
 
-  /** Writes a line to the load generator's standard input, and resolves with its next line. Rejects with CommandError. */
+  /**
+   * Writes a line to the load generator's standard input, and resolves with its next line. Rejects with CommandError.
+   */
   async request(line: string): Promise<string> {
     this.#child.stdin.write(`${line}\n`)
     return await this.#nextLine()

@@ -17,7 +17,9 @@ const LOAD = { partitions: 2, records: 10, valueBytes: 1000, connections: 3, req
 const RDKAFKA = 'librdkafka/rdkafka.h'
 const OPENSSL = 'openssl/ssl.h'
 
-/** Skips the test without a compiler or the header. CI must have them, except OpenSSL's, which the tests do not install. */
+/**
+ * Skips the test without a compiler or the header. CI must have them, except OpenSSL's, which the tests do not install.
+ */
 function lacks(context: TestContext, header = 'stdio.h'): boolean {
   if (existsSync('/usr/bin/cc') && existsSync(`/usr/include/${header}`)) return false
   assert.ok(process.env['CI'] !== 'true' || header === OPENSSL, `cc or ${header} is missing`)

@@ -1,6 +1,6 @@
 /**
- * Stops the benchmark after Ctrl-C: it kills the running commands and starts no new ones. The run then unwinds, which stops the brokers and
- * removes their data.
+ * Stops the benchmark after Ctrl-C: it kills the running commands and starts no new ones. The run then unwinds, which
+ * stops the brokers and removes their data.
  */
 import { onTerminationSignal, SIGNAL_EXIT_CODES, type TerminationSignal } from '@ottla/base/process'
 import { systemTimers } from '@ottla/base/time'

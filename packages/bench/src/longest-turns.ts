@@ -1,8 +1,10 @@
 /**
- * Prints how long each API blocks the event loop when one request lists a very large number of entities. Measures each array field of the
- * request once, on a new in-memory broker. It measures CPU time, so other load on the machine does not affect the results.
+ * Prints how long each API blocks the event loop when one request lists a very large number of entities. Measures each
+ * array field of the request once, on a new in-memory broker. It measures CPU time, so other load on the machine does
+ * not affect the results.
  *
- * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` sends the requests without any permission.
+ * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` sends the requests without any
+ * permission.
  */
 
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'

@@ -25,8 +25,8 @@ export function describeMachine(disk: Disk, dataDirectory: string): Machine {
 }
 
 /**
- * Returns the type and device of the mount that contains the path. This is the mount with the longest matching directory, or the last
- * listed if several share that mount point.
+ * Returns the type and device of the mount that contains the path. This is the mount with the longest matching
+ * directory, or the last listed if several share that mount point.
  */
 export function fileSystemOf(mounts: string, path: string): string {
   let found = { directory: '', text: 'unknown' }

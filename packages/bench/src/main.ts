@@ -1,6 +1,6 @@
 /**
- * The entry point of `npm run bench`. Exit codes: 0 all rows ran, 1 a contender failed, the soak lacked some background work or the drill
- * missed a requirement, 2 invalid arguments, 130 interrupted by Ctrl-C.
+ * The entry point of `npm run bench`. Exit codes: 0 all rows ran, 1 a contender failed, the soak lacked some background
+ * work or the drill missed a requirement, 2 invalid arguments, 130 interrupted by Ctrl-C.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs'

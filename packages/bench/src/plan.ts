@@ -29,7 +29,10 @@ export interface Selection {
   readonly without: RegExp | null
 }
 
-/** The rows on the shared brokers come first, because the other rows would give the machine time to reclaim their idle memory. */
+/**
+ * The rows on the shared brokers come first, because the other rows would give the machine time to reclaim their idle
+ * memory.
+ */
 const GROUPS = [
   writeRows,
   readRows,

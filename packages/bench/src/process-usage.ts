@@ -34,7 +34,10 @@ export function threadTimes(pids: readonly number[]): ThreadTimes {
   return threads
 }
 
-/** Returns the CPU seconds between two readings. `compilers` is null without such threads. A thread that has exited is not counted. */
+/**
+ * Returns the CPU seconds between two readings. `compilers` is null without such threads. A thread that has exited is
+ * not counted.
+ */
 export function spentBetween(before: ThreadTimes, after: ThreadTimes): { work: number; compilers: number | null } {
   let work = 0
   let compilers: number | null = null
@@ -46,7 +49,9 @@ export function spentBetween(before: ThreadTimes, after: ThreadTimes): { work: n
   return { work, compilers }
 }
 
-/** Returns the CPU seconds of a process, including its exited threads, and those of the children that it has waited for. */
+/**
+ * Returns the CPU seconds of a process, including its exited threads, and those of the children that it has waited for.
+ */
 export function processSeconds(pid: number): { own: number; children: number } {
   return parseStat(readFileSync(`/proc/${pid}/stat`, 'utf8'))
 }

@@ -1,9 +1,9 @@
 /**
  * Waits until a disk has recovered from earlier work, before a round that measures latency.
  *
- * Deleting the previous round's topic frees blocks and memory. A virtual machine returns both to its host seconds later, and its disk may
- * stand still meanwhile: 600 MB of freed memory have stalled a plain fsync for 120 ms. That would count against the next round, and only
- * against a broker that waits for the disk.
+ * Deleting the previous round's topic frees blocks and memory. A virtual machine returns both to its host seconds
+ * later, and its disk may stand still meanwhile: 600 MB of freed memory have stalled a plain fsync for 120 ms. That
+ * would count against the next round, and only against a broker that waits for the disk.
  */
 import { open } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
@@ -17,7 +17,10 @@ const PROBE_INTERVAL_MS = 5
 /** A disk that always stalls is measured as it is. */
 const WAIT_MS_MAX = 15_000
 
-/** Resolves once `probe`, which returns the duration of one fsync, has met no stall for a while. Returns false if it gave up. */
+/**
+ * Resolves once `probe`, which returns the duration of one fsync, has met no stall for a while. Returns false if it
+ * gave up.
+ */
 export async function awaitQuiet(probe: () => Promise<number>, nowMs: () => number): Promise<boolean> {
   const startMs = nowMs()
   let quietSinceMs = startMs

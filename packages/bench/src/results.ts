@@ -1,4 +1,7 @@
-/** The file of samples. Each run adds its rows to it, in place of their earlier samples, and the pages are rendered from it. */
+/**
+ * The file of samples. Each run adds its rows to it, in place of their earlier samples, and the pages are rendered from
+ * it.
+ */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { UsageError } from './arguments.ts'
 import type { DrillRun } from './drill/drill.ts'
@@ -32,7 +35,10 @@ export function readResults(path: string): Results {
   }
 }
 
-/** Returns the results to which a run adds. Throws UsageError if they have another setup, because a page describes one machine. */
+/**
+ * Returns the results to which a run adds. Throws UsageError if they have another setup, because a page describes one
+ * machine.
+ */
 export function continueResults(path: string, setup: Setup): Results {
   if (!existsSync(path)) return { ...setup, versions: {}, warmUps: {}, rows: {} }
   const saved = readResults(path)

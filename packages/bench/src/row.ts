@@ -1,11 +1,15 @@
 /** The types of the benchmark harness. A row is one workload, which several contenders run in alternating rounds. */
 
 /**
- * The figures of one round, by metric. A metric's name ends with its unit. More is better for a rate (`…/s`), and less for everything else.
+ * The figures of one round, by metric. A metric's name ends with its unit. More is better for a rate (`…/s`), and less
+ * for everything else.
  */
 export type Sample = Readonly<Record<string, number>>
 
-/** The CPU time of a JVM's compiler threads, as a share of the process's. A broker without such threads lacks this metric. */
+/**
+ * The CPU time of a JVM's compiler threads, as a share of the process's. A broker without such threads lacks this
+ * metric.
+ */
 export const COMPILERS = 'compilers %'
 /** The CPU time of the load generator, as a multiple of the server's. */
 export const GENERATOR = 'generator ÷ server'
@@ -32,7 +36,10 @@ export interface Contender {
   open(stack: AsyncDisposableStack): Promise<Round>
 }
 
-/** Which rounds are not counted: none, those until a JVM has compiled this workload, or also those until the CPU time is flat. */
+/**
+ * Which rounds are not counted: none, those until a JVM has compiled this workload, or also those until the CPU time is
+ * flat.
+ */
 export type WarmUp = 'none' | 'compiled' | 'flat'
 
 export interface Row {

@@ -1,6 +1,6 @@
 /**
- * Measures a row. Each round runs every contender once, and the order is reversed each time, so that a temporary slowdown of the machine
- * affects all of them equally. A contender that fails leaves the row, and the others continue.
+ * Measures a row. Each round runs every contender once, and the order is reversed each time, so that a temporary
+ * slowdown of the machine affects all of them equally. A contender that fails leaves the row, and the others continue.
  */
 import type { Contender, Entry, Round, Row } from './row.ts'
 import { sampleText } from './tables.ts'

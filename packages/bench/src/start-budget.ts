@@ -1,7 +1,7 @@
 /**
  * Measures a broker's startup cost per module. One process records which modules are imported at startup. A second
- * process imports them one at a time, dependencies first. The total is slightly higher than the cost of a real startup, which loads many
- * modules at once.
+ * process imports them one at a time, dependencies first. The total is slightly higher than the cost of a real startup,
+ * which loads many modules at once.
  *
  * Modules are Ottla's own files, Node's modules, and packages. Everything that a package imports counts as part of the
  * package.
@@ -16,7 +16,9 @@ export interface ModuleCost {
   /** The name in the report: `storage/segment/segment.ts`, `node:sqlite`, or `Broker.start` for the start itself. */
   readonly name: string
   readonly ms: number
-  /** The growth of the process's memory. Memory grows in pages and heap increments, so small values are not significant. */
+  /**
+   * The growth of the process's memory. Memory grows in pages and heap increments, so small values are not significant.
+   */
   readonly bytes: number
 }
 
@@ -56,7 +58,8 @@ interface RawCosts {
 }
 
 /**
- * Returns all modules that Ottla's files import, each after its own imports. An import cycle is broken at the first module that is visited.
+ * Returns all modules that Ottla's files import, each after its own imports. An import cycle is broken at the first
+ * module that is visited.
  */
 export function loadOrder(imports: readonly Import[]): string[] {
   const targets = new Map<string, string[]>()

@@ -1,4 +1,7 @@
-/** Repeats a workload until a server is warm: its CPU time for a unit has stopped falling, and its compilers are nearly idle. */
+/**
+ * Repeats a workload until a server is warm: its CPU time for a unit has stopped falling, and its compilers are nearly
+ * idle.
+ */
 import { COMPILERS, type Round, type Sample, type WarmUp } from './row.ts'
 
 export interface Warmed {

@@ -109,7 +109,9 @@ export class Workbench implements AsyncDisposable {
     }
   }
 
-  /** Writes all dirty pages of the directory's file system, whose writeback would otherwise slow down the next round. */
+  /**
+   * Writes all dirty pages of the directory's file system, whose writeback would otherwise slow down the next round.
+   */
   async sync(): Promise<void> {
     await runCommand('sync', ['-f', this.directory], { timeoutMs: RUN_MS_MAX })
   }
@@ -125,7 +127,10 @@ export class Workbench implements AsyncDisposable {
     return await GeneratorSession.start(await this.program('warm-pages'), ['-n', Math.ceil(bytes)])
   }
 
-  /** Runs a load, and returns its rate and the CPU time of the server's processes for a unit, without that of a JVM's compilers. */
+  /**
+   * Runs a load, and returns its rate and the CPU time of the server's processes for a unit, without that of a JVM's
+   * compilers.
+   */
   async meter(pids: readonly number[], load: () => Promise<Work>): Promise<Sample> {
     const [threads, generator, startMs] = [threadTimes(pids), this.#generatorSeconds(), systemClock.monotonicMs()]
     const done = await load()

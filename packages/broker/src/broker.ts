@@ -1,6 +1,6 @@
 /**
- * The broker's public interface for applications and the command line. `Broker.start` is the whole API for embedding a broker, on disk or
- * in memory inside a test process. `lifecycle/startup.ts` defines the startup order.
+ * The broker's public interface for applications and the command line. `Broker.start` is the whole API for embedding a
+ * broker, on disk or in memory inside a test process. `lifecycle/startup.ts` defines the startup order.
  */
 
 import type { BrokerConfig, IgnoredKey } from '@ottla/config'
@@ -21,7 +21,10 @@ import {
 
 export type { BrokerPorts, StartOptions }
 
-/** A broker in this process. As exported by `ottla/broker`, it also serves the schema registry and the HTTP gateway on its listeners. */
+/**
+ * A broker in this process. As exported by `ottla/broker`, it also serves the schema registry and the HTTP gateway on
+ * its listeners.
+ */
 export class Broker implements AsyncDisposable {
   readonly #runs: BrokerRuns
   #dependent: AsyncDisposable | null = null
@@ -29,9 +32,10 @@ export class Broker implements AsyncDisposable {
   readonly ignoredSettings: readonly IgnoredKey[]
 
   /**
-   * Starts a broker and resolves when it serves requests. Rejects with ConfigError, LogDirectoryError, NetworkError, DiskError,
-   * StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. Each message says what to do. A failed start leaves nothing
-   * running. If the cluster is on hold, the promise stays pending until `ottla cluster recover` has run.
+   * Starts a broker and resolves when it serves requests. Rejects with ConfigError, LogDirectoryError, NetworkError,
+   * DiskError, StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. Each message says what to do. A
+   * failed start leaves nothing running. If the cluster is on hold, the promise stays pending until
+   * `ottla cluster recover` has run.
    */
   static async start(options: StartOptions = {}): Promise<Broker> {
     const { signal } = options
@@ -88,8 +92,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * For tests and the simulator: asserts the invariants of the metadata and the coordinators between two turns of the event loop. The logs
-   * of `partitions` have their own `verify`.
+   * For tests and the simulator: asserts the invariants of the metadata and the coordinators between two turns of the
+   * event loop. The logs of `partitions` have their own `verify`.
    * @internal
    */
   verify(): void {
@@ -101,15 +105,18 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Signs a principal, so that an in-process service can connect on behalf of that principal. Returns null until the broker has
-   * registered. @internal
+   * Signs a principal, so that an in-process service can connect on behalf of that principal. Returns null until the
+   * broker has registered. @internal
    */
   signPrincipal(caller: ForwardedPrincipal): Buffer | null {
     const { current, brokerId } = this.#serving
     return signPrincipal(current.image, brokerId, caller)
   }
 
-  /** The audit trail, for the services of this process. Null without `audit.enable`, and while the cluster is on hold. @internal */
+  /**
+   * The audit trail, for the services of this process. Null without `audit.enable`, and while the cluster is on
+   * hold. @internal
+   */
   get auditTrail(): ServiceTrail | null {
     return this.#serving.audit?.trail ?? null
   }
@@ -125,7 +132,10 @@ export class Broker implements AsyncDisposable {
     return this.#serving.requests
   }
 
-  /** Registers a client to be disposed before this broker stops, because the client's open requests would delay the shutdown. @internal */
+  /**
+   * Registers a client to be disposed before this broker stops, because the client's open requests would delay the
+   * shutdown. @internal
+   */
   stopAfter(dependent: AsyncDisposable): void {
     this.#dependent = dependent
   }

@@ -1,6 +1,6 @@
 /**
- * The resources shared by the brokers on one machine (`ottla start --brokers 3`), whether they run in one process or in several: their
- * options, their data directory and their metadata store.
+ * The resources shared by the brokers on one machine (`ottla start --brokers 3`), whether they run in one process or in
+ * several: their options, their data directory and their metadata store.
  *
  *   <data>/metadata.sqlite   the metadata store
  *   <data>/broker-1 …        the log directory of each broker
@@ -28,8 +28,8 @@ const DEFAULT_PORT = 9092
 const DEFAULT_HOST = '127.0.0.1'
 const DEFAULT_DIRECTORY = './data'
 /**
- * Settings that differ for each broker. `settings` must not contain them. Values in a configuration file are overridden, because the file
- * may have been written for a single broker.
+ * Settings that differ for each broker. `settings` must not contain them. Values in a configuration file are
+ * overridden, because the file may have been written for a single broker.
  */
 const PER_BROKER_SETTINGS = ['log.dir', 'log.dirs']
 const IDS = ['node.id', 'broker.id']
@@ -58,7 +58,10 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
   if (problem !== null) throw new ConfigError([problem])
 }
 
-/** Whether the brokers share etcd or PostgreSQL with the brokers of other machines. Otherwise they have their own metadata store. */
+/**
+ * Whether the brokers share etcd or PostgreSQL with the brokers of other machines. Otherwise they have their own
+ * metadata store.
+ */
 export function hasExternalStore(options: StartOptions): boolean {
   const { config } = configFor(optionsOfBroker(options, 1))
   return parseMetadataStore(config.text('metadata.store')!).type !== 'embedded'
@@ -72,7 +75,8 @@ export async function openSharedStore(options: StartOptions, stack: AsyncDisposa
 }
 
 /**
- * Locks the shared data directory until `stack` is disposed. Throws LogDirectoryError if the directory holds the data of a single broker.
+ * Locks the shared data directory until `stack` is disposed. Throws LogDirectoryError if the directory holds the data
+ * of a single broker.
  */
 export function lockSharedDirectory(options: StartOptions, stack: AsyncDisposableStack): void {
   if (options.storage === 'memory') return
@@ -91,8 +95,9 @@ export function isFormatted(options: StartOptions): boolean {
 }
 
 /**
- * Shortens the leader rebalance interval. When brokers shut down together, the last one ends up as the leader of all partitions. With
- * Kafka's default interval, that broker would remain their leader for the first five minutes after the next start.
+ * Shortens the leader rebalance interval. When brokers shut down together, the last one ends up as the leader of all
+ * partitions. With Kafka's default interval, that broker would remain their leader for the first five minutes after the
+ * next start.
  */
 export function withFastLeaderRebalance<Options extends StartOptions>(options: Options): Options {
   if (configFor(options).config.isSet(BALANCE_INTERVAL)) return options
@@ -100,8 +105,8 @@ export function withFastLeaderRebalance<Options extends StartOptions>(options: O
 }
 
 /**
- * Applies the listeners of a configuration file as if they were in `settings`, unless an address is specified. Intended for long-running
- * brokers.
+ * Applies the listeners of a configuration file as if they were in `settings`, unless an address is specified. Intended
+ * for long-running brokers.
  */
 export function withListenersOfFiles<Options extends StartOptions>(options: Options): Options {
   const { config } = configFor(options)
@@ -110,8 +115,8 @@ export function withListenersOfFiles<Options extends StartOptions>(options: Opti
 }
 
 /**
- * Returns the number of brokers to start: one per core, but no fewer than the number of brokers with existing data, because that data would
- * otherwise be unreadable.
+ * Returns the number of brokers to start: one per core, but no fewer than the number of brokers with existing data,
+ * because that data would otherwise be unreadable.
  */
 export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }: StartOptions, disk: Disk): number {
   let brokers = Math.min(cores, BROKERS_MAX)
@@ -120,8 +125,9 @@ export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }:
 }
 
 /**
- * The options of a broker in a cluster with an external store, where node ids must be unique across machines. A specified node id applies to the first
- * broker, and the others use the following ids. Otherwise each broker claims a free id and stores it in its directory.
+ * The options of a broker in a cluster with an external store, where node ids must be unique across machines. A
+ * specified node id applies to the first broker, and the others use the following ids. Otherwise each broker claims a
+ * free id and stores it in its directory.
  */
 export function optionsWithExternalStore(options: StartOptions, id: number): StartOptions {
   const { config } = configFor(options)
@@ -130,7 +136,9 @@ export function optionsWithExternalStore(options: StartOptions, id: number): Sta
   return optionsAt(options, id, ids)
 }
 
-/** Returns the node ids that `optionsWithExternalStore` specifies for brokers without data, by the number of the broker. */
+/**
+ * Returns the node ids that `optionsWithExternalStore` specifies for brokers without data, by the number of the broker.
+ */
 export function newNodeIdsOf(options: LocalClusterOptions): Map<number, number> {
   const { brokers, dataDirectory = DEFAULT_DIRECTORY } = options
   const { config } = configFor(options)
@@ -145,7 +153,10 @@ export function optionsOfBroker(options: StartOptions, id: number): StartOptions
   return optionsAt(options, id, { 'node.id': String(id), 'broker.id': String(id) })
 }
 
-/** Returns the initial topics for one of several brokers that start together. The last one creates them, once all are live. */
+/**
+ * Returns the initial topics for one of several brokers that start together. The last one creates them, once all are
+ * live.
+ */
 export function initialTopicsOf(
   { initialTopics }: StartOptions,
   { isLast, brokers }: { readonly isLast: boolean; readonly brokers: number },
@@ -167,9 +178,9 @@ function optionsAt(options: StartOptions, id: number, ids: StartOptions['setting
 }
 
 /**
- * Returns the configured listeners, each moved to this broker's port. Returns null if none are configured, or if an address is specified. A
- * configuration file may have been written for a single broker, so its listeners are normally ignored. They apply only if one of them uses
- * TLS or SASL, because the operator relies on that security.
+ * Returns the configured listeners, each moved to this broker's port. Returns null if none are configured, or if an
+ * address is specified. A configuration file may have been written for a single broker, so its listeners are normally
+ * ignored. They apply only if one of them uses TLS or SASL, because the operator relies on that security.
  */
 function namedListeners(options: StartOptions, id: number): StartOptions['settings'] | null {
   if (options.host !== undefined || options.port !== undefined) return null
@@ -204,8 +215,8 @@ function stepBetween(listeners: readonly Listener[]): number {
 }
 
 /**
- * The advertised address. For a broker that listens on the wildcard address, the address comes from a configuration file, and defaults to
- * localhost.
+ * The advertised address. For a broker that listens on the wildcard address, the address comes from a configuration
+ * file, and defaults to localhost.
  */
 function advertisedBy(options: StartOptions, id: number): string {
   const { host = DEFAULT_HOST, port = DEFAULT_PORT, advertise } = options

@@ -1,4 +1,7 @@
-/** The default external dependencies of a broker: the machine's clock, disk and network, or an in-memory disk for `storage: 'memory'`. */
+/**
+ * The default external dependencies of a broker: the machine's clock, disk and network, or an in-memory disk for
+ * `storage: 'memory'`.
+ */
 // biome-ignore-all lint/style/noRestrictedGlobals: The default ports can be set in the environment.
 
 import { systemRandom } from '@ottla/base'
@@ -71,7 +74,10 @@ export function portsFor(options: StartOptions): BrokerPorts {
   return ports
 }
 
-/** Creates the worker threads. With an in-memory disk, which workers cannot access, their tasks run on the event loop instead. */
+/**
+ * Creates the worker threads. With an in-memory disk, which workers cannot access, their tasks run on the event loop
+ * instead.
+ */
 function openThreads({ disk, clock, timers }: ThreadPorts, { isBackground = false } = {}): Threads {
   return disk instanceof NodeDisk
     ? new NodeThreads({ timers, isBackground })

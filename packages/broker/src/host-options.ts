@@ -1,9 +1,9 @@
 /**
- * The options of each broker of a host with `brokers.per.host`. The host is part of a cluster with an external metadata store, unlike the
- * cluster on one machine of cluster-options.ts.
+ * The options of each broker of a host with `brokers.per.host`. The host is part of a cluster with an external metadata
+ * store, unlike the cluster on one machine of cluster-options.ts.
  *
- * A slot is a broker's position on its host. As in the Helm chart, nothing about a slot depends on the number of slots or hosts, so both can
- * change. Slot 0 is the broker that the settings describe.
+ * A slot is a broker's position on its host. As in the Helm chart, nothing about a slot depends on the number of slots
+ * or hosts, so both can change. Slot 0 is the broker that the settings describe.
  *
  * | slot | id               | ports of the listeners | HTTP port | log directories        |
  * | ---- | ---------------- | ---------------------- | --------- | ---------------------- |
@@ -32,8 +32,8 @@ export interface HostBroker {
 }
 
 /**
- * Returns the brokers to start: those of the setting, and all others that have data. Returns null if that is just the configured broker.
- * Throws ConfigError or DiskError.
+ * Returns the brokers to start: those of the setting, and all others that have data. Returns null if that is just the
+ * configured broker. Throws ConfigError or DiskError.
  */
 export function brokersOfHost(options: StartOptions, disk: Pick<Disk, 'exists'>): HostBroker[] | null {
   const { config } = configFor(options)

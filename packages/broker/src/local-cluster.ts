@@ -1,7 +1,7 @@
 /**
- * Several brokers in one process with one metadata store, for tests and for applications that embed them. Each is a complete broker, with
- * its own id, data directory and port. They replicate over the network, as brokers on several machines do. They all exit with the process.
- * `ottla start --brokers N` runs each broker in its own process.
+ * Several brokers in one process with one metadata store, for tests and for applications that embed them. Each is a
+ * complete broker, with its own id, data directory and port. They replicate over the network, as brokers on several
+ * machines do. They all exit with the process. `ottla start --brokers N` runs each broker in its own process.
  */
 import { checkNodeVersion, type Deferred, deferred } from '@ottla/base'
 import { ConfigError } from '@ottla/config'

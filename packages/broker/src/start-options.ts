@@ -35,7 +35,9 @@ import type { SchemaIds } from './partition/leader/schema-ids.ts'
 import type { Partition } from './partition/partition.ts'
 
 export interface StartOptions {
-  /** The storage type. `memory` is intended for tests: it uses no disk, so all records are lost when the process exits. */
+  /**
+   * The storage type. `memory` is intended for tests: it uses no disk, so all records are lost when the process exits.
+   */
   readonly storage?: 'disk' | 'memory'
   /** The address to listen on. Default: 127.0.0.1, which is reachable only from this machine. */
   readonly host?: string
@@ -56,7 +58,8 @@ export interface StartOptions {
     /** Enables TLS with the certificates configured in `listener.name.http.ssl.…` and `ssl.…`, as for a listener. */
     readonly tls?: boolean
     /**
-     * The handler for all other paths, used instead of `services`. It is listed in the API reference, so applications may rely on it.
+     * The handler for all other paths, used instead of `services`. It is listed in the API reference, so applications
+     * may rely on it.
      * @internal
      */
     readonly console?: HttpHandler
@@ -68,8 +71,9 @@ export interface StartOptions {
   /** The names of the services' settings, which the broker accepts without validating or using them. @internal */
   readonly foreignSettings?: readonly string[]
   /**
-   * Initial SCRAM users in the format of Kafka's `--add-scram`, such as `SCRAM-SHA-256=[name=alice,password=alice-secret]`. An existing
-   * user is left unchanged, and a removed user is not recreated.
+   * Initial SCRAM users in the format of Kafka's `--add-scram`, such as
+   * `SCRAM-SHA-256=[name=alice,password=alice-secret]`. An existing user is left unchanged, and a removed user is not
+   * recreated.
    */
   readonly addScram?: readonly string[]
   /** The topics of `ottla start --topic`. @internal */
@@ -81,19 +85,28 @@ export interface StartOptions {
   /** Aborts the startup, which then rejects with the signal's reason. It has no effect once the broker is serving. */
   readonly signal?: AbortSignal
   /**
-   * Called if the cluster is on hold at startup, while `Broker.start` is still pending. Disposing the broker ends the startup.
+   * Called if the cluster is on hold at startup, while `Broker.start` is still pending. Disposing the broker ends the
+   * startup.
    * @internal
    */
   readonly onHold?: (broker: HeldBroker) => void
-  /** Called when the listeners have opened, and whenever they or the settings of their stores have changed. @internal */
+  /**
+   * Called when the listeners have opened, and whenever they or the settings of their stores have changed. @internal
+   */
   readonly onListeners?: (listeners: readonly OpenListener[]) => void
   /** Takes the broker's probes and metrics, and returns those that `http` serves. @internal */
   readonly adminPages?: (own: AdminPages) => AdminPages
   /** Returns whether the process has been asked to stop, which it may know before it disposes the broker. @internal */
   readonly isShuttingDown?: () => boolean
-  /** Called when the broker's disposal begins a step, or makes progress within one. `what` completes "waiting for". @internal */
+  /**
+   * Called when the broker's disposal begins a step, or makes progress within one. `what` completes "waiting
+   * for". @internal
+   */
   readonly onShutdownStep?: (what: string, msMax?: number) => void
-  /** The ids that this host is about to give to empty directories. The startup fails if another host has one of them. @internal */
+  /**
+   * The ids that this host is about to give to empty directories. The startup fails if another host has one of
+   * them. @internal
+   */
   readonly newNodeIds?: readonly number[]
   /** Makes the broker leave the cluster once it has no replicas. @internal */
   readonly retirement?: Retirement
@@ -144,11 +157,13 @@ export type ServiceTrail = Pick<AuditTrail, 'isRecording' | 'begin' | 'failed' |
 /** The interface that the service host provides to a broker. */
 export interface HttpServices {
   /**
-   * Handles an HTTP request that arrived on the named client listener. Without a listener name, handles a request to the `http` endpoint
-   * for a path that the broker does not serve itself.
+   * Handles an HTTP request that arrived on the named client listener. Without a listener name, handles a request to
+   * the `http` endpoint for a path that the broker does not serve itself.
    */
   respond(request: HttpRequest, listener?: string): Promise<HttpResponse>
-  /** Resolves with the service that takes over a connection which starts with these bytes, or with null. Never rejects. */
+  /**
+   * Resolves with the service that takes over a connection which starts with these bytes, or with null. Never rejects.
+   */
   ownerOf?(begin: Buffer, listener: string): Promise<HttpOwner | null>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
@@ -170,23 +185,35 @@ export interface BrokerPorts {
   readonly disk: BlockingDisk
   /** Reports a disk that blocks the event loop. Absent in an embedded broker, which does not own its process. */
   readonly diskWatchdog?: DiskWatchdog | undefined
-  /** Shows why the process has stalled. Absent in an embedded broker, which announces neither stalls nor its other conditions. */
+  /**
+   * Shows why the process has stalled. Absent in an embedded broker, which announces neither stalls nor its other
+   * conditions.
+   */
   readonly schedulerStats?: (() => SchedulerStats) | undefined
   readonly network: Network
   /** The file system for certificates. It is the real disk, even if the storage is in memory. */
   readonly certificateFiles: Pick<Disk, 'readFile' | 'stat'>
   /** The environment variables that config providers can read for dynamic settings. */
   readonly environment?: ProviderSources['environment']
-  /** Opens the metadata store. Called at each start and restart, after the data directory is locked. The broker disposes the store. */
+  /**
+   * Opens the metadata store. Called at each start and restart, after the data directory is locked. The broker disposes
+   * the store.
+   */
   readonly openStore: (
     directory: string,
     config: BrokerConfig,
     /** The run's logger records the failures of the store's background tasks. */
     run?: { readonly purpose: 'start' | 'restart'; readonly logger: Logger },
   ) => Promise<MetadataStore>
-  /** Opens the store that a standalone broker has left in the directory, or returns null if there is none. The broker disposes it. */
+  /**
+   * Opens the store that a standalone broker has left in the directory, or returns null if there is none. The broker
+   * disposes it.
+   */
   readonly openEmbeddedStore: (directory: string) => Promise<MetadataStore | null>
-  /** Opens the object store. Called at each start and restart, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
+  /**
+   * Opens the object store. Called at each start and restart, if `remote.log.storage.system.enable` is set. The broker
+   * disposes the store.
+   */
   readonly openObjects: (location: string) => Promise<ObjectStore>
   /** The feature levels that the broker supports. Tests of mixed versions change them. */
   readonly features: readonly SupportedFeature[]
@@ -194,7 +221,10 @@ export interface BrokerPorts {
   readonly openFilesMax: () => number
   /** Shares those among the connections of `network` and the files of the logs. */
   readonly descriptors?: DescriptorBudget
-  /** The broker's memory limit. If several brokers share a container or machine, this is the broker's share of the total memory. */
+  /**
+   * The broker's memory limit. If several brokers share a container or machine, this is the broker's share of the total
+   * memory.
+   */
   readonly memoryBytesMax: () => number
   /** Allocates the in-memory tail cache for all logs, `bytesMax` in total. */
   readonly openTail: (bytesMax: number) => TailBudget
@@ -210,9 +240,15 @@ export interface BrokerPorts {
   readonly eventLoopBusyMs: () => number
   /** Opens the port that sends ranges of files, after its self-test. Absent if the storage is in memory. */
   readonly openFileSender?: (() => OpenedFileSender) | undefined
-  /** Opens the port that starts the writeback of segments early. The broker disposes it. Absent if the storage is in memory. */
+  /**
+   * Opens the port that starts the writeback of segments early. The broker disposes it. Absent if the storage is in
+   * memory.
+   */
   readonly openWriteback?: (() => Writeback & AsyncDisposable) | undefined
-  /** Opens the port that syncs the whole file system of this regular file. The broker disposes it. Absent if the storage is in memory. */
+  /**
+   * Opens the port that syncs the whole file system of this regular file. The broker disposes it. Absent if the storage
+   * is in memory.
+   */
   readonly openFileSystemSync?: ((anchorPath: string) => FileSystemSync) | undefined
   /** Overrides in tests when that port is used. */
   readonly sharedSyncLimits?: SharedSyncLimits
@@ -242,8 +278,8 @@ export function configFor(options: StartOptions): LoadedConfig {
   if (host !== undefined || port !== undefined) {
     const listener = `PLAINTEXT://${bracketed(host ?? '127.0.0.1')}:${port ?? 9092}`
     overrides['listeners'] = listener
-    // `host` and `port` override the listener in the configuration file, so they also replace its advertised address. A wildcard address
-    // cannot be advertised, so in that case the configured advertised address is kept.
+    // `host` and `port` override the listener in the configuration file, so they also replace its advertised address. A
+    // wildcard address cannot be advertised, so in that case the configured advertised address is kept.
     if (files.length > 0 && !isEveryAddress(host ?? '127.0.0.1')) overrides['advertised.listeners'] ??= listener
   }
   if (advertise !== undefined) overrides['advertised.listeners'] = `PLAINTEXT://${advertise}`
@@ -279,8 +315,8 @@ function isSecured({ securityProtocol }: Listener): boolean {
 }
 
 /**
- * Returns a warning if the data directory option overrides the log directories of a configuration file. Several brokers on one machine each
- * have a subdirectory, either in the configured data directory or elsewhere.
+ * Returns a warning if the data directory option overrides the log directories of a configuration file. Several brokers
+ * on one machine each have a subdirectory, either in the configured data directory or elsewhere.
  */
 function replacedDirectories(given: BrokerConfig, dataDirectory: string): IgnoredKey[] {
   const key = ['log.dirs', 'log.dir'].find((name) => given.isSet(name))
@@ -298,7 +334,8 @@ function withoutOptions(
   try {
     return loadConfig({ ...sources, defaults: { listeners: DEFAULTS.listeners } }).config
   } catch (error) {
-    // Ignore a configuration error: the files may be meant for another machine, and be invalid without the address option.
+    // Ignore a configuration error: the files may be meant for another machine, and be invalid without the address
+    // option.
     if (!(error instanceof ConfigError)) throw error
     return null
   }

@@ -52,8 +52,8 @@ export async function objectPart(
 }
 
 /**
- * Returns the manifest accessor for a partition. It creates no new manifest pages, so that every release can read the manifest. The leader
- * adds pages when it next writes the manifest.
+ * Returns the manifest accessor for a partition. It creates no new manifest pages, so that every release can read the
+ * manifest. The leader adds pages when it next writes the manifest.
  */
 export function manifestsIn(access: BucketAccess, prefix: string): ManifestObjects {
   const segmentsPerPage = (): number => Number.POSITIVE_INFINITY

@@ -1,4 +1,6 @@
-/** The small segments that the bucket commands add to a partition: fillers for lost offsets, and transaction markers. */
+/**
+ * The small segments that the bucket commands add to a partition: fillers for lost offsets, and transaction markers.
+ */
 
 import { randomUuid } from '@ottla/base'
 import { bytesSource } from '@ottla/base/objects'
@@ -14,9 +16,9 @@ export interface AddedSegment {
 }
 
 /**
- * Creates a segment without records. Consumers skip its offsets as they skip compacted ones. It has markers for the transactions whose own
- * marker may be lost, because a mirror would otherwise leave them open, or complete them with the marker of the producer's next
- * transaction.
+ * Creates a segment without records. Consumers skip its offsets as they skip compacted ones. It has markers for the
+ * transactions whose own marker may be lost, because a mirror would otherwise leave them open, or complete them with
+ * the marker of the producer's next transaction.
  */
 export async function fillerFor(
   access: BucketAccess,
@@ -39,8 +41,8 @@ export async function fillerFor(
 }
 
 /**
- * Returns the transactions that need a marker in a lost range, at most one per offset. The original offset of a commit marker is unknown,
- * but a duplicate marker is harmless. Aborted transactions come first, so that they always fit.
+ * Returns the transactions that need a marker in a lost range, at most one per offset. The original offset of a commit
+ * marker is unknown, but a duplicate marker is harmless. Aborted transactions come first, so that they always fit.
  */
 async function endingIn(
   access: BucketAccess,
@@ -67,12 +69,18 @@ function markersFor(
   })
 }
 
-/** Whether the segment has one offset and no record, like the placeholder segment for a partition whose records have all expired. */
+/**
+ * Whether the segment has one offset and no record, like the placeholder segment for a partition whose records have all
+ * expired.
+ */
 export function isPlaceholder({ startOffset, endOffset, sizes }: RemoteSegment): boolean {
   return endOffset === startOffset + 1 && sizes.log === BATCH_OVERHEAD
 }
 
-/** Creates the markers for transactions that are still open at the end of the last segment. Returns null if there is none. */
+/**
+ * Creates the markers for transactions that are still open at the end of the last segment. Returns null if there is
+ * none.
+ */
 export async function closingMarkers(
   access: BucketAccess,
   partition: RecoveredPartition,
@@ -90,7 +98,10 @@ export async function closingMarkers(
   return segmentOf(Buffer.concat(markers), { ...range, epochs, retentionTimeMs, ...naming })
 }
 
-/** Builds a segment from batches. It has no indexes, because the batches have no timestamps and are too few to need an offset index. */
+/**
+ * Builds a segment from batches. It has no indexes, because the batches have no timestamps and are too few to need an
+ * offset index.
+ */
 function segmentOf(
   content: Buffer,
   options: OffsetRange & Pick<RemoteSegment, 'epochs' | 'retentionTimeMs'> & { leaderEpoch: number; random: string },

@@ -1,4 +1,7 @@
-/** Records what `ottla bucket attach` has copied from a partition, so that a later run can tell whether the source has more. Pure. */
+/**
+ * Records what `ottla bucket attach` has copied from a partition, so that a later run can tell whether the source has
+ * more. Pure.
+ */
 import type { OffsetRange, RecoveredPartition } from './segment-chain.ts'
 
 export interface AttachedPartition extends Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> {

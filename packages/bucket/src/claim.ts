@@ -7,8 +7,8 @@ import { type BucketAccess, BucketError } from './access.ts'
 const EXPIRY_MS = 1000
 
 /**
- * Makes the cluster whose history contains `position` the owner. Any other cluster with this id stops writing at its next check. Rejects
- * with BucketError or ObjectStoreError.
+ * Makes the cluster whose history contains `position` the owner. Any other cluster with this id stops writing at its
+ * next check. Rejects with BucketError or ObjectStoreError.
  */
 export async function claimBucket(
   { store, random }: BucketAccess,
@@ -23,7 +23,10 @@ export async function claimBucket(
   await writeOwner(store, { clusterId, owner, before })
 }
 
-/** Writes the cluster's first owner object, by which its brokers recognize the store. Rejects with BucketError or ObjectStoreError. */
+/**
+ * Writes the cluster's first owner object, by which its brokers recognize the store. Rejects with BucketError or
+ * ObjectStoreError.
+ */
 export async function initializeBucket({ store, random }: BucketAccess, clusterId: string): Promise<void> {
   if ((await readOwner(store, clusterId)) !== null)
     throw new BucketError(`This object store is already initialized for cluster ${clusterId}. Nothing was changed`)

@@ -1,6 +1,6 @@
 /**
- * Finds the transactions whose marker follows the last of the given segments. A segment is uploaded only after all its transactions have
- * completed, and it lists the aborted transactions, so all others were committed.
+ * Finds the transactions whose marker follows the last of the given segments. A segment is uploaded only after all its
+ * transactions have completed, and it lists the aborted transactions, so all others were committed.
  */
 
 import { isControl, isTransactional, readBatchHeader } from '@ottla/protocol/records'
@@ -20,8 +20,8 @@ export interface OpenTransaction {
 type Open = Map<number, OpenTransaction>
 
 /**
- * Starts at the latest valid producer snapshot, and replays the batches after it. A truncated segment has no snapshot, nor does a partial
- * diskless segment that an earlier release merged.
+ * Starts at the latest valid producer snapshot, and replays the batches after it. A truncated segment has no snapshot,
+ * nor does a partial diskless segment that an earlier release merged.
  */
 export async function openTransactions(
   access: BucketAccess,

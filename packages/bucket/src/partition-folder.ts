@@ -1,4 +1,6 @@
-/** Reads a partition's manifest and object listing from the object store. A running leader may change both concurrently. */
+/**
+ * Reads a partition's manifest and object listing from the object store. A running leader may change both concurrently.
+ */
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
 import {
@@ -17,8 +19,8 @@ import type { StoredTopic } from './stored-topics.ts'
 export interface PartitionFolder {
   readonly prefix: string
   /**
-   * Null if the manifest is missing or corrupt. If only a manifest page is, this contains the start offset and the newest segments, which
-   * are not stored in pages.
+   * Null if the manifest is missing or corrupt. If only a manifest page is, this contains the start offset and the
+   * newest segments, which are not stored in pages.
    */
   readonly manifest: Manifest | null
   /** If a page is missing or corrupt, the end offset of the last page. */
@@ -38,8 +40,8 @@ type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 const ATTEMPTS_MAX = 5
 
 /**
- * Reads the partitions that have objects, in index order. A partition in the topic descriptor is read even if the listing omits it, because
- * the listing alone does not prove that it has no objects.
+ * Reads the partitions that have objects, in index order. A partition in the topic descriptor is read even if the
+ * listing omits it, because the listing alone does not prove that it has no objects.
  */
 export async function readPartitions(
   access: BucketAccess,
@@ -61,8 +63,8 @@ export async function readPartition(
 ): Promise<PartitionFolder> {
   const prefix = `${clusterId}/${topicId}/${partition}/`
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Read the manifest before listing the objects: a segment is uploaded before it is added to the manifest, and is deleted only after
-    // it has been removed from the manifest.
+    // Read the manifest before listing the objects: a segment is uploaded before it is added to the manifest, and is
+    // deleted only after it has been removed from the manifest.
     const folder = { prefix, ...(await readManifest(access, prefix)), objects: await objectsIn(access, prefix) }
     const hasChanged = (await manifestVersion(access, prefix)) !== folder.version
     const isWhole =
@@ -112,8 +114,8 @@ async function manifestVersion({ store, signal }: BucketAccess, prefix: string):
 }
 
 /**
- * Whether the object exists and its size matches its manifest entry. The entry of a truncated segment does not include the size of the
- * producer snapshot.
+ * Whether the object exists and its size matches its manifest entry. The entry of a truncated segment does not include
+ * the size of the producer snapshot.
  */
 export function isPresent({ objects }: PartitionFolder, { name, sizes }: RemoteSegment): boolean {
   const size = objects.get(name)?.size ?? -1

@@ -1,4 +1,7 @@
-/** The objects of a partition that its manifest does not list (partition/remote/object-cleaner.ts), and the records in them. */
+/**
+ * The objects of a partition that its manifest does not list (partition/remote/object-cleaner.ts), and the records in
+ * them.
+ */
 import { hasFailed } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
 import {
@@ -19,8 +22,8 @@ import { uploadedHistory } from './uploaded-history.ts'
 export interface QuarantinedObject {
   readonly key: string
   /**
-   * A `conflict` object lists segments that were removed from the manifest, because the leader's log has different records at their
-   * offsets.
+   * A `conflict` object lists segments that were removed from the manifest, because the leader's log has different
+   * records at their offsets.
    */
   readonly kind: 'conflict' | 'segment'
   readonly startOffset: number
@@ -48,7 +51,8 @@ export async function conflictsIn(
       const content = await objectPart(access, { key, position: 0, bytes: size })
       conflicts.set(name, (await parseManifest(content, key, () => nextTurn(access.timers))).segments)
     } catch (error) {
-      // The object's quarantine may have ended since the listing. If it is corrupt, its segments can still be restored individually.
+      // The object's quarantine may have ended since the listing. If it is corrupt, its segments can still be restored
+      // individually.
       if (!hasFailed(error, 'absent') && !(error instanceof ManifestError)) throw error
     }
   }
@@ -105,7 +109,10 @@ export async function quarantinedRecords(
   return { folder, segments, ...range, lost: gapsIn(segments, requested), corrupt: [] }
 }
 
-/** Whether the segments contain all records of the other one. It compares the batches, because a restored cluster reuses leader epochs. */
+/**
+ * Whether the segments contain all records of the other one. It compares the batches, because a restored cluster reuses
+ * leader epochs.
+ */
 async function hasRecordsOf(
   access: BucketAccess,
   {

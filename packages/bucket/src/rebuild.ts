@@ -1,6 +1,6 @@
 /**
- * Rebuilds the manifest of a partition from its objects. The rebuild deletes nothing, and replaces only the version of the manifest that it
- * has read.
+ * Rebuilds the manifest of a partition from its objects. The rebuild deletes nothing, and replaces only the version of
+ * the manifest that it has read.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -36,8 +36,9 @@ export function needsRebuild({ folder, segments, lost }: RecoveredPartition): bo
 }
 
 /**
- * Removes the records from `offset` on from an intact manifest, so that the leader's log takes their place. Their objects stay, and a
- * `quarantine` object lists them. Resolves to the remaining segments. Rejects with ObjectStoreError or BucketError.
+ * Removes the records from `offset` on from an intact manifest, so that the leader's log takes their place. Their
+ * objects stay, and a `quarantine` object lists them. Resolves to the remaining segments. Rejects with ObjectStoreError
+ * or BucketError.
  */
 export async function discardFrom(
   access: BucketAccess,
@@ -69,8 +70,8 @@ function latestWriterIn(folder: PartitionFolder): number {
 }
 
 /**
- * Writes the rebuilt manifest, after which consumers skip the lost offsets. Rejects with ObjectStoreError, whose code is
- * `precondition-failed` if a leader has written the manifest concurrently.
+ * Writes the rebuilt manifest, after which consumers skip the lost offsets. Rejects with ObjectStoreError, whose code
+ * is `precondition-failed` if a leader has written the manifest concurrently.
  */
 export async function rebuildManifest(access: BucketAccess, partition: RecoveredPartition): Promise<void> {
   const { prefix, version, corruption, objects } = partition.folder

@@ -1,6 +1,6 @@
 /**
- * Checks all short histories of a partition, each with all single and double faults: recovery returns every intact record that was not
- * deleted, and reports each loss of which the bucket still holds evidence.
+ * Checks all short histories of a partition, each with all single and double faults: recovery returns every intact
+ * record that was not deleted, and reports each loss of which the bucket still holds evidence.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

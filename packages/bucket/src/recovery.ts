@@ -1,8 +1,9 @@
 /**
- * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. uploaded-history.ts
- * selects the objects.
+ * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only.
+ * uploaded-history.ts selects the objects.
  *
- * It first derives the segments that the partition should have, whether or not their objects exist. The losses follow from that list.
+ * It first derives the segments that the partition should have, whether or not their objects exist. The losses follow
+ * from that list.
  */
 import {
   firstOfGroups,
@@ -48,16 +49,18 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
   const history = [...listed, ...added]
   const present = history.filter((one) => isPresent(folder, one))
   const segments = await withEpochs(access, { folder, segments: present, known: [...paged, ...known] })
-  // A leader adds each group of uploads to the manifest before it starts the next. So only multiple groups since the manifest's leader was
-  // elected prove that the manifest is stale, in which case its oldest segments may have expired.
+  // A leader adds each group of uploads to the manifest before it starts the next. So only multiple groups since the
+  // manifest's leader was elected prove that the manifest is stale, in which case its oldest segments may have expired.
   const recent = added.flatMap(({ name }) => (writerOf(name) >= leaderEpoch ? [name] : []))
   const isStale = firstOffsetsOf(firstOfGroups(recent)).size > 1
   const expected = isStale ? history.filter(({ name }) => folder.objects.has(name)) : history
   const endOffset = Math.max(history.at(-1)?.endOffset ?? floor, truncationOffset(folder, history))
   const lost = gapsIn(segments, { startOffset: expected[0]?.startOffset ?? endOffset, endOffset })
-  // The leader epochs in a lost page are unknown, so the partition starts after the page's lost segments instead of with a filler.
+  // The leader epochs in a lost page are unknown, so the partition starts after the page's lost segments instead of
+  // with a filler.
   const startOffset = expected.find(({ name }) => name !== UNKNOWN.name)?.startOffset ?? endOffset
-  // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already reported as a gap.
+  // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already
+  // reported as a gap.
   const atTheEnds = corrupt.filter((name) => {
     const { firstOffset } = parseObjectName(name)!
     return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset
@@ -86,7 +89,10 @@ function replacedFrom(folder: PartitionFolder): number {
   return Math.min(...firstOffsetsOf(laterQuarantines(folder).filter((name) => writerOf(name) <= uploader)))
 }
 
-/** If the last known event is a truncation, returns its offset, because the records below it had been uploaded. Otherwise returns 0. */
+/**
+ * If the last known event is a truncation, returns its offset, because the records below it had been uploaded.
+ * Otherwise returns 0.
+ */
 function truncationOffset(folder: PartitionFolder, history: readonly RemoteSegment[]): number {
   const last = laterQuarantines(folder).sort((left, right) => writerOf(right) - writerOf(left))[0]
   return last !== undefined && writerOf(last) > latestWriter(history) ? parseObjectName(last)!.firstOffset : 0
@@ -110,8 +116,8 @@ function isTrusted({ manifest, corruption }: PartitionFolder): boolean {
 }
 
 /**
- * The names of the unlisted objects that may belong in the manifest. An intact manifest can lack only uploads after its last segment, and
- * those of later leaders.
+ * The names of the unlisted objects that may belong in the manifest. An intact manifest can lack only uploads after its
+ * last segment, and those of later leaders.
  */
 export function continuingNames(folder: PartitionFolder): string[] {
   const names = unlistedSegments(folder)

@@ -1,6 +1,6 @@
 /**
- * Compares the references in a broker's diskless logs with the shared objects. Read-only. The bucket alone cannot show the loss of such an
- * object, because only the logs list them.
+ * Compares the references in a broker's diskless logs with the shared objects. Read-only. The bucket alone cannot show
+ * the loss of such an object, because only the logs list them.
  */
 import type { Disk } from '@ottla/base/disk'
 import { objectKey, objectPrefix } from '@ottla/storage'
@@ -36,7 +36,8 @@ export async function* verifyReferences(
     const topic = topics.find(({ topicId, descriptor }) => (descriptor?.topicId ?? topicId) === log.topicId)
     if (topic !== undefined) logs.push({ topic, partition: log.partition, ranges: await referencesIn(disk, log) })
   }
-  // Brokers may be running, so the order matters: an object is stored before it is referenced, and merged before it is deleted.
+  // Brokers may be running, so the order matters: an object is stored before it is referenced, and merged before it is
+  // deleted.
   for (const [clusterId, ofCluster] of Map.groupBy(logs, ({ topic }) => topic.clusterId)) {
     const prefix = objectPrefix(clusterId)
     const objects = await objectsIn(access, prefix)

@@ -1,4 +1,7 @@
-/** Describes a partition's segment objects and the gaps between them when there is no manifest or log to compare them with. */
+/**
+ * Describes a partition's segment objects and the gaps between them when there is no manifest or log to compare them
+ * with.
+ */
 import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { inferSegment } from './legacy/inferred-segments.ts'
@@ -27,7 +30,10 @@ export function writerEpochOf({ name }: Pick<RemoteSegment, 'name'>): number {
   return parseObjectName(name)?.leaderEpoch ?? 0
 }
 
-/** Derives a segment's metadata from its object name if possible, otherwise from its content. Returns null if the object is corrupt. */
+/**
+ * Derives a segment's metadata from its object name if possible, otherwise from its content. Returns null if the object
+ * is corrupt.
+ */
 export async function describeObject(
   access: BucketAccess,
   { folder, name }: { readonly folder: PartitionFolder; readonly name: string },
@@ -38,8 +44,9 @@ export async function describeObject(
 }
 
 /**
- * Fills in the missing leader epochs of each segment. An object name contains only the epoch of the last record. If the previous segment
- * ends with a different epoch, the object is read to find the other epochs. `known` holds manifest entries, which are already complete.
+ * Fills in the missing leader epochs of each segment. An object name contains only the epoch of the last record. If the
+ * previous segment ends with a different epoch, the object is read to find the other epochs. `known` holds manifest
+ * entries, which are already complete.
  */
 export async function withEpochs(
   access: BucketAccess,

@@ -1,4 +1,7 @@
-/** Reads a whole segment object (packages/storage/src/remote/segment-object.ts), to verify it or to find its leader epochs. */
+/**
+ * Reads a whole segment object (packages/storage/src/remote/segment-object.ts), to verify it or to find its leader
+ * epochs.
+ */
 import { createHash } from 'node:crypto'
 import {
   batchBaseOffset,

@@ -1,10 +1,11 @@
 /**
- * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of that folder
- * (packages/config/src/tiered-topics.ts), so no client sees an incomplete topic. The source is never modified.
+ * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of
+ * that folder (packages/config/src/tiered-topics.ts), so no client sees an incomplete topic. The source is never
+ * modified.
  *
- * `attach.json` in the folder identifies the source. This file is written first, so that an interrupted copy can be found and resumed. When
- * the controller garbage-collects the folder because its topic is unknown, it deletes this file first, so the copy is intact as long as the
- * file exists.
+ * `attach.json` in the folder identifies the source. This file is written first, so that an interrupted copy can be
+ * found and resumed. When the controller garbage-collects the folder because its topic is unknown, it deletes this file
+ * first, so the copy is intact as long as the file exists.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -82,8 +83,8 @@ export async function stageTopic(
 }
 
 /**
- * Claims the topic id as the last step before the topic is created. The claim succeeds only once for each id. Rejects with ObjectStoreError
- * and BucketError.
+ * Claims the topic id as the last step before the topic is created. The claim succeeds only once for each id. Rejects
+ * with ObjectStoreError and BucketError.
  */
 export async function claimTopic(target: BucketAccess, topic: StagedTopic): Promise<void> {
   const found = await readOrigin(target, topic)
@@ -95,8 +96,8 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
 }
 
 /**
- * Checks that the copy still exists. Call this after creating the topic, because the controller may have started to garbage-collect the
- * folder since the topic id was claimed. Rejects with ObjectStoreError and BucketError.
+ * Checks that the copy still exists. Call this after creating the topic, because the controller may have started to
+ * garbage-collect the folder since the topic id was claimed. Rejects with ObjectStoreError and BucketError.
  */
 export async function assertNotSwept(target: BucketAccess, topic: StagedTopic): Promise<void> {
   if ((await readOrigin(target, topic)) !== null) return
@@ -115,8 +116,8 @@ export interface StageOptions {
 }
 
 /**
- * Resolves with the highest leader epoch in the copy. Consumers of the copy skip lost offsets. Rejects with ObjectStoreError,
- * ObjectSourceError and BucketError.
+ * Resolves with the highest leader epoch in the copy. Consumers of the copy skip lost offsets. Rejects with
+ * ObjectStoreError, ObjectSourceError and BucketError.
  */
 export async function stagePartition(target: BucketAccess, options: StageOptions): Promise<number> {
   const { source, recovered, topic, partition } = options
@@ -130,7 +131,8 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
     )
   }
   const others = await copySegments(target, { ...options, folder })
-  // A leader continues after the last segment, so a partition whose records have all expired needs a placeholder segment.
+  // A leader continues after the last segment, so a partition whose records have all expired needs a placeholder
+  // segment.
   const empty =
     startOffset === endOffset ? [{ startOffset: endOffset - 1, endOffset }] : gapsIn(recovered.segments, recovered)
   const fillers: AddedSegment[] = []
@@ -157,7 +159,8 @@ async function copySegments(
   { source, recovered, folder, onCopied }: StageOptions & { readonly folder: PartitionFolder },
 ): Promise<readonly RemoteSegment[]> {
   const copy = async (original: RemoteSegment): Promise<RemoteSegment> => {
-    // Omit the last producer snapshot, so that the new log inherits no producer state or open transactions from the old cluster.
+    // Omit the last producer snapshot, so that the new log inherits no producer state or open transactions from the old
+    // cluster.
     const sizes = original === recovered.segments.at(-1) ? { ...original.sizes, producers: 0 } : original.sizes
     const random = UUID_IN_NAME.exec(original.name)?.[1] ?? randomUuid(target.random)
     const name = segmentName({ ...original, sizes }, { leaderEpoch: writerEpochOf(original), random })

@@ -29,8 +29,8 @@ export async function listClusters(access: BucketAccess): Promise<string[]> {
 }
 
 /**
- * Whether the cluster's brokers use this store as their `object.store`. This is detected by the owner object that they write within seconds of
- * startup.
+ * Whether the cluster's brokers use this store as their `object.store`. This is detected by the owner object that they
+ * write within seconds of startup.
  */
 export async function isUsedBy({ store, signal }: BucketAccess, clusterId: string): Promise<boolean> {
   const key = OWNER_PREFIX + clusterId

@@ -1,12 +1,13 @@
 /**
- * Derives a partition's uploaded segments from a manifest that may be stale or lost, and from the names of the objects. Pure. It does not
- * consult a log, because the log may be stale too.
+ * Derives a partition's uploaded segments from a manifest that may be stale or lost, and from the names of the objects.
+ * Pure. It does not consult a log, because the log may be stale too.
  *
- * The objects may belong to several histories. They are ordered by the leader epoch of their writer, which no two writers share:
+ * The objects may belong to several histories. They are ordered by the leader epoch of their writer, which no two
+ * writers share:
  * - Each offset comes from the latest writer that uploaded it.
  * - A `quarantine` object rejects the uploads of earlier writers from its first offset on.
- * - A segment of an earlier writer follows one of a later writer only without a gap, and only if the records' epochs do not decrease.
- *   Otherwise it is the late upload of a leader that an unclean election has replaced.
+ * - A segment of an earlier writer follows one of a later writer only without a gap, and only if the records' epochs do
+ *   not decrease. Otherwise it is the late upload of a leader that an unclean election has replaced.
  */
 import {
   latestWriter,
@@ -40,7 +41,10 @@ interface Candidate {
   readonly lastEpoch: number
 }
 
-/** After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as deleted. */
+/**
+ * After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as
+ * deleted.
+ */
 export function startOffsetOf(
   manifest: Pick<Manifest, 'leaderEpoch' | 'startOffset'>,
   unlisted: readonly RemoteSegment[],

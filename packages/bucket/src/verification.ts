@@ -1,4 +1,7 @@
-/** Compares a partition's manifest with its objects. Read-only. A failed request is reported as such, never as data loss. */
+/**
+ * Compares a partition's manifest with its objects. Read-only. A failed request is reported as such, never as data
+ * loss.
+ */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import {
   firstOfGroups,
@@ -77,11 +80,12 @@ export async function verifyPartition(access: BucketAccess, options: VerifyOptio
 function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding | null {
   const { prefix: key, manifest, corruption, objects } = folder
   if (corruption !== null) return { kind: 'manifest', key, ...rangeOf(unlistedSegments(folder)), problem: corruption }
-  // Ignore objects uploaded by earlier leaders: their uploads may have been interrupted, and the current leader may not retry them soon.
+  // Ignore objects uploaded by earlier leaders: their uploads may have been interrupted, and the current leader may not
+  // retry them soon.
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
-  // One recent group of unlisted objects is normal, because a leader adds each group to the manifest before it starts the next. But no
-  // release uploads a second segment before there is a manifest.
+  // One recent group of unlisted objects is normal, because a leader adds each group to the manifest before it starts
+  // the next. But no release uploads a second segment before there is a manifest.
   const uploads = firstOffsetsOf(manifest === null ? names : firstOfGroups(names))
   const isRejected = manifest !== null && outdatedFrom(manifest, { unlisted: names }) !== null
   if (folder.hasChanged || (!isOverdue && !isRejected && uploads.size < 2)) return null

@@ -1,6 +1,7 @@
 /**
- * Parsers for command-line arguments: positions, partition lists, pairs and numbers. Each parser takes the text as typed and returns a
- * value, or throws a UsageError that describes the expected form. The parsers do not use the network or the clock.
+ * Parsers for command-line arguments: positions, partition lists, pairs and numbers. Each parser takes the text as
+ * typed and returns a value, or throws a UsageError that describes the expected form. The parsers do not use the
+ * network or the clock.
  */
 import { errorMessageOf } from '@ottla/base'
 import { formatIsoTime, parseIsoTime } from '@ottla/base/time'
@@ -30,8 +31,8 @@ const NAMED_POSITIONS: ReadonlyMap<string, 'beginning' | 'end'> = new Map([
 ])
 
 /**
- * Parses `beginning`, `end`, an offset (`1234`), a distance from the end (`-10`), or a time: `2026-03-01T12:00Z`, `@1767225600000`, or
- * `-1h` for an hour before `nowMs`, which rpk writes as `@-1h`.
+ * Parses `beginning`, `end`, an offset (`1234`), a distance from the end (`-10`), or a time: `2026-03-01T12:00Z`,
+ * `@1767225600000`, or `-1h` for an hour before `nowMs`, which rpk writes as `@-1h`.
  */
 export function parsePosition(text: string, nowMs: number): Position {
   const named = NAMED_POSITIONS.get(text.toLowerCase())
@@ -71,7 +72,10 @@ export function parsePair(text: string): readonly [name: string, value: string] 
   return [text.slice(0, at), text.slice(at + 1)]
 }
 
-/** Parses one of the known names, case-insensitively. Throws for an unknown name, because filtering by it would silently return nothing. */
+/**
+ * Parses one of the known names, case-insensitively. Throws for an unknown name, because filtering by it would silently
+ * return nothing.
+ */
 export function parseKnown(text: string, known: readonly string[], what: string): string {
   const found = known.find((name) => name.toLowerCase() === text.toLowerCase())
   if (found === undefined) throw new UsageError(`"${text}" is not a ${what}: expected one of ${known.join(', ')}`)
@@ -94,7 +98,9 @@ function shortDuration(text: string): number | null {
   return Math.round(parts.reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!, 0))
 }
 
-/** Parses a duration such as `1h30m`, or one of ISO 8601 without months and years, such as `P1DT2H30M`, to milliseconds. */
+/**
+ * Parses a duration such as `1h30m`, or one of ISO 8601 without months and years, such as `P1DT2H30M`, to milliseconds.
+ */
 export function parseDuration(text: string): number {
   const shortMs = shortDuration(text)
   if (shortMs !== null) return shortMs
@@ -130,7 +136,10 @@ const RATE_UNITS: Readonly<Record<string, number>> = {
   gib: 1024 ** 3,
 }
 
-/** Parses a rate such as `50MB` (50 million), `20MiB`, `1.5GB/s` or `1000000` to bytes per second, an integer of at least 1. */
+/**
+ * Parses a rate such as `50MB` (50 million), `20MiB`, `1.5GB/s` or `1000000` to bytes per second, an integer of at
+ * least 1.
+ */
 export function parseRate(text: string): number {
   const match = /^(\d+(?:\.\d+)?) ?([a-z]*)(?:\/s)?$/i.exec(text)
   const unit = RATE_UNITS[match?.[2]?.toLowerCase() ?? '']
@@ -141,7 +150,10 @@ export function parseRate(text: string): number {
   return rate
 }
 
-/** Decodes the escape sequences `\n \t \r \0 \\ \xHH`. Throws on any other backslash, so that a typo is not taken as data. */
+/**
+ * Decodes the escape sequences `\n \t \r \0 \\ \xHH`. Throws on any other backslash, so that a typo is not taken as
+ * data.
+ */
 export function parseEscapes(text: string): Buffer {
   const parts: Buffer[] = []
   const pattern = /\\(x[0-9a-fA-F]{2}|[\s\S]?)/g
@@ -164,7 +176,10 @@ function escapedByte(sequence: string, text: string): number {
   return byte
 }
 
-/** The maximum timestamp (end of year 9999). A larger value is probably in the wrong unit, and would resolve to the log end offset. */
+/**
+ * The maximum timestamp (end of year 9999). A larger value is probably in the wrong unit, and would resolve to the log
+ * end offset.
+ */
 const TIME_MS_MAX = 253_402_300_799_999
 
 /** Whether a timestamp has ten digits: as milliseconds it is a day in early 1970, but as seconds a day since 2001. */

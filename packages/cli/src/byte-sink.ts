@@ -1,6 +1,6 @@
 /**
- * A buffer that coalesces small writes, so that a command that writes a million short records makes only a few hundred system calls. It
- * copies the bytes, so the caller may reuse the source immediately.
+ * A buffer that coalesces small writes, so that a command that writes a million short records makes only a few hundred
+ * system calls. It copies the bytes, so the caller may reuse the source immediately.
  */
 
 /** The initial size of the buffer. */

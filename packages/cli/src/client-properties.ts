@@ -8,8 +8,9 @@ type Entry = ReturnType<typeof parseProperties>[number]
 
 export interface ClientProperties {
   /**
-   * Returns a setting by Java's name, which the file may also have under librdkafka's. Throws UsageError if the value cannot be resolved.
-   * Values are resolved only on access, because an application's file may contain unrelated settings that cannot be resolved here.
+   * Returns a setting by Java's name, which the file may also have under librdkafka's. Throws UsageError if the value
+   * cannot be resolved. Values are resolved only on access, because an application's file may contain unrelated
+   * settings that cannot be resolved here.
    */
   get(name: string): string | undefined
   /** Like `get`, but does not resolve references to external values. */
@@ -26,7 +27,9 @@ export interface PropertiesFile {
   readonly values: ClientProperties
 }
 
-/** Reads the properties file, if there is one, and applies the overrides. Rejects with UsageError if it cannot be read. */
+/**
+ * Reads the properties file, if there is one, and applies the overrides. Rejects with UsageError if it cannot be read.
+ */
 export async function clientProperties(
   context: CommandContext,
   path: string | null,
@@ -79,7 +82,8 @@ function provided(
 
 function entriesOf(disk: CommandContext['disk'], path: string): Entry[] {
   try {
-    // Doubling the backslashes in librdkafka's settings makes the parser keep them. Inline PEM may continue on the next line.
+    // Doubling the backslashes in librdkafka's settings makes the parser keep them. Inline PEM may continue on the next
+    // line.
     const text = decodeText(disk.readFile(path)).text.replaceAll(/^[ \t]*([\w.]+)[ \t]*=.*$/gm, (line, name: string) =>
       isOfLibrdkafka(name) && !name.endsWith('.pem') ? line.replaceAll('\\', '\\\\') : line,
     )

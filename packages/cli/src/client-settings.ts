@@ -1,4 +1,7 @@
-/** Parses the client settings given with -X or in a properties file. The settings have the same names as in Kafka's clients. */
+/**
+ * Parses the client settings given with -X or in a properties file. The settings have the same names as in Kafka's
+ * clients.
+ */
 import { parseJaas, parseKrb5Login } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { KerberosOptions, SaslOptions, SaslTokenOptions } from '@ottla/client'
@@ -42,8 +45,9 @@ export function clientSettings(pairs: readonly string[]): ClientSettings {
 }
 
 /**
- * Reads the settings from a Kafka client properties file, in the format that Kafka's command-line tools accept. Settings unrelated to
- * connections are ignored, so that an application's file works too. Rejects with UsageError or TlsSettingsError.
+ * Reads the settings from a Kafka client properties file, in the format that Kafka's command-line tools accept.
+ * Settings unrelated to connections are ignored, so that an application's file works too. Rejects with UsageError or
+ * TlsSettingsError.
  */
 export async function fileSettings(context: CommandContext, path: string): Promise<ClientSettings> {
   return await settingsOf(context, { path, values: await clientProperties(context, path) })
@@ -82,7 +86,10 @@ async function connectionSettings(
   return Object.assign({}, ...plain, { tls })
 }
 
-/** Returns null for another mechanism. GSSAPI is Kafka's default, so a file that is evidently for Kerberos need not name it. */
+/**
+ * Returns null for another mechanism. GSSAPI is Kafka's default, so a file that is evidently for Kerberos need not name
+ * it.
+ */
 function kerberosOf(values: ClientProperties, path: string): KerberosOptions | null {
   const mechanism = values.get('sasl.mechanism')
   const text = values.get('sasl.jaas.config')

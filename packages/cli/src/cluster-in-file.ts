@@ -1,13 +1,17 @@
 /**
- * Rejects a settings file that may name a cluster in a way that is not understood. The command would otherwise act on the default cluster.
- * Messages name lines and settings, but no values, because a file of another format may have a password anywhere.
+ * Rejects a settings file that may name a cluster in a way that is not understood. The command would otherwise act on
+ * the default cluster. Messages name lines and settings, but no values, because a file of another format may have a
+ * password anywhere.
  */
 import { printable } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 import type { PropertiesFile } from './client-properties.ts'
 
 const ADDRESS_SETTINGS = ['bootstrap.servers', 'metadata.broker.list']
-/** The names under which applications and frameworks configure their brokers. Java's timeouts for bootstrapping end in `.ms`. */
+/**
+ * The names under which applications and frameworks configure their brokers. Java's timeouts for bootstrapping end in
+ * `.ms`.
+ */
 const NAMES_CLUSTER = /bootstrap(?!.*\.ms$)|brokers\W*$|broker.?list\W*$/i
 /** Other names for the brokers, such as `broker.url` or `KAFKA_HOST`, are recognized by an address as their value. */
 const MAY_NAME_CLUSTER = /broker|kafka[._-]?(?:server|host|url|address|endpoint)/i

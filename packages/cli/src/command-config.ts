@@ -1,4 +1,7 @@
-/** Reconciles the file of `--command-config` with a command's options, so that no default silently replaces what the file says. */
+/**
+ * Reconciles the file of `--command-config` with a command's options, so that no default silently replaces what the
+ * file says.
+ */
 import { addressText, parseBootstrap } from '@ottla/client'
 import type { Command } from 'commander'
 import { UsageError } from './arguments.ts'
@@ -15,8 +18,8 @@ interface Counterpart {
 }
 
 /**
- * The settings for which a command has an option instead. They are not applied, because the file may be an application's: with its
- * `group.id`, the command would take over that application's partitions.
+ * The settings for which a command has an option instead. They are not applied, because the file may be an
+ * application's: with its `group.id`, the command would take over that application's partitions.
  */
 const COUNTERPARTS: Readonly<Record<string, readonly Counterpart[]>> = {
   produce: [
@@ -31,7 +34,10 @@ const COUNTERPARTS: Readonly<Record<string, readonly Counterpart[]>> = {
   ],
 }
 
-/** Sets the command's bootstrap servers from the file, and warns of settings that it does not use. Throws UsageError for a conflict. */
+/**
+ * Sets the command's bootstrap servers from the file, and warns of settings that it does not use. Throws UsageError for
+ * a conflict.
+ */
 export function applyCommandConfig(context: CommandContext, command: Command, file: PropertiesFile): void {
   adoptBootstrap(context, command, file)
   const { path, values } = file

@@ -1,4 +1,6 @@
-/** Defines the options that several commands share: the brokers to connect to, repeatable options, and bounded numbers. */
+/**
+ * Defines the options that several commands share: the brokers to connect to, repeatable options, and bounded numbers.
+ */
 import { type Command, Option } from 'commander'
 import { parseWhole } from './arguments.ts'
 import type { CommandContext } from './context.ts'
@@ -21,19 +23,23 @@ export function brokerGroup(parent: Command, name: string, description: string):
   return addBrokerOptions(parent.command(name).description(description))
 }
 
-/** Also accepts the connection options before the subcommand, and passes them down. Only the subcommands show them in their help. */
+/**
+ * Also accepts the connection options before the subcommand, and passes them down. Only the subcommands show them in
+ * their help.
+ */
 export function addBrokerOptions(command: Command): Command {
   for (const option of brokerOptions()) command.addOption(option.hideHelp())
   return withInheritedOptions(command)
 }
 
 /**
- * Passes the options that precede the name of a subcommand down to the subcommand. Otherwise `ottla cluster -b HOST plan` would connect to
- * the default broker. An option given after the subcommand takes precedence.
+ * Passes the options that precede the name of a subcommand down to the subcommand. Otherwise
+ * `ottla cluster -b HOST plan` would connect to the default broker. An option given after the subcommand takes
+ * precedence.
  */
 export function withInheritedOptions(command: Command): Command {
-  // Positional options make the options after a subcommand's name belong to that subcommand. Every command that has both options and
-  // subcommands needs this call.
+  // Positional options make the options after a subcommand's name belong to that subcommand. Every command that has
+  // both options and subcommands needs this call.
   return command.enablePositionalOptions().hook('preSubcommand', (parent, child) => {
     for (const [name, value] of Object.entries(parent.opts())) {
       if (parent.getOptionValueSource(name) === 'cli') child.setOptionValueWithSource(name, value, 'cli')
@@ -59,7 +65,10 @@ export function registryOption(): Option {
   )
 }
 
-/** Adds `--set`, and `--config` as its alias, which Kafka's tools use. Both append their values to `options.set`, in command-line order. */
+/**
+ * Adds `--set`, and `--config` as its alias, which Kafka's tools use. Both append their values to `options.set`, in
+ * command-line order.
+ */
 export function addSetOption(command: Command, description: string): Command {
   return command
     .option('-s, --set <name=value>', `${description}; may be repeated`, collect)

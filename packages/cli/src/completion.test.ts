@@ -47,7 +47,8 @@ test('bash completion escapes names returned by the broker, so that they are not
       const done = spawnSync('bash', ['-c', `${out}\n${stub}\n${snippet}`], { encoding: 'utf8', cwd: directory, env })
       return done.stdout.split('\n').filter((line) => line !== '' && !isOption(line))
     }
-    // After shell expansion, the completions equal the original names. Names that JSON escapes, or that look like options, are omitted.
+    // After shell expansion, the completions equal the original names. Names that JSON escapes, or that look like
+    // options, are omitted.
     assert.deepEqual(completed(''), names.slice(0, -2), kind)
     assert.deepEqual(
       completed('', (line) => !line.includes('other:9092')),

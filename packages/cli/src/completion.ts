@@ -1,6 +1,6 @@
 /**
- * Generates the shell completion scripts from the command tree, so that they always match it. The scripts query the broker for topic and
- * group names.
+ * Generates the shell completion scripts from the command tree, so that they always match it. The scripts query the
+ * broker for topic and group names.
  */
 import type { Command, Option } from 'commander'
 
@@ -42,26 +42,29 @@ function namesOf([first = '', second]: readonly string[]): Path['names'] {
 }
 
 /**
- * Prints the names that the broker lists, one per line. It extracts them from JSON, because a table does not show where a name with spaces
- * ends. It omits names with characters that JSON escapes, and names that a command would parse as options: any client can choose a group id
- * such as `--bootstrap=other:9092`.
+ * Prints the names that the broker lists, one per line. It extracts them from JSON, because a table does not show where
+ * a name with spaces ends. It omits names with characters that JSON escapes, and names that a command would parse as
+ * options: any client can choose a group id such as `--bootstrap=other:9092`.
  */
 function listNames(kind: string): string {
   const expression = String.raw`s/^ *"(name|groupId|transactionalId)": "([^\\-][^\\]*)",?$/\2/p`
   return `ottla ${kind} list --json 2>/dev/null | sed -nE '${expression}'`
 }
 
-/** The options of `ottla start` are defined by the broker and are not in the command tree, so they are extracted from its help. */
+/**
+ * The options of `ottla start` are defined by the broker and are not in the command tree, so they are extracted from
+ * its help.
+ */
 const START_OPTIONS = "ottla start --help 2>/dev/null | grep -oE '^  --[a-z-]+'"
 
 /**
  * Generates the bash script. The words before the first option select the command.
  *
- * Names from the broker are escaped and never passed to `compgen -W`, because `compgen` executes command substitutions, and any client can
- * choose a group id such as `$(reboot)`.
+ * Names from the broker are escaped and never passed to `compgen -W`, because `compgen` executes command substitutions,
+ * and any client can choose a group id such as `$(reboot)`.
  *
- * zsh runs the same script through bashcompinit. In zsh, `path` is the executable search path, so the script must not use that variable
- * name.
+ * zsh runs the same script through bashcompinit. In zsh, `path` is the executable search path, so the script must not
+ * use that variable name.
  */
 function bashScript(paths: readonly Path[]): string {
   const cases = paths.map((path) => {

@@ -1,4 +1,6 @@
-/** Parses the options --set NAME=VALUE and --unset NAME, and applies them to the settings of topics, groups and brokers. */
+/**
+ * Parses the options --set NAME=VALUE and --unset NAME, and applies them to the settings of topics, groups and brokers.
+ */
 
 import type { Client } from '@ottla/client'
 import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
@@ -41,7 +43,8 @@ export async function printWithoutEffect(
   client: Client,
   { resource, changes }: { readonly resource: ConfigResource; readonly changes: readonly ConfigChange[] },
 ): Promise<void> {
-  // A broker accepts the deletion of any name. Only topics and groups describe the settings that are not set, so only they reveal a typo.
+  // A broker accepts the deletion of any name. Only topics and groups describe the settings that are not set, so only
+  // they reveal a typo.
   const revealsTypos = resource.type === 'topic' || resource.type === 'group'
   const checked = changes.filter(({ operation }) => operation === 'set' || revealsTypos)
   if (checked.length === 0) return

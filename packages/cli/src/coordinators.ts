@@ -1,6 +1,7 @@
 /**
- * Reads groups and transactions without changing the cluster. The first lookup of a coordinator makes the brokers create its internal topic,
- * with the replicas and settings of that moment, so a command that only looks first asks whether there is anything to find.
+ * Reads groups and transactions without changing the cluster. The first lookup of a coordinator makes the brokers
+ * create its internal topic, with the replicas and settings of that moment, so a command that only looks first asks
+ * whether there is anything to find.
  */
 import type { Client } from '@ottla/client'
 import {

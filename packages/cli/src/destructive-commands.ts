@@ -1,6 +1,6 @@
 /**
- * Makes the commands that delete or discard something name their cluster above their confirmation. The address goes to standard error,
- * because scripts read standard output.
+ * Makes the commands that delete or discard something name their cluster above their confirmation. The address goes to
+ * standard error, because scripts read standard output.
  */
 import { printable } from '@ottla/base'
 import type { Stdio } from '@ottla/base/terminal'
@@ -34,7 +34,10 @@ export function isDestructive(
   return DESTRUCTIVE_COMMANDS.includes(command)
 }
 
-/** Returns a context that prints the address of the first cluster or registry that it connects to, before its first output. */
+/**
+ * Returns a context that prints the address of the first cluster or registry that it connects to, before its first
+ * output.
+ */
 export function namingCluster(context: CommandContext): CommandContext {
   let target: string | null = null
   let hasNamed = false

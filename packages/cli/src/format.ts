@@ -1,6 +1,7 @@
 /**
- * Formats the records that `consume` writes, either with a format string like kcat's or as one JSON object per line. A format string writes
- * the bytes of keys and values unchanged. JSON requires text, so bytes that are not UTF-8 are written as {"base64": "…"}.
+ * Formats the records that `consume` writes, either with a format string like kcat's or as one JSON object per line. A
+ * format string writes the bytes of keys and values unchanged. JSON requires text, so bytes that are not UTF-8 are
+ * written as {"base64": "…"}.
  */
 import { printable } from '@ottla/base'
 import { jsonBytes } from '@ottla/insight/record-json'
@@ -29,7 +30,10 @@ export type RecordWriter = (record: PrintableRecord, sink: ByteSink) => void
 type Shown = (bytes: Buffer) => Uint8Array
 type PartWriter = (record: PrintableRecord, sink: ByteSink, shown: Shown) => void
 
-/** Matches the control characters with which a record could alter earlier terminal output. Excludes tabs and line breaks. */
+/**
+ * Matches the control characters with which a record could alter earlier terminal output. Excludes tabs and line
+ * breaks.
+ */
 const TERMINAL_CONTROLS = /(?!\r\n)[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu
 
 /** The help text for the placeholders of a format string. */
@@ -52,8 +56,8 @@ const WRITERS: Readonly<Record<string, PartWriter>> = {
 }
 
 /**
- * Compiles a format string once. Writing a record then costs one call for each part of the format. With `escapes`, control characters in
- * records are escaped for a terminal.
+ * Compiles a format string once. Writing a record then costs one call for each part of the format. With `escapes`,
+ * control characters in records are escaped for a terminal.
  */
 export function compileFormat(format: string, { escapes = false }: { escapes?: boolean } = {}): RecordWriter {
   const shown = escapes ? escaped : (bytes: Buffer): Buffer => bytes
@@ -68,8 +72,8 @@ export function compileFormat(format: string, { escapes = false }: { escapes?: b
 }
 
 /**
- * Writes the record as one line of JSON with topic, partition, offset, timestamp, key, value and headers. The transaction state is included
- * only if the record is not committed.
+ * Writes the record as one line of JSON with topic, partition, offset, timestamp, key, value and headers. The
+ * transaction state is included only if the record is not committed.
  */
 export function writeJson(record: PrintableRecord, sink: ByteSink): void {
   sink.text(jsonText(record))

@@ -1,6 +1,7 @@
 /**
- * Obtains tokens for OAUTHBEARER as Java's client does: from the token endpoint of an identity provider, with a client id and secret (RFC
- * 6749, 4.4), or from a file. A token is reused for all connections until most of its lifetime has passed.
+ * Obtains tokens for OAUTHBEARER as Java's client does: from the token endpoint of an identity provider, with a client
+ * id and secret (RFC 6749, 4.4), or from a file. A token is reused for all connections until most of its lifetime has
+ * passed.
  */
 import { fileURLToPath } from 'node:url'
 import type { JaasEntry } from '@ottla/base'
@@ -54,7 +55,10 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
   return { ...form, token: cachedToken(() => requestToken(request), clock) }
 }
 
-/** Returns the token function for a schema registry, from the `bearer.auth.…` settings of Confluent's clients. Throws UsageError. */
+/**
+ * Returns the token function for a schema registry, from the `bearer.auth.…` settings of Confluent's clients. Throws
+ * UsageError.
+ */
 export function registryToken(
   sources: ProviderSources & { readonly tls: ClientTls | undefined },
 ): SaslTokenOptions['token'] {
@@ -86,7 +90,8 @@ function endpointOf(setting: string, text: string): URL {
 }
 
 /**
- * Connections that authenticate concurrently share one request. While the provider is unavailable, its last token is used until it expires.
+ * Connections that authenticate concurrently share one request. While the provider is unavailable, its last token is
+ * used until it expires.
  */
 export function cachedToken(fetchToken: () => Promise<string>, clock: Clock): () => Promise<string> {
   const cache = new TokenCache({
@@ -102,8 +107,8 @@ export function cachedToken(fetchToken: () => Promise<string>, clock: Clock): ()
 }
 
 /**
- * Returns the token's remaining lifetime in ms. Returns 0 if the token has no expiry time, so that it is used for only one authentication.
- * If the provider's clock is ahead of the local clock, returns the time from issue to expiry.
+ * Returns the token's remaining lifetime in ms. Returns 0 if the token has no expiry time, so that it is used for only
+ * one authentication. If the provider's clock is ahead of the local clock, returns the time from issue to expiry.
  */
 function validityMs(token: string, nowMs: number): number {
   try {
@@ -125,7 +130,10 @@ export interface TokenRequest {
   readonly clientId: string
   readonly clientSecret: string
   readonly scope: string
-  /** Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect this encoding. */
+  /**
+   * Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect
+   * this encoding.
+   */
   readonly encodes: boolean
   readonly tls?: ClientTls
 }

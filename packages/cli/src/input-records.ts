@@ -5,7 +5,9 @@ import { parsePair, UsageError } from './arguments.ts'
 export interface LineOptions {
   /** The key of a line that has none. */
   readonly key?: string | null
-  /** The separator between key and value. A line without the separator has no key. If this is null, no line has a key. */
+  /**
+   * The separator between key and value. A line without the separator has no key. If this is null, no line has a key.
+   */
   readonly keySeparator: Buffer | null
   /** A key or value that is exactly these bytes becomes null. */
   readonly nullMarker: Buffer | null

@@ -1,6 +1,6 @@
 /**
- * Handles the encoding of the input. Files written on Windows may contain a byte order mark, UTF-16 text or carriage returns. These are
- * removed or converted before lines become records. All other bytes stay unchanged.
+ * Handles the encoding of the input. Files written on Windows may contain a byte order mark, UTF-16 text or carriage
+ * returns. These are removed or converted before lines become records. All other bytes stay unchanged.
  */
 import { markedEncoding, textEncoding } from '@ottla/base'
 import { UsageError } from './arguments.ts'
@@ -8,9 +8,15 @@ import { CommandError } from './exit-codes.ts'
 import { LINE_BYTES_MAX, splitLines } from './lines.ts'
 
 export interface InputForm {
-  /** A TextDecoder encoding label, or `raw` for no conversion. If undefined, the encoding is detected from the byte order mark. */
+  /**
+   * A TextDecoder encoding label, or `raw` for no conversion. If undefined, the encoding is detected from the byte
+   * order mark.
+   */
   readonly encoding: string | undefined
-  /** Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order mark. */
+  /**
+   * Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order
+   * mark.
+   */
   readonly isText: boolean
 }
 
@@ -57,7 +63,9 @@ function decoderOf(encoding: string): TextDecoder {
   }
 }
 
-/** Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere. */
+/**
+ * Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere.
+ */
 function decoderFor(start: Buffer, { isText }: InputForm): TextDecoder | null {
   const encoding = isText ? textEncoding(start) : markedEncoding(start)
   return encoding === null || encoding === 'utf-8' ? null : decoderOf(encoding)
@@ -75,8 +83,8 @@ async function* inUtf8(
       continue
     }
     start = Buffer.concat([start, chunk])
-    // Wait for more bytes only if the input so far may be the start of a byte order mark, so that a line typed interactively is processed
-    // immediately.
+    // Wait for more bytes only if the input so far may be the start of a byte order mark, so that a line typed
+    // interactively is processed immediately.
     if (start.length === 0 || (start.length < MARK_BYTES_MAX && MARK_STARTS.includes(start[0]))) continue
     decoder = decoderAt(start)
     yield* decoded(withoutMark(start, decoder), decoder)
@@ -93,7 +101,10 @@ function withoutMark(start: Buffer, decoder: TextDecoder | null): Buffer {
   return decoder === null && markedEncoding(start) === 'utf-8' ? start.subarray(MARK_BYTES_MAX) : start
 }
 
-/** Decodes one chunk. `bytes` is null at the end of the input. Never yields an empty buffer, which would be treated as a line. */
+/**
+ * Decodes one chunk. `bytes` is null at the end of the input. Never yields an empty buffer, which would be treated as a
+ * line.
+ */
 function* decoded(bytes: Buffer | null, decoder: TextDecoder | null): Generator<Buffer> {
   if (decoder === null) {
     if (bytes !== null && bytes.length > 0) yield bytes
@@ -107,7 +118,10 @@ function* decoded(bytes: Buffer | null, decoder: TextDecoder | null): Generator<
   }
 }
 
-/** Removes the `\r` at the end of each line if the first line is text and ends in `\r\n`. Otherwise, carriage returns are preserved. */
+/**
+ * Removes the `\r` at the end of each line if the first line is text and ends in `\r\n`. Otherwise, carriage returns
+ * are preserved.
+ */
 async function* withoutReturns(chunks: AsyncIterable<Buffer[]>): AsyncGenerator<Buffer[]> {
   let isOfWindows: boolean | null = null
   for await (const lines of chunks) {

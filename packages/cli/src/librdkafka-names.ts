@@ -1,6 +1,6 @@
 /**
- * Lets a client properties file use librdkafka's names, as the files of kcat and of Python, Go and .NET applications do. The rest of the
- * command line asks only for Java's names. If a file has both, Java's takes precedence.
+ * Lets a client properties file use librdkafka's names, as the files of kcat and of Python, Go and .NET applications
+ * do. The rest of the command line asks only for Java's names. If a file has both, Java's takes precedence.
  */
 import { errorMessageOf } from '@ottla/base'
 import { UsageError } from './arguments.ts'
@@ -31,7 +31,9 @@ const TRUSTSTORE = ['ssl.truststore.location', 'ssl.truststore.certificates']
 const KEYSTORE = ['ssl.keystore.location', 'ssl.keystore.key', 'ssl.keystore.certificate.chain']
 const LOGIN = ['sasl.username', 'sasl.password', 'sasl.kerberos.keytab', 'sasl.oauthbearer.extensions']
 
-/** In a directory of CAs, such as /etc/ssl/certs, OpenSSL trusts only the files that are named after a subject's hash. */
+/**
+ * In a directory of CAs, such as /etc/ssl/certs, OpenSSL trusts only the files that are named after a subject's hash.
+ */
 const HASHED_NAME = /^[0-9a-f]{8}\.\d+$/
 
 const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map<string, Translation>([
@@ -50,12 +52,18 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map<string, Translati
   ['ssl.keystore.certificate.chain', { from: CERTIFICATE, unless: KEYSTORE, derive: pemOf('ssl.certificate') }],
 ])
 
-/** Whether only librdkafka has this setting. Its files have no escape sequences, so a backslash in such a value stands for itself. */
+/**
+ * Whether only librdkafka has this setting. Its files have no escape sequences, so a backslash in such a value stands
+ * for itself.
+ */
 export function isOfLibrdkafka(name: string): boolean {
   return TRANSLATIONS.values().some(({ from }) => from.includes(name))
 }
 
-/** Returns the value of one of Java's settings. Throws UsageError if librdkafka's settings for it are incomplete or unreadable. */
+/**
+ * Returns the value of one of Java's settings. Throws UsageError if librdkafka's settings for it are incomplete or
+ * unreadable.
+ */
 export function translated(name: string, sources: Sources): string | undefined {
   const own = sources.get(name)
   if (name === 'ssl.endpoint.identification.algorithm' && own?.toLowerCase() === 'none') return ''

@@ -1,19 +1,19 @@
 /**
- * Splits a byte stream into lines at each line feed. All other bytes are unchanged, including `\r` and invalid UTF-8. A last line without a
- * newline is yielded too.
+ * Splits a byte stream into lines at each line feed. All other bytes are unchanged, including `\r` and invalid UTF-8. A
+ * last line without a newline is yielded too.
  */
 
 /**
- * The maximum line length in bytes. A longer line probably means that the wrong file was given, because the default of message.max.bytes is
- * far below this limit.
+ * The maximum line length in bytes. A longer line probably means that the wrong file was given, because the default of
+ * message.max.bytes is far below this limit.
  */
 export const LINE_BYTES_MAX = 64 * 1024 * 1024
 
 const NEWLINE = 10
 
 /**
- * Yields the completed lines of each chunk as one array, to avoid the overhead of yielding each line. The lines are views of
- * the chunk where possible.
+ * Yields the completed lines of each chunk as one array, to avoid the overhead of yielding each line. The lines are
+ * views of the chunk where possible.
  */
 export async function* splitLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
   let pieces: Buffer[] = []
@@ -34,7 +34,10 @@ export async function* splitLines(chunks: AsyncIterable<Buffer>): AsyncGenerator
   if (pieces.length > 0) yield [Buffer.concat(pieces)]
 }
 
-/** Returns the lines that end in this chunk. `pieces` holds the beginning of the first line, which was read from earlier chunks. */
+/**
+ * Returns the lines that end in this chunk. `pieces` holds the beginning of the first line, which was read from earlier
+ * chunks.
+ */
 function linesOf(chunk: Buffer, end: number, pieces: Buffer[]): Buffer[] {
   const lines: Buffer[] = []
   let at = 0

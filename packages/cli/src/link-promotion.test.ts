@@ -1,7 +1,7 @@
 /**
- * Tests `ottla link promote` while the source cluster changes randomly until the command runs. Afterwards, either both clusters are equal,
- * or the command has failed and named a difference. The test compares the clusters as a superuser and does not rely on the link's own
- * comparison.
+ * Tests `ottla link promote` while the source cluster changes randomly until the command runs. Afterwards, either both
+ * clusters are equal, or the command has failed and named a difference. The test compares the clusters as a superuser
+ * and does not rely on the link's own comparison.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -73,7 +73,8 @@ class Migration {
     const [before, after] = [this.#random.below(CHANGES_MAX / 2), 1 + this.#random.below(CHANGES_MAX)]
     for (let i = 0; i < before; i++) await time.until(this.#change(false))
     await clusters.link('t-*', { ...SECURED_CREDENTIALS, acls: 'true', quotas: 'true' })
-    // Inject at most one fault, because a second fault would make the command fail even if the first fault went undetected.
+    // Inject at most one fault, because a second fault would make the command fail even if the first fault went
+    // undetected.
     const obstacleAt = this.#random.below(3) > 0 ? this.#random.below(after) : -1
     for (let i = 0; i < after; i++) {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))
@@ -139,7 +140,9 @@ class Migration {
     }
   }
 
-  /** Returns the faults to inject. Most also modify the source cluster, so that an undetected fault causes missing data. */
+  /**
+   * Returns the faults to inject. Most also modify the source cluster, so that an undetected fault causes missing data.
+   */
   #obstacles(topic: admin.TopicDescription): Record<string, () => Promise<unknown>> {
     const { there, here } = this.#clusters
     const { produce, commit } = this.#changes(topic)

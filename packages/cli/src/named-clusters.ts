@@ -1,4 +1,7 @@
-/** Resolves the names that a user gives to clusters. `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
+/**
+ * Resolves the names that a user gives to clusters. `--bootstrap @prod` uses the brokers listed for `prod` in the
+ * clusters file.
+ */
 
 import { decodeText, errorMessageOf, isObject } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'

@@ -1,10 +1,11 @@
 /**
- * Defines the format of the offsets file for `reset-offsets --from-file`: rows of topic, partition and offset, as `kafka-consumer-groups
- * --export` writes them. If the file has several groups, each row begins with the group.
+ * Defines the format of the offsets file for `reset-offsets --from-file`: rows of topic, partition and offset, as
+ * `kafka-consumer-groups --export` writes them. If the file has several groups, each row begins with the group.
  *
- * `export-offsets --times` adds a header row and two more columns. `next-time` is the timestamp of the first record that the group has not
- * read. If the group has read all records, `last-time` is the timestamp of the last record instead. Both are empty for a partition without
- * records. These timestamps locate the group's position in a copy of the topic that has different offsets.
+ * `export-offsets --times` adds a header row and two more columns. `next-time` is the timestamp of the first record
+ * that the group has not read. If the group has read all records, `last-time` is the timestamp of the last record
+ * instead. Both are empty for a partition without records. These timestamps locate the group's position in a copy of
+ * the topic that has different offsets.
  */
 import { parseWhole, UsageError } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
@@ -28,7 +29,10 @@ export function offsetsFileWithTimes(rows: readonly (GivenOffset & ReadTimes)[])
   return `${[[...COLUMNS.slice(1), NEXT_TIME, LAST_TIME].join(','), ...lines].join('\n')}\n`
 }
 
-/** Returns the offsets of this group. Throws UsageError for an invalid line, and NotFoundError if all rows are for other groups. */
+/**
+ * Returns the offsets of this group. Throws UsageError for an invalid line, and NotFoundError if all rows are for other
+ * groups.
+ */
 export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
   const rows = parseRows(text)
   const named = columnsOf(rows[0])
@@ -105,9 +109,9 @@ interface Row {
 }
 
 /**
- * Parses CSV text (RFC 4180) into rows of uninterpreted cells, and skips empty rows. Cells may be quoted, and are separated by commas,
- * semicolons or tabs, depending on the locale of the spreadsheet. The first separator outside quotation marks determines the separator for
- * the whole text. Throws UsageError if a quotation mark is not closed.
+ * Parses CSV text (RFC 4180) into rows of uninterpreted cells, and skips empty rows. Cells may be quoted, and are
+ * separated by commas, semicolons or tabs, depending on the locale of the spreadsheet. The first separator outside
+ * quotation marks determines the separator for the whole text. Throws UsageError if a quotation mark is not closed.
  */
 function parseRows(text: string): Row[] {
   const separator = separatorOf(text)

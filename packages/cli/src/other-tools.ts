@@ -1,6 +1,7 @@
 /**
- * Helps users who type the options of kcat, rpk or Kafka's scripts. Where an option has the same name here and another meaning, a value
- * that fits the other meaning gets a warning. Where an option does not exist here, the error names its counterpart.
+ * Helps users who type the options of kcat, rpk or Kafka's scripts. Where an option has the same name here and another
+ * meaning, a value that fits the other meaning gets a warning. Where an option does not exist here, the error names its
+ * counterpart.
  */
 import type { OptionValues } from 'commander'
 import { UsageError } from './arguments.ts'

@@ -1,6 +1,6 @@
 /**
- * Formats command output: aligned tables, JSON, and a progress line on a terminal. All functions return text. Only the Progress class
- * writes output itself, to standard error.
+ * Formats command output: aligned tables, JSON, and a progress line on a terminal. All functions return text. Only the
+ * Progress class writes output itself, to standard error.
  */
 import { bytesText, printable } from '@ottla/base'
 import type { Stdio } from '@ottla/base/terminal'
@@ -14,7 +14,10 @@ export const NOTHING_DELETED = 'Nothing was deleted (--dry-run).\n'
 
 export type Cell = string | number | null
 
-/** Formats a table. Columns are two spaces apart, numbers are right-aligned, null is shown as `-`, and lines have no trailing spaces. */
+/**
+ * Formats a table. Columns are two spaces apart, numbers are right-aligned, null is shown as `-`, and lines have no
+ * trailing spaces.
+ */
 export function table(columns: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const texts = [columns, ...rows.map((row) => row.map(cellText))]
   const widths = columns.map((_, column) => Math.max(...texts.map((row) => widthOf(row[column] ?? ''))))
@@ -34,7 +37,10 @@ export function fields(pairs: readonly (readonly [name: string, value: Cell])[])
   return pairs.map(([name, value]) => `${padded(`${name}:`, width + 2)}${cellText(value)}\n`).join('')
 }
 
-/** Formats the value as indented JSON with a trailing newline. Also escapes the control characters that JSON allows unescaped. */
+/**
+ * Formats the value as indented JSON with a trailing newline. Also escapes the control characters that JSON allows
+ * unescaped.
+ */
 export function json(value: unknown): string {
   return `${printable(JSON.stringify(value, null, 2), { lines: true })}\n`
 }

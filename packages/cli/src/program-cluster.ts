@@ -1,4 +1,7 @@
-/** Defines the commands `ottla top`, `ottla cluster` and `ottla broker` and their options. program.ts assembles the full command tree. */
+/**
+ * Defines the commands `ottla top`, `ottla cluster` and `ottla broker` and their options. program.ts assembles the full
+ * command tree.
+ */
 import { Argument, type Command } from 'commander'
 import { parseDuration, parseRate } from './arguments.ts'
 import {

@@ -1,6 +1,6 @@
 /**
- * Defines the command tree: names, arguments, options and help. The completion scripts are generated from the same tree. The code of a
- * command is loaded only when the command runs, so that help and completion start quickly.
+ * Defines the command tree: names, arguments, options and help. The completion scripts are generated from the same
+ * tree. The code of a command is loaded only when the command runs, so that help and completion start quickly.
  */
 import { printable, VERSION } from '@ottla/base'
 import { Argument, Command, Option } from 'commander'

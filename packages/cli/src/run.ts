@@ -1,4 +1,7 @@
-/** Runs one invocation of the command-line tool, from arguments to exit code. The context provides its streams and broker connections. */
+/**
+ * Runs one invocation of the command-line tool, from arguments to exit code. The context provides its streams and
+ * broker connections.
+ */
 import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
@@ -6,7 +9,9 @@ import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorText, exitCode
 import { counterpartOf } from './other-tools.ts'
 import { buildProgram, pathOf } from './program.ts'
 
-/** Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker. */
+/**
+ * Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker.
+ */
 const VERDICT_COMMANDS = ['broker can-stop', 'cluster restart']
 
 /** Resolves with the exit code when all output is written. Writes errors to standard error, and never rejects. */
@@ -44,13 +49,17 @@ async function runToCompletion(args: readonly string[], context: CommandContext)
   }
 }
 
-/** Rewrites `help topic create` to `topic create --help`, because commander considers only the first name after `help`. */
+/**
+ * Rewrites `help topic create` to `topic create --help`, because commander considers only the first name after `help`.
+ */
 function asOption(args: readonly string[]): string[] {
   const [first, ...names] = args
   return first === 'help' && names.length > 1 ? [...names, '--help'] : [...args]
 }
 
-/** Configures the output of this command and all its subcommands, because commander stores these settings per command. */
+/**
+ * Configures the output of this command and all its subcommands, because commander stores these settings per command.
+ */
 function configureOutput(command: Command, context: CommandContext): void {
   const { streams } = context
   command.exitOverride().configureOutput({

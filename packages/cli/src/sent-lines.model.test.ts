@@ -1,4 +1,7 @@
-/** Groups of input lines are stored, rejected or time out in any order. The user decides by the final message what a second run sends. */
+/**
+ * Groups of input lines are stored, rejected or time out in any order. The user decides by the final message what a
+ * second run sends.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

@@ -1,4 +1,7 @@
-/** Tracks the outcome of each input line of `ottla produce`, so that a failure can say exactly what a second run must send. */
+/**
+ * Tracks the outcome of each input line of `ottla produce`, so that a failure can say exactly what a second run must
+ * send.
+ */
 import { errorMessageOf, Notifier } from '@ottla/base'
 import { DeliveryTimeoutError, DisposedError, RecordTooLargeError } from '@ottla/client/errors'
 import { type RecordOutcomes, RejectedBatchError } from '@ottla/client/producer'
@@ -58,8 +61,8 @@ export class SentLines {
   }
 
   /**
-   * Returns the error for a failed line, or else for `ended`, the reason why the input was not read to its end. `nextLine` is the first
-   * line that was not sent, or null if there is none.
+   * Returns the error for a failed line, or else for `ended`, the reason why the input was not read to its end.
+   * `nextLine` is the first line that was not sent, or null if there is none.
    */
   failure({ ended, nextLine, advice }: { ended: unknown; nextLine: number | null; advice: string }): unknown {
     if (this.#sent === 0) return ended

@@ -2,7 +2,10 @@
 import { LazyModule } from '@ottla/base'
 import type stringWidth from 'string-width'
 
-/** The library is loaded lazily, because loading takes about 40 ms and a command that prints only ASCII does not need it. */
+/**
+ * The library is loaded lazily, because loading takes about 40 ms and a command that prints only ASCII does not need
+ * it.
+ */
 const library = new LazyModule<{ default: typeof stringWidth }>('string-width')
 
 const ASCII = /^[ -~]*$/
@@ -17,7 +20,9 @@ export function padded(text: string, width: number, { toTheRight = false } = {})
   return toTheRight ? `${space}${text}` : `${text}${space}`
 }
 
-/** The grapheme clusters, such as a letter with its accents or an emoji sequence. Text may be split only between them. */
+/**
+ * The grapheme clusters, such as a letter with its accents or an emoji sequence. Text may be split only between them.
+ */
 export function* graphemes(text: string): Iterable<string> {
   if (ASCII.test(text)) yield* text
   else for (const { segment } of new Intl.Segmenter().segment(text)) yield segment

@@ -1,4 +1,6 @@
-/** Parses topic and partition arguments: `orders` for all partitions of the topic, or `orders:0,2-4` for some of them. */
+/**
+ * Parses topic and partition arguments: `orders` for all partitions of the topic, or `orders:0,2-4` for some of them.
+ */
 import type { Client } from '@ottla/client'
 import { parsePartitions } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
@@ -22,7 +24,10 @@ export function partitionsOf(selected: readonly TopicPartitions[]): string {
     .join(' ')
 }
 
-/** Returns one entry per partition. Rejects with ProtocolError or NotFoundError if a topic or a partition does not exist. */
+/**
+ * Returns one entry per partition. Rejects with ProtocolError or NotFoundError if a topic or a partition does not
+ * exist.
+ */
 export async function resolvePartitions(
   client: Client,
   selected: readonly TopicPartitions[],

@@ -19,7 +19,10 @@ export function checkTimeout(timeoutMs: number | undefined): void {
   throw new RangeError(`Invalid timeoutMs ${timeoutMs}: it must be from 0 ms to 24 days`)
 }
 
-/** Runs `act` with a signal that combines both limits, and rejects as soon as that signal aborts. `what` describes the wait. */
+/**
+ * Runs `act` with a signal that combines both limits, and rejects as soon as that signal aborts. `what` describes the
+ * wait.
+ */
 export async function withinLimits<T>(
   { signal, timeoutMs, timers, what }: WaitOptions & { readonly timers: Timers; readonly what: string },
   act: (signal: AbortSignal | undefined) => Promise<T>,
@@ -45,7 +48,10 @@ export function abortOf(options: { readonly signal?: AbortSignal }): { signal?: 
   return options.signal === undefined ? {} : { signal: options.signal }
 }
 
-/** Settles like the promise, or rejects with the signal's reason if the signal aborts first. The underlying operation is not cancelled. */
+/**
+ * Settles like the promise, or rejects with the signal's reason if the signal aborts first. The underlying operation is
+ * not cancelled.
+ */
 export async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return await promise
   // The promise may reject after the caller has stopped waiting, which must not cause an unhandled rejection.

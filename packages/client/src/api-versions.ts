@@ -1,4 +1,7 @@
-/** API version negotiation (KIP-35, KIP-511): the first exchange on a connection, and the choice of a version for each later request. */
+/**
+ * API version negotiation (KIP-35, KIP-511): the first exchange on a connection, and the choice of a version for each
+ * later request.
+ */
 
 import { VERSION } from '@ottla/base'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -8,7 +11,10 @@ import { AuthenticationError, BrokenProtocolError, UnsupportedVersionError } fro
 export const CLIENT_SOFTWARE_NAME = 'ottla-client'
 export const CLIENT_SOFTWARE_VERSION = VERSION
 
-/** The ApiVersions version to try first. Version 5 adds only the expected cluster id and broker id, which this client does not send. */
+/**
+ * The ApiVersions version to try first. Version 5 adds only the expected cluster id and broker id, which this client
+ * does not send.
+ */
 const INITIAL_VERSION = 4
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 /** ApiVersions is retried once, with the version that the broker returned. */
@@ -16,11 +22,13 @@ const ATTEMPTS_MAX = 2
 
 /** The principal on whose behalf a broker-hosted service connects. */
 export interface Caller {
-  /** The forwarded principal, signed by the broker that hosts the service (see handlers/request/forwarded-principal.ts). */
+  /**
+   * The forwarded principal, signed by the broker that hosts the service (see handlers/request/forwarded-principal.ts).
+   */
   readonly signed: Buffer
   /**
-   * Whether the broker must support forwarded principals. A broker without that support would grant the caller the permissions of this
-   * client.
+   * Whether the broker must support forwarded principals. A broker without that support would grant the caller the
+   * permissions of this client.
    */
   readonly isRequired: boolean
 }
@@ -62,8 +70,8 @@ export type RequestVersions = (
 ) => Promise<ResponseOf<typeof ApiVersions>>
 
 /**
- * Sends ApiVersions in the newest version that this client needs. A broker that does not support it responds in version 0 with its own
- * newest version, and the request is retried in that version. Rejects with BrokenProtocolError.
+ * Sends ApiVersions in the newest version that this client needs. A broker that does not support it responds in version
+ * 0 with its own newest version, and the request is retried in that version. Rejects with BrokenProtocolError.
  */
 export async function negotiateVersions(
   address: string,
@@ -89,8 +97,9 @@ export async function negotiateVersions(
 }
 
 /**
- * Returns the version in which to decode a response. A broker that does not support the version of an ApiVersions request responds in
- * version 0 (KIP-511). That case is detected by the error code, which directly follows the correlation id.
+ * Returns the version in which to decode a response. A broker that does not support the version of an ApiVersions
+ * request responds in version 0 (KIP-511). That case is detected by the error code, which directly follows the
+ * correlation id.
  */
 export function responseVersion(sent: { readonly api: AnyApi; readonly version: number }, frame: Buffer): number {
   const isUnsupported =

@@ -17,8 +17,8 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
   INVALID_RECORD: 'record',
   INVALID_TIMESTAMP: 'record',
   INVALID_TOPIC_EXCEPTION: 'record',
-  // These errors mean that the broker rejected the arguments of an admin call. If they were classified as `environment`, a queue would
-  // retry them indefinitely.
+  // These errors mean that the broker rejected the arguments of an admin call. If they were classified as
+  // `environment`, a queue would retry them indefinitely.
   TOPIC_ALREADY_EXISTS: 'record',
   INVALID_PARTITIONS: 'record',
   INVALID_REPLICA_ASSIGNMENT: 'record',
@@ -41,14 +41,18 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
   PRODUCER_FENCED: 'fatal',
 }
 
-/** Whether a handler has asked for no further attempts. The name also matches BullMQ's class, and another copy of this package. */
+/**
+ * Whether a handler has asked for no further attempts. The name also matches BullMQ's class, and another copy of this
+ * package.
+ */
 export function isUnrecoverable(error: unknown): boolean {
   return error instanceof UnrecoverableError || (isError(error) && error.name === 'UnrecoverableError')
 }
 
 /**
- * Classifies an error by its `blame` property or, for a ProtocolError, by its error code. An error with neither a property nor a code
- * inherits the class of its `cause`, or of the first of its `errors`. All other errors are classified as `record`.
+ * Classifies an error by its `blame` property or, for a ProtocolError, by its error code. An error with neither a
+ * property nor a code inherits the class of its `cause`, or of the first of its `errors`. All other errors are
+ * classified as `record`.
  */
 export function blameOf(error: unknown): Blame {
   let next = error

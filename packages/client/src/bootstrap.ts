@@ -18,8 +18,9 @@ export const DEFAULT_PORT = 9092
 const BOOTSTRAP_ADDRESSES_MAX = 1000
 
 /**
- * Parses a list such as `a:9092,[::1]:9093,b`, preserving its order. The default port is 9092. An address may start with `kafka://`, as
- * brokers print it, or with `PLAINTEXT://`, as in broker settings. Throws AddressError for anything else.
+ * Parses a list such as `a:9092,[::1]:9093,b`, preserving its order. The default port is 9092. An address may start
+ * with `kafka://`, as brokers print it, or with `PLAINTEXT://`, as in broker settings. Throws AddressError for anything
+ * else.
  */
 export function parseBootstrap(list: string): Address[] {
   // Other client libraries take an array, so JavaScript callers may pass one by mistake.

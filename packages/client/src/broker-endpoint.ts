@@ -1,6 +1,6 @@
 /**
- * Tracks one broker address on one connection lane (see connections.ts): its connection, any pending connection attempt, and the number of
- * failed attempts.
+ * Tracks one broker address on one connection lane (see connections.ts): its connection, any pending connection
+ * attempt, and the number of failed attempts.
  */
 import { type Address, addressText } from './bootstrap.ts'
 import type { BrokerConnection } from './connection.ts'
@@ -8,8 +8,8 @@ import { ConnectionClosedError } from './errors.ts'
 import type { FrameMemory } from './frame-reader.ts'
 
 /**
- * A broker that has not responded for this long, in ms, is considered unresponsive. The client then prefers other brokers, and refreshes
- * its metadata from them.
+ * A broker that has not responded for this long, in ms, is considered unresponsive. The client then prefers other
+ * brokers, and refreshes its metadata from them.
  */
 export const UNRESPONSIVE_MS = 2_000
 
@@ -43,7 +43,10 @@ export class BrokerEndpoint {
     return this.isOpen && this.connection!.unresponsiveMs >= UNRESPONSIVE_MS
   }
 
-  /** Closes the connection and aborts any connection attempt. Pending requests fail, and may be retried on another broker. */
+  /**
+   * Closes the connection and aborts any connection attempt. Pending requests fail, and may be retried on another
+   * broker.
+   */
   giveUp(reason: string): void {
     this.openingAbort.abort(new ConnectionClosedError(`Cannot connect to ${addressText(this.address)}: ${reason}`))
     this.connection?.giveUp(reason)

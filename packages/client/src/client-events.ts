@@ -1,19 +1,24 @@
 /**
- * The client's events (for logs and alerts) and counters (for metrics). Nothing here runs per record: events are rare, and counters are
- * updated per batch.
+ * The client's events (for logs and alerts) and counters (for metrics). Nothing here runs per record: events are rare,
+ * and counters are updated per batch.
  *
- * Listeners run after the code that emitted the event, so they may use the client. A listener that throws causes an unhandled rejection,
- * not a client error.
+ * Listeners run after the code that emitted the event, so they may use the client. A listener that throws causes an
+ * unhandled rejection, not a client error.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: An important event that has no listener becomes a process warning.
 import { channel } from 'node:diagnostics_channel'
 import { BoundedMap } from '@ottla/base'
 import type { FetchedBatch } from './consumer/fetched-batch.ts'
 
-/** Subscribers to this `node:diagnostics_channel` channel receive the events of all clients, tagged with the clientId. */
+/**
+ * Subscribers to this `node:diagnostics_channel` channel receive the events of all clients, tagged with the clientId.
+ */
 const CHANNEL = channel('ottla:client')
 
-/** These events mean that work was not done, and no call rejects. If nothing listens for events, they become process warnings. */
+/**
+ * These events mean that work was not done, and no call rejects. If nothing listens for events, they become process
+ * warnings.
+ */
 const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
 /** The number of different ignored options that a client reports. An application might generate names. */
 const IGNORED_OPTIONS_MAX = 100
@@ -100,7 +105,10 @@ export type ClientEventData =
     }
   /** A queue cannot do something in the background, such as adding the job of a schedule. `task` says what. */
   | { readonly type: 'queue-failed'; readonly queue: string; readonly task: string; readonly error: Error }
-  /** A share consumer lacks the Read ACL on a topic. It keeps consuming its other topics, and resumes this topic once authorized. */
+  /**
+   * A share consumer lacks the Read ACL on a topic. It keeps consuming its other topics, and resumes this topic once
+   * authorized.
+   */
   | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
@@ -115,7 +123,9 @@ export type EventName = ClientEventData['type']
 export interface ClientMetrics {
   /** Connections that are open now. */
   readonly connectionCount: number
-  /** Uncompressed bytes of records that the application has sent, but that have not yet been acknowledged or rejected. */
+  /**
+   * Uncompressed bytes of records that the application has sent, but that have not yet been acknowledged or rejected.
+   */
   readonly bufferedBytes: number
   /** Records that brokers have acknowledged. */
   readonly recordsSent: number

@@ -1,6 +1,6 @@
 /**
- * Holds the connections and metadata for one cluster, which producers, consumers and admin operations share. Dispose the client after its
- * producers and consumers.
+ * Holds the connections and metadata for one cluster, which producers, consumers and admin operations share. Dispose
+ * the client after its producers and consumers.
  */
 
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
@@ -29,14 +29,15 @@ export interface ClientOptions {
   /** `host:port[,host:port…]`, IPv6 in brackets. Default: `127.0.0.1:9092`. */
   readonly bootstrap?: string
   /**
-   * Returns `host:port` of some brokers, for a cluster whose addresses change. Called whenever no known broker can be reached, and so at the
-   * start if no other address is given.
+   * Returns `host:port` of some brokers, for a cluster whose addresses change. Called whenever no known broker can be
+   * reached, and so at the start if no other address is given.
    */
   readonly findBrokers?: () => readonly string[] | Promise<readonly string[]>
   /** The name of this client in the broker's logs and quotas. Default: `ottla-client`. */
   readonly clientId?: string
   /**
-   * How long to retry if no broker responds initially, in ms. Useful if the brokers start at the same time as the application. Default: 0.
+   * How long to retry if no broker responds initially, in ms. Useful if the brokers start at the same time as the
+   * application. Default: 0.
    */
   readonly waitForBrokersMs?: number
   /** The timeout for opening a connection, including API version negotiation, in ms. Default: 10,000. */
@@ -55,14 +56,18 @@ export interface ClientOptions {
   readonly requestTimeoutMs?: number
   /** The timeout for a response to an admin request, in ms. Default: 1,000 more than the `timeoutMs` of the call. */
   readonly adminRequestTimeoutMs?: number
-  /** The maximum number of requests that await a response on one connection. Further requests are queued. Default: 100. */
+  /**
+   * The maximum number of requests that await a response on one connection. Further requests are queued. Default: 100.
+   */
   readonly requestsInFlightMax?: number
   /**
-   * Called for lost connections, retried sends, rebalances and similar events, never per record. To log them: `({ level, message }) =>
-   * console[level](message)`.
+   * Called for lost connections, retried sends, rebalances and similar events, never per record. To log them:
+   * `({ level, message }) => console[level](message)`.
    */
   readonly onEvent?: (event: ClientEvent) => void
-  /** Called when a request is sent, and when it gets its response or times out. Fetches and heartbeats are requests too. */
+  /**
+   * Called when a request is sent, and when it gets its response or times out. Fetches and heartbeats are requests too.
+   */
   readonly onRequest?: (report: RequestReport) => void
   /** Creates an OpenTelemetry span for every send, handler call and job: `new Tracing(api)`. Default: no spans. */
   readonly tracing?: Tracing<unknown>
@@ -126,7 +131,9 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
 /** A producer or group member that uses this client. */
 export interface ClientPart extends AsyncDisposable {
   readonly bufferedBytes?: number
-  /** Disposes the part, and waits for its running handlers until the deadline aborts, instead of for its default time. */
+  /**
+   * Disposes the part, and waits for its running handlers until the deadline aborts, instead of for its default time.
+   */
   closeBy?(deadline: AbortSignal): Promise<void>
 }
 
@@ -134,7 +141,10 @@ export interface ClientPart extends AsyncDisposable {
 export class Client {
   /** @internal */
   readonly ports: ClientPorts
-  /** The clock and timers for deadlines, which leave out stalls of the process. Leases and schedules use `ports`. @internal */
+  /**
+   * The clock and timers for deadlines, which leave out stalls of the process. Leases and schedules use
+   * `ports`. @internal
+   */
   readonly activeTime: ActiveTime
   readonly backoff: Backoff
   /** @internal */

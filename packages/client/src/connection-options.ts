@@ -20,8 +20,8 @@ export interface BrokerConnectionOptions extends Address {
   /** The timeout for a response, in ms, unless the request has its own `timeoutMs`. Default: 30,000. */
   readonly requestTimeoutMs?: number
   /**
-   * The maximum number of in-flight requests. A request that expects no response is in flight until it is written to the socket. Further
-   * requests are queued. Default: 100.
+   * The maximum number of in-flight requests. A request that expects no response is in flight until it is written to
+   * the socket. Further requests are queued. Default: 100.
    */
   readonly inFlightMax?: number
   /** The maximum number of queued requests. Further requests fail with OverloadError. Default: 10,000. */
@@ -29,8 +29,8 @@ export interface BrokerConnectionOptions extends Address {
   /** The maximum size of a response, in bytes. Default: 256 MiB. */
   readonly frameBytesMax?: number
   /**
-   * Allocates the buffer of each response; decoded values are views into that buffer. Intended for callers that finish with one response
-   * before the next arrives. Default: a new buffer per response.
+   * Allocates the buffer of each response; decoded values are views into that buffer. Intended for callers that finish
+   * with one response before the next arrives. Default: a new buffer per response.
    */
   readonly frameMemory?: FrameMemory
   /** Authenticates before the first request. */
@@ -43,7 +43,10 @@ export interface BrokerConnectionOptions extends Address {
   readonly onRequest?: (report: RequestReport) => void
   /** Default: 0. */
   readonly firstCorrelationId?: number
-  /** Whether to close the connection with a TCP reset, so that a failed request cannot reach the broker later. Default: false. */
+  /**
+   * Whether to close the connection with a TCP reset, so that a failed request cannot reach the broker later. Default:
+   * false.
+   */
   readonly resetsOnClose?: boolean
   readonly signal?: AbortSignal
 }
@@ -51,12 +54,13 @@ export interface BrokerConnectionOptions extends Address {
 export interface RequestOptions {
   readonly timeoutMs?: number
   /**
-   * How long the request asks the broker to wait before responding, in ms. The broker is not considered unresponsive during that time.
-   * Default: 0.
+   * How long the request asks the broker to wait before responding, in ms. The broker is not considered unresponsive
+   * during that time. Default: 0.
    */
   readonly waitMs?: number
   /**
-   * The lowest API version that can express the request. If the broker does not support it, the request fails with UnsupportedVersionError.
+   * The lowest API version that can express the request. If the broker does not support it, the request fails with
+   * UnsupportedVersionError.
    */
   readonly versionMin?: number
   /** The highest version to use. */

@@ -1,10 +1,10 @@
 /**
- * One TCP connection to a broker: negotiates API versions, sends requests, and matches responses to them. It is independent of clusters,
- * retries or partitions, so brokers also use it for inter-broker requests.
+ * One TCP connection to a broker: negotiates API versions, sends requests, and matches responses to them. It is
+ * independent of clusters, retries or partitions, so brokers also use it for inter-broker requests.
  *
- * A broker responds in request order. A response that does not match the oldest request closes the connection. So does a request timeout,
- * because all later requests would be blocked as well. When a caller aborts a request, only the response is discarded: the broker may still
- * execute the request.
+ * A broker responds in request order. A response that does not match the oldest request closes the connection. So does
+ * a request timeout, because all later requests would be blocked as well. When a caller aborts a request, only the
+ * response is discarded: the broker may still execute the request.
  */
 import { asError, deferred } from '@ottla/base'
 import { HandshakeError, type Connection as Stream } from '@ottla/base/network'
@@ -44,7 +44,10 @@ const IN_FLIGHT_MAX = 100
 const WAITING_MAX = 10_000
 const FRAME_BYTES_MAX = 256 * 1024 * 1024
 const CORRELATION_ID_MAX = 0x7fff_ffff
-/** Brokers reject more frequent re-authentications, which become due when a token is about to expire and has not been renewed. */
+/**
+ * Brokers reject more frequent re-authentications, which become due when a token is about to expire and has not been
+ * renewed.
+ */
 const REAUTH_INTERVAL_MS_MIN = 1_000
 
 export class BrokerConnection {
@@ -78,7 +81,10 @@ export class BrokerConnection {
   #firstRequestId = -1
   #closeReason: Error | null = null
 
-  /** Connects and negotiates versions. Rejects with AuthenticationError, NetworkError, RequestTimeoutError or the signal's reason. */
+  /**
+   * Connects and negotiates versions. Rejects with AuthenticationError, NetworkError, RequestTimeoutError or the
+   * signal's reason.
+   */
   static async open(options: BrokerConnectionOptions): Promise<BrokerConnection> {
     const { network, host, port, signal, activeTime, connectTimeoutMs: timeoutMs = CONNECT_TIMEOUT_MS } = options
     const clock = activeTime ?? options.clock
@@ -171,8 +177,9 @@ export class BrokerConnection {
   }
 
   /**
-   * Sends a request and resolves with its response, even if the response contains error codes. Rejects with ConnectionClosedError,
-   * RequestTimeoutError, UnsupportedVersionError, OverloadError, RangeError or EncodeError for an invalid value, or the signal's reason.
+   * Sends a request and resolves with its response, even if the response contains error codes. Rejects with
+   * ConnectionClosedError, RequestTimeoutError, UnsupportedVersionError, OverloadError, RangeError or EncodeError for
+   * an invalid value, or the signal's reason.
    */
   async request<A extends AnyApi>(
     api: A,
@@ -184,15 +191,18 @@ export class BrokerConnection {
   }
 
   /**
-   * Sends a request that has no response (Produce with acks 0). Resolves when it is written to the socket. Rejects like `request`, and also
-   * if the write times out.
+   * Sends a request that has no response (Produce with acks 0). Resolves when it is written to the socket. Rejects like
+   * `request`, and also if the write times out.
    */
   async send<A extends AnyApi>(api: A, value: RequestInputOf<A>, options: RequestOptions = {}): Promise<void> {
     const version = this.versionOf(api, options)
     await this.#enqueue({ api, version, value, options, expectsResponse: false })
   }
 
-  /** Like `request`, with an explicit version: for the negotiation itself, and for callers that have already chosen a version. */
+  /**
+   * Like `request`, with an explicit version: for the negotiation itself, and for callers that have already chosen a
+   * version.
+   */
   async requestAt<A extends AnyApi>(api: A, version: number, call: RequestOptions & { value: RequestInputOf<A> }) {
     const { value } = call
     return (await this.#enqueue({ api, version, value, options: call, expectsResponse: true })) as ResponseOf<A>
@@ -259,8 +269,8 @@ export class BrokerConnection {
   async #logIn(options: RequestOptions): Promise<void> {
     if (this.#sasl === undefined) return
     const { logIn } = await import('./sasl.ts')
-    // The session lifetime is measured from when the request was sent, because the session starts on the broker before the response
-    // arrives.
+    // The session lifetime is measured from when the request was sent, because the session starts on the broker before
+    // the response arrives.
     const beganMs = this.#clock.monotonicMs()
     const request: BrokerConnection['request'] = (api, value, own) =>
       this.request(api, value, { ...options, ...own, isLogin: true })
@@ -268,8 +278,8 @@ export class BrokerConnection {
   }
 
   /**
-   * Re-authenticates if the SASL session is due for renewal. As in the Java client, an idle connection does not re-authenticate, because
-   * the broker still accepts re-authentication after the session has expired.
+   * Re-authenticates if the SASL session is due for renewal. As in the Java client, an idle connection does not
+   * re-authenticate, because the broker still accepts re-authentication after the session has expired.
    */
   #logInIfDue(): void {
     const mayBeDue = this.#reauthDueMs !== Number.POSITIVE_INFINITY && !this.#isLoggingIn
@@ -293,7 +303,9 @@ export class BrokerConnection {
     if (this.#closeReason === null) this.#pending.watch(pending.deadlineMs)
   }
 
-  /** Encodes and writes a request. If encoding fails, only this request fails, because none of its bytes have been sent. */
+  /**
+   * Encodes and writes a request. If encoding fails, only this request fails, because none of its bytes have been sent.
+   */
   #transmit(pending: Pending): void {
     const { api, version, value } = pending
     const correlationId = this.#correlationId
@@ -318,7 +330,10 @@ export class BrokerConnection {
     else this.#stream.write(parts, () => this.#taken(pending))
   }
 
-  /** Called when the socket has accepted the request. This may happen after the connection was closed and the request failed. */
+  /**
+   * Called when the socket has accepted the request. This may happen after the connection was closed and the request
+   * failed.
+   */
   #taken(pending: Pending): void {
     if (!this.#pending.taken(pending)) return
     pending.response.resolve(undefined)
@@ -375,14 +390,16 @@ export class BrokerConnection {
     const { api, expectsResponse, timeoutMs } = pending
     this.#reports?.timedOut(pending)
     const what = expectsResponse ? `No response to ${api.name} from` : `Cannot send ${api.name} to`
-    // A request that opens the connection gets only the remainder of the connect timeout, which would look like a wrong setting.
+    // A request that opens the connection gets only the remainder of the connect timeout, which would look like a wrong
+    // setting.
     const isOpening = this.#firstRequestId === -1
     const time = isOpening ? `the connect timeout of ${this.#connectTimeoutMs}` : Math.round(timeoutMs)
     this.#close(new RequestTimeoutError(`${what} ${this.address} in ${time} ms`))
   }
 
   #onStreamClosed(error: Error | null): void {
-    // A broker that requires authentication closes the connection on the first unauthenticated request other than ApiVersions.
+    // A broker that requires authentication closes the connection on the first unauthenticated request other than
+    // ApiVersions.
     const isFirst = this.#pending.next?.correlationId === this.#firstRequestId
     const hint = isFirst ? ' on the first request; check whether the broker requires SASL authentication' : ''
     const reason = error === null ? `the broker closed the connection${hint}` : error.message

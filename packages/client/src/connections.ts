@@ -1,9 +1,9 @@
 /**
- * The connection pool for one cluster: at most one connection per broker and lane. A connection is opened on first use, and reopened with
- * exponential backoff after a disconnect. Partition leadership is tracked in metadata.ts.
+ * The connection pool for one cluster: at most one connection per broker and lane. A connection is opened on first use,
+ * and reopened with exponential backoff after a disconnect. Partition leadership is tracked in metadata.ts.
  *
- * A broker processes the requests of one connection in order, so a Fetch that waits for records, or a Produce that waits for replicas,
- * would block all later requests. Lanes avoid this head-of-line blocking.
+ * A broker processes the requests of one connection in order, so a Fetch that waits for records, or a Produce that
+ * waits for replicas, would block all later requests. Lanes avoid this head-of-line blocking.
  */
 
 import { errorMessageOf, type Random } from '@ottla/base'
@@ -22,12 +22,13 @@ import { type Backoff, backoffMs, DEFAULT_BACKOFF } from './retry.ts'
 import type { AnySasl } from './sasl.ts'
 
 /**
- * A lane is a separate connection to each broker for one kind of request. `main` carries requests that return immediately, `change` carries
- * admin requests that modify the cluster, which take longer, and `produce` carries the Produce requests of all non-transactional producers.
+ * A lane is a separate connection to each broker for one kind of request. `main` carries requests that return
+ * immediately, `change` carries admin requests that modify the cluster, which take longer, and `produce` carries the
+ * Produce requests of all non-transactional producers.
  *
- * Each reader has its own lane for its fetches. Each group member has its own lane, because a JoinGroup waits for the other members, which
- * may belong to the same application. Each transactional producer has its own lane, because the first records of a transaction wait for the
- * transaction coordinator.
+ * Each reader has its own lane for its fetches. Each group member has its own lane, because a JoinGroup waits for the
+ * other members, which may belong to the same application. Each transactional producer has its own lane, because the
+ * first records of a transaction wait for the transaction coordinator.
  */
 export type Lane = 'main' | 'change' | 'produce' | `reader ${number}` | `producer ${number}` | `member ${string}`
 
@@ -48,7 +49,9 @@ export interface ConnectionsOptions {
   readonly findBrokers?: () => readonly string[] | Promise<readonly string[]>
   readonly onRequest?: (report: RequestReport) => void
   readonly clientId: string
-  /** Default: 10,000 ms. If several brokers can be tried, each connection attempt is limited to a third of this timeout. */
+  /**
+   * Default: 10,000 ms. If several brokers can be tried, each connection attempt is limited to a third of this timeout.
+   */
   readonly connectTimeoutMs?: number
   /** Default: 30,000 ms. */
   readonly requestTimeoutMs?: number
@@ -104,9 +107,9 @@ export class Connections {
   /**
    * Updates the broker list, and closes the connections to addresses that are not in it.
    *
-   * A bootstrap address may be an alias of a listed broker, so its connection is closed only if it is unresponsive. A hung or unreachable
-   * broker leaves the list when its session expires, long before its requests time out. Requests that modify the cluster may take
-   * arbitrarily long, so the `change` lane is never considered unresponsive.
+   * A bootstrap address may be an alias of a listed broker, so its connection is closed only if it is unresponsive. A
+   * hung or unreachable broker leaves the list when its session expires, long before its requests time out. Requests
+   * that modify the cluster may take arbitrarily long, so the `change` lane is never considered unresponsive.
    */
   setBrokers(brokers: ReadonlyMap<number, Broker>): void {
     this.#brokers = brokers
@@ -130,7 +133,9 @@ export class Connections {
     return connection === null || connection.isClosed ? null : connection
   }
 
-  /** Returns a connection to the broker, opening it if necessary. After a failed attempt, waits for the backoff first. */
+  /**
+   * Returns a connection to the broker, opening it if necessary. After a failed attempt, waits for the backoff first.
+   */
   async to(nodeId: number, lane: Lane, options: { signal?: AbortSignal } = {}): Promise<BrokerConnection> {
     const broker = this.#brokers.get(nodeId)
     if (broker === undefined)
@@ -139,9 +144,10 @@ export class Connections {
   }
 
   /**
-   * Connects to any broker, trying in this order: an open connection of the lane, brokers with an open connection on the main lane, the
-   * other known brokers starting at a random position, the bootstrap addresses, and unresponsive brokers. Each is tried once, without
-   * backoff. Rejects with BrokersUnreachableError, or with AuthenticationError if a broker was reached.
+   * Connects to any broker, trying in this order: an open connection of the lane, brokers with an open connection on
+   * the main lane, the other known brokers starting at a random position, the bootstrap addresses, and unresponsive
+   * brokers. Each is tried once, without backoff. Rejects with BrokersUnreachableError, or with AuthenticationError if
+   * a broker was reached.
    */
   async any(options: { signal?: AbortSignal; lane?: Lane; hasSearched?: boolean } = {}): Promise<BrokerConnection> {
     const { lane = 'main' } = options
@@ -185,8 +191,8 @@ export class Connections {
   }
 
   /**
-   * Creates a lane for one reader or producer, which is responsible for closing the lane. `frameMemory` allocates the response buffers for
-   * all connections of the lane, on which responses may arrive concurrently.
+   * Creates a lane for one reader or producer, which is responsible for closing the lane. `frameMemory` allocates the
+   * response buffers for all connections of the lane, on which responses may arrive concurrently.
    */
   newLane(of: 'reader' | 'producer', frameMemory?: FrameMemory): Lane {
     const lane: Lane = `${of} ${++this.#laneCount}`
@@ -213,7 +219,10 @@ export class Connections {
     await Promise.all(endpoints.map((endpoint) => endpoint.connection?.[Symbol.asyncDispose]()))
   }
 
-  /** Replaces the bootstrap addresses, and returns whether one of them has not been tried. A failure of `find` is retriable. */
+  /**
+   * Replaces the bootstrap addresses, and returns whether one of them has not been tried. A failure of `find` is
+   * retriable.
+   */
   async #findsNewAddress(find: NonNullable<ConnectionsOptions['findBrokers']>, signal?: AbortSignal): Promise<boolean> {
     const tried = new Set([...this.#brokers.values(), ...this.#bootstrap].map(addressText))
     const finding = (async () => await find())().catch((cause: unknown) => {
@@ -223,7 +232,10 @@ export class Connections {
     return this.#bootstrap.some((address) => !tried.has(addressText(address)))
   }
 
-  /** Returns the distinct addresses to try, known brokers before bootstrap addresses. Both lists start at a random position. */
+  /**
+   * Returns the distinct addresses to try, known brokers before bootstrap addresses. Both lists start at a random
+   * position.
+   */
   #candidates(): Address[] {
     const all = [...this.#rotated([...this.#brokers.values()]), ...this.#rotated(this.#bootstrap)]
     return [...new Map(all.map((address) => [addressText(address), address])).values()]
@@ -258,7 +270,9 @@ export class Connections {
     return await unlessAborted(endpoint.opening, signal)
   }
 
-  /** Opens a connection. The attempt may be shared by several callers, so a single caller's signal does not abort it. */
+  /**
+   * Opens a connection. The attempt may be shared by several callers, so a single caller's signal does not abort it.
+   */
   async #connect(endpoint: BrokerEndpoint, connectTimeoutMs: number): Promise<BrokerConnection> {
     const {
       network,
@@ -329,8 +343,8 @@ export class Connections {
   }
 
   /**
-   * Schedules the next check for unresponsive brokers. All endpoints share one timer, which runs while any endpoint is connected or
-   * connecting.
+   * Schedules the next check for unresponsive brokers. All endpoints share one timer, which runs while any endpoint is
+   * connected or connecting.
    */
   #checkLater(): void {
     const { timers, activeTime, onUnresponsive } = this.#options
@@ -353,7 +367,10 @@ export function isUnknownHost(error: unknown): boolean {
   return error instanceof NetworkError && error.code === 'ENOTFOUND'
 }
 
-/** Adds a hint to a DNS error that the host name comes from the broker's advertised.listeners, not from the client's configuration. */
+/**
+ * Adds a hint to a DNS error that the host name comes from the broker's advertised.listeners, not from the client's
+ * configuration.
+ */
 function withOrigin(error: unknown): unknown {
   if (!(error instanceof NetworkError) || !(isUnknownHost(error) || error.code === 'EAI_AGAIN')) return error
   const problem = isUnknownHost(error) ? 'cannot resolve it' : 'failed to complete the DNS lookup'

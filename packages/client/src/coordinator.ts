@@ -1,6 +1,6 @@
 /**
- * Locates the coordinator of a group or transactional id (FindCoordinator). Caches the result, and invalidates it when the coordinator
- * moves or the connection is lost. Callers supply the requests.
+ * Locates the coordinator of a group or transactional id (FindCoordinator). Caches the result, and invalidates it when
+ * the coordinator moves or the connection is lost. Callers supply the requests.
  */
 
 import {
@@ -64,8 +64,8 @@ export class Coordinator {
   }
 
   /**
-   * Sends the request once. Rejects with a retriable ProtocolError if the coordinator has moved or is not ready, with the FindCoordinator
-   * error, or with a connection error. The caller checks the response for other errors.
+   * Sends the request once. Rejects with a retriable ProtocolError if the coordinator has moved or is not ready, with
+   * the FindCoordinator error, or with a connection error. The caller checks the response for other errors.
    */
   async once<A extends AnyApi>(call: CoordinatorCall<A>): Promise<ResponseOf<A>> {
     const abort = abortOf(call)
@@ -96,9 +96,9 @@ export class Coordinator {
   /**
    * Like `request`, for a non-idempotent change such as a deletion.
    *
-   * `mayBeDone` is true if an earlier attempt may have succeeded: its response was lost, or the coordinator was replaced before the change
-   * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if the
-   * first attempt was also a no-op.
+   * `mayBeDone` is true if an earlier attempt may have succeeded: its response was lost, or the coordinator was
+   * replaced before the change was committed. If the last response then reports that there is nothing to change, the
+   * change is treated as successful, even if the first attempt was also a no-op.
    */
   async change<A extends AnyApi>(call: RetryingCall<A>): Promise<{ response: ResponseOf<A>; mayBeDone: boolean }> {
     let mayBeDone = false

@@ -1,13 +1,14 @@
 /**
- * Client-side errors. An error code returned by a broker is a ProtocolError of the protocol package. Each message says what was attempted,
- * why it failed and, if known, what to do.
+ * Client-side errors. An error code returned by a broker is a ProtocolError of the protocol package. Each message says
+ * what was attempted, why it failed and, if known, what to do.
  */
 
 import { recognizeAcrossCopies } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
 
 /**
- * The category of an error. It determines what `forEach` with `attempts` or `deadLetters` does when a handler throws the error:
+ * The category of an error. It determines what `forEach` with `attempts` or `deadLetters` does when a handler throws
+ * the error:
  *
  * - `record`: the error counts as an attempt. After the last attempt, the record goes to `deadLetters`.
  * - `transient`, such as a rebalance or an unreachable broker: the record is retried until the error clears.
@@ -74,7 +75,10 @@ export class BrokersUnreachableError extends Error {
   readonly blame?: Blame = 'transient'
 }
 
-/** Too many requests or sends are queued. The message states the limit. Wait for pending operations to complete before retrying. */
+/**
+ * Too many requests or sends are queued. The message states the limit. Wait for pending operations to complete before
+ * retrying.
+ */
 export class OverloadError extends Error {
   override name = 'OverloadError'
   /** Always `transient`. */
@@ -89,7 +93,8 @@ export class RecordTooLargeError extends Error {
 }
 
 /**
- * A record or a transaction commit was not acknowledged within deliveryTimeoutMs. It may still have been stored. `cause` is the last error.
+ * A record or a transaction commit was not acknowledged within deliveryTimeoutMs. It may still have been stored.
+ * `cause` is the last error.
  */
 export class DeliveryTimeoutError extends Error {
   override name = 'DeliveryTimeoutError'
@@ -98,9 +103,10 @@ export class DeliveryTimeoutError extends Error {
 }
 
 /**
- * The transaction coordinator has fenced this producer, because a newer producer with the same transactional id has taken over. On brokers
- * with transaction.version below 2, a transaction that exceeds transactionTimeoutMs has the same effect. The transaction is not committed,
- * unless an earlier commit attempt succeeded and its response was lost. The producer can no longer be used.
+ * The transaction coordinator has fenced this producer, because a newer producer with the same transactional id has
+ * taken over. On brokers with transaction.version below 2, a transaction that exceeds transactionTimeoutMs has the same
+ * effect. The transaction is not committed, unless an earlier commit attempt succeeded and its response was lost. The
+ * producer can no longer be used.
  */
 export class ProducerFencedError extends Error {
   override name = 'ProducerFencedError'
@@ -108,7 +114,10 @@ export class ProducerFencedError extends Error {
   readonly blame?: Blame = 'fatal'
 }
 
-/** A member did not request more records within processingTimeoutMs, or one record has repeatedly cost its session. It has left its group. */
+/**
+ * A member did not request more records within processingTimeoutMs, or one record has repeatedly cost its session. It
+ * has left its group.
+ */
 export class ProcessingTimeoutError extends Error {
   override name = 'ProcessingTimeoutError'
   /** Always `transient`. */
@@ -141,7 +150,8 @@ export class DisposedError extends Error {
 }
 
 /**
- * A schema registry request failed. This error is not used if a record's schema is missing from the registry. `code` gives the reason:
+ * A schema registry request failed. This error is not used if a record's schema is missing from the registry. `code`
+ * gives the reason:
  *
  * - `away`, `failing`: the registry is unreachable, or reports that it is unavailable. `isTemporary` is true for both.
  * - `refused`: the registry rejected the credentials, or the address is not that of a registry.

@@ -3,8 +3,8 @@ import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol
 import { jsonText } from './json-text.ts'
 
 /**
- * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They differ if a schema
- * transforms values.
+ * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They
+ * differ if a schema transforms values.
  */
 export interface Format<In, Out = In> {
   /** Throws if the value is invalid. */
@@ -25,14 +25,17 @@ export interface NewRecordPart extends RecordPart<NewRecordHeader> {
   readonly headers: NewRecordHeader[]
 }
 
-/** An asynchronous format, such as one backed by a schema registry. A topic with such a format encodes and decodes with promises. */
+/**
+ * An asynchronous format, such as one backed by a schema registry. A topic with such a format encodes and decodes with
+ * promises.
+ */
 export interface AsyncFormat<In, Out = In> {
   readonly isAsync: true
   /** Returns synchronously if possible. Throws or rejects if the value is invalid. */
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   /**
-   * Rejects with SchemaRegistryError if the schema is unavailable or unusable, in which case the record is not skipped. Any other error
-   * means that the bytes are invalid.
+   * Rejects with SchemaRegistryError if the schema is unavailable or unusable, in which case the record is not skipped.
+   * Any other error means that the bytes are invalid.
    */
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
 }
@@ -63,9 +66,9 @@ const bytes: Format<RecordBytes, Buffer> = { encode: (value) => value, decode: (
 const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8.decode(value) }
 
 /**
- * JSON. With a schema, a value is sent only if a reader will accept it, and without the fields that the schema strips. Without a schema,
- * the type is not checked. A Map, a Set, NaN and Infinity are rejected, because JSON would lose them. The schema must validate
- * synchronously.
+ * JSON. With a schema, a value is sent only if a reader will accept it, and without the fields that the schema strips.
+ * Without a schema, the type is not checked. A Map, a Set, NaN and Infinity are rejected, because JSON would lose them.
+ * The schema must validate synchronously.
  */
 function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>

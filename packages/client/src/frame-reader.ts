@@ -1,7 +1,8 @@
 /**
- * Splits a byte stream into frames: an int32 size, then that many bytes. Each frame gets its own buffer, and decoded values are views of
- * it. The socket reads most of a large frame directly into this buffer. Bytes read elsewhere are copied, because the socket reuses its
- * buffer immediately. The buffer grows as bytes arrive, so a bogus size wastes no memory.
+ * Splits a byte stream into frames: an int32 size, then that many bytes. Each frame gets its own buffer, and decoded
+ * values are views of it. The socket reads most of a large frame directly into this buffer. Bytes read elsewhere are
+ * copied, because the socket reuses its buffer immediately. The buffer grows as bytes arrive, so a bogus size wastes no
+ * memory.
  */
 
 /** Returns a frame buffer of at least the given size. The reader uses the buffer until the next call. */
@@ -9,8 +10,8 @@ export type FrameMemory = (bytes: number) => Buffer
 
 const SIZE_BYTES = 4
 /**
- * The maximum initial buffer size. For larger frames, the buffer grows as bytes arrive. A fetch response of the default size, 16 MiB, fits
- * without growing.
+ * The maximum initial buffer size. For larger frames, the buffer grows as bytes arrive. A fetch response of the default
+ * size, 16 MiB, fits without growing.
  */
 const RESERVE_BYTES_MAX = 17 * 1024 * 1024
 
@@ -40,7 +41,10 @@ export class FrameReader {
   #frame: Buffer = this.#head
   #have = 0
 
-  /** `bytesMax` limits the frame size, excluding the size prefix. Without `memory`, a new buffer is allocated for each frame. */
+  /**
+   * `bytesMax` limits the frame size, excluding the size prefix. Without `memory`, a new buffer is allocated for each
+   * frame.
+   */
   constructor(options: { bytesMax: number; onFrame: (frame: Buffer) => void; memory?: FrameMemory | undefined }) {
     this.#bytesMax = options.bytesMax
     this.#onFrame = options.onFrame
@@ -60,7 +64,8 @@ export class FrameReader {
   }
 
   /**
-   * Consumes the next bytes. The caller may reuse them afterwards, unless they were read into `readTarget`. Throws FrameSizeError.
+   * Consumes the next bytes. The caller may reuse them afterwards, unless they were read into `readTarget`. Throws
+   * FrameSizeError.
    */
   push(bytes: Buffer): void {
     if (this.#isInPlace(bytes)) return this.#advance(bytes.length)

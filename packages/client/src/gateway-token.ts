@@ -1,10 +1,11 @@
 /**
- * Issues and verifies the expiring tokens of the HTTP gateway. A token is a JSON Web Token (RFC 7519) that is signed with HS256:
+ * Issues and verifies the expiring tokens of the HTTP gateway. A token is a JSON Web Token (RFC 7519) that is signed
+ * with HS256:
  *
  *   { "aud": "ottla-gateway", "exp": SECONDS, "scope": "read:orders write:clicks.* work:mails" }
  *
- * The claim `sub` may name the holder. Any JWT library can therefore issue one. The audience keeps a token of another application with the
- * same secret from being accepted.
+ * The claim `sub` may name the holder. Any JWT library can therefore issue one. The audience keeps a token of another
+ * application with the same secret from being accepted.
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
@@ -32,7 +33,10 @@ export interface GatewayTokenOptions {
   readonly write?: readonly string[]
   /** The queues whose jobs the holder may take and acknowledge. */
   readonly work?: readonly string[]
-  /** Names the holder, such as a user's id. Each holder has its own idempotency keys. Default: tokens with equal permissions share them. */
+  /**
+   * Names the holder, such as a user's id. Each holder has its own idempotency keys. Default: tokens with equal
+   * permissions share them.
+   */
   readonly subject?: string
 }
 
@@ -47,8 +51,9 @@ export interface GatewayGrant {
 }
 
 /**
- * Issues a token with which a web page can use the HTTP gateway, for the named topics and queues until it expires. Call it on your server,
- * which keeps the secret. Throws RangeError if the secret has fewer than 32 characters, or if the token would permit nothing.
+ * Issues a token with which a web page can use the HTTP gateway, for the named topics and queues until it expires. Call
+ * it on your server, which keeps the secret. Throws RangeError if the secret has fewer than 32 characters, or if the
+ * token would permit nothing.
  */
 export function gatewayToken(options: GatewayTokenOptions): string {
   const known = { secret: true, expiresInMs: true, read: true, write: true, work: true, subject: true }
@@ -111,7 +116,10 @@ export function verifyGatewayToken(
   return { scope: scope.split(' '), expiresMs: exp * 1000, ...(isNamed && { subject: `${sub}` }) }
 }
 
-/** Identifies the holder of a token, so that a renewed token has the same holder: by its subject, or else by what it permits. */
+/**
+ * Identifies the holder of a token, so that a renewed token has the same holder: by its subject, or else by what it
+ * permits.
+ */
 export function holderOf({ subject, scope }: GatewayGrant): string {
   return subject === undefined ? `scope ${[...new Set(scope)].sort().join(' ')}` : `sub ${subject}`
 }

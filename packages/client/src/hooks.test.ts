@@ -1,4 +1,7 @@
-/** Tests the options through which an application takes part in connecting: `findBrokers`, `customSasl`, `onRequest` and the limits of requests. */
+/**
+ * Tests the options through which an application takes part in connecting: `findBrokers`, `customSasl`, `onRequest` and
+ * the limits of requests.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryNetwork } from '@ottla/base/network'

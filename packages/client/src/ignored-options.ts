@@ -1,6 +1,7 @@
 /**
- * Warns about options that have no effect. They are not errors, because earlier releases accepted them; option-names.ts rejects the names
- * that were always errors. A client emits a process warning, as a streams application does, once for each entry point and name.
+ * Warns about options that have no effect. They are not errors, because earlier releases accepted them; option-names.ts
+ * rejects the names that were always errors. A client emits a process warning, as a streams application does, once for
+ * each entry point and name.
  */
 import { deprecate } from 'node:util'
 import { isObject } from '@ottla/base'

@@ -1,6 +1,6 @@
 /**
- * Serializes a value for `formats.json`, such that a reader gets what the writer meant. The schema validates the parsed text, which is what
- * a reader will see, and the text omits the fields that the schema strips.
+ * Serializes a value for `formats.json`, such that a reader gets what the writer meant. The schema validates the parsed
+ * text, which is what a reader will see, and the text omits the fields that the schema strips.
  */
 import { errorMessageOf, util } from '@ottla/base'
 
@@ -9,7 +9,10 @@ export type Validate = (value: unknown) => unknown
 
 type Fields = Record<string, unknown>
 
-/** A field of the written value that the schema's output lacks. `path` omits array indexes, so all elements of an array share it. */
+/**
+ * A field of the written value that the schema's output lacks. `path` omits array indexes, so all elements of an array
+ * share it.
+ */
 interface Unused {
   readonly owner: Fields
   readonly name: string
@@ -30,8 +33,8 @@ export function jsonText(value: unknown, validate: Validate | null): string {
 }
 
 /**
- * A field that the output lacks was either stripped or consumed by a transformation. It is omitted only if the output is the same without
- * it.
+ * A field that the output lacks was either stripped or consumed by a transformation. It is omitted only if the output
+ * is the same without it.
  */
 function withoutStripped(text: string, validate: Validate): string {
   const output = readBack(text, validate)
@@ -87,7 +90,10 @@ function* unusedFields(written: unknown, output: unknown, path: string): Generat
   }
 }
 
-/** Whether a comparison sees all of the value. It does not see the private fields of a class, or the variables of a closure. */
+/**
+ * Whether a comparison sees all of the value. It does not see the private fields of a class, or the variables of a
+ * closure.
+ */
 function isComparable(value: unknown, seen: Set<object>): boolean {
   if (!isObject(value)) return typeof value !== 'function'
   if (seen.has(value) || util.types.isDate(value) || ArrayBuffer.isView(value)) return true
@@ -133,7 +139,10 @@ function readsAs(
   }
 }
 
-/** Compares two outputs, except where `again`, a second output for the first input, differs too: a default may be a random id or a time. */
+/**
+ * Compares two outputs, except where `again`, a second output for the first input, differs too: a default may be a
+ * random id or a time.
+ */
 function agrees(expected: unknown, actual: unknown, again: unknown): boolean {
   if (util.isDeepStrictEqual(expected, actual)) return true
   if (!isObject(expected) || !isObject(actual) || !isObject(again) || Object.keys(expected).length === 0)

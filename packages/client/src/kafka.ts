@@ -1,4 +1,7 @@
-/** The `Kafka` class, a facade that shares one client across an application and shuts its components down in the right order. */
+/**
+ * The `Kafka` class, a facade that shares one client across an application and shuts its components down in the right
+ * order.
+ */
 
 import { aborted } from '@ottla/base'
 import { ActiveTime, pause, systemClock, systemTimers } from '@ottla/base/time'
@@ -26,7 +29,9 @@ import { UnsentCalls } from './unsent-calls.ts'
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. With `findBrokers`, it may be empty. */
   readonly brokers: string | readonly string[]
-  /** The options of the shared producers, which `send` and the queues use. Queues always wait for all in-sync replicas. */
+  /**
+   * The options of the shared producers, which `send` and the queues use. Queues always wait for all in-sync replicas.
+   */
   readonly producer?: Omit<ProducerOptions, 'transactionalId' | 'transactionTimeoutMs'>
 }
 
@@ -41,7 +46,10 @@ type OnClient<F> = F extends (client: Client, ...rest: infer R) => infer T ? (..
 /** The result of `kafka.admin()`: all admin functions, without their client argument. */
 export type Admin = { readonly [Name in keyof Operations]: OnClient<Operations[Name]> }
 
-/** An application's entry point to a cluster. Everything created from one `Kafka` shares its connections, and is closed by `close`. */
+/**
+ * An application's entry point to a cluster. Everything created from one `Kafka` shares its connections, and is closed
+ * by `close`.
+ */
 export class Kafka {
   readonly #options: ClientOptions
   readonly #producerOptions: ProducerOptions
@@ -76,8 +84,8 @@ export class Kafka {
   }
 
   /**
-   * Returns the client that producers, consumers and admin functions share. Rejects with BrokersUnreachableError or AuthenticationError, as
-   * do all other methods. The next call retries.
+   * Returns the client that producers, consumers and admin functions share. Rejects with BrokersUnreachableError or
+   * AuthenticationError, as do all other methods. The next call retries.
    */
   async client(): Promise<Client> {
     const { signal } = this.#closed
@@ -93,8 +101,8 @@ export class Kafka {
   }
 
   /**
-   * Sends a record with the shared producer, which batches the records of all callers: see `producer.send`. Use it in web routes.
-   * `options` also limits the wait for the first connection.
+   * Sends a record with the shared producer, which batches the records of all callers: see `producer.send`. Use it in
+   * web routes. `options` also limits the wait for the first connection.
    */
   send(topic: string, record: NewRecord, options?: WaitOptions): Promise<RecordMetadata> {
     if (this.#producer !== null) return this.#producer.send(topic, record, options)
@@ -133,8 +141,9 @@ export class Kafka {
   }
 
   /**
-   * Joins a share group, which delivers each record to one member: see ShareConsumer.join. Resolves when the group's start offsets are
-   * initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not wait for leaderless partitions.
+   * Joins a share group, which delivers each record to one member: see ShareConsumer.join. Resolves when the group's
+   * start offsets are initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not
+   * wait for leaderless partitions.
    */
   async shareConsumer(options: ShareConsumerOptions): Promise<ShareConsumer> {
     const consumer = ShareConsumer.join(await this.#clientToConsume(), options)
@@ -142,7 +151,10 @@ export class Kafka {
     return consumer
   }
 
-  /** Returns a job queue, which connects on first use: see Queue. Throws if the name is invalid or the format is missing. */
+  /**
+   * Returns a job queue, which connects on first use: see Queue. Throws if the name is invalid or the format is
+   * missing.
+   */
   queue<In, Out = In, ResultIn = unknown, ResultOut = ResultIn>(
     name: string,
     options: QueueOptions<In, Out, ResultIn, ResultOut>,
@@ -151,9 +163,10 @@ export class Kafka {
   }
 
   /**
-   * Returns the formats backed by a schema registry, without sending a request. Without `url`, it uses Ottla's built-in registry, with this
-   * client's TLS settings and credentials. Requests then fail over between the bootstrap brokers and the brokers that the client has
-   * discovered. Rejects with TypeError for unknown options, and with TlsSettingsError.
+   * Returns the formats backed by a schema registry, without sending a request. Without `url`, it uses Ottla's built-in
+   * registry, with this client's TLS settings and credentials. Requests then fail over between the bootstrap brokers
+   * and the brokers that the client has discovered. Rejects with TypeError for unknown options, and with
+   * TlsSettingsError.
    */
   async registry(options: Partial<SchemaRegistryOptions> = {}): Promise<SchemaRegistry> {
     // The module is imported lazily, so that applications without schemas do not load it.
@@ -185,9 +198,9 @@ export class Kafka {
   }
 
   /**
-   * Shuts down gracefully: the signals of running handlers abort, consumers and workers wait for those handlers and leave their groups,
-   * producers flush, also the records of earlier calls of `send` and `queue.add`, and the connections close.
-   * Handlers can use the client until they end. Idempotent.
+   * Shuts down gracefully: the signals of running handlers abort, consumers and workers wait for those handlers and
+   * leave their groups, producers flush, also the records of earlier calls of `send` and `queue.add`, and the
+   * connections close. Handlers can use the client until they end. Idempotent.
    *
    * By default, a consumer waits `drainTimeoutMs` plus 5 s for its handlers, and a queue 20 s.
    * With `timeoutMs` or `signal`, both wait until that deadline, and

@@ -1,17 +1,25 @@
-/** The option `kerberos`: authenticates the connections of a client with SASL GSSAPI. The Kerberos code is loaded on first use. */
+/**
+ * The option `kerberos`: authenticates the connections of a client with SASL GSSAPI. The Kerberos code is loaded on
+ * first use.
+ */
 import type { Gssapi, KerberosClient } from '@ottla/base/gssapi'
 import type { Clock, Timers } from '@ottla/base/time'
 import { AuthenticationError, ConnectionClosedError } from './errors.ts'
 import type { CustomSaslOptions } from './sasl.ts'
 
 /**
- * Authenticates with Kerberos (SASL GSSAPI). Needs Linux, Node 26.9 or later, and MIT's `libgssapi_krb5`. The library reads
- * `/etc/krb5.conf`, or the file that KRB5_CONFIG names.
+ * Authenticates with Kerberos (SASL GSSAPI). Needs Linux, Node 26.9 or later, and MIT's `libgssapi_krb5`. The library
+ * reads `/etc/krb5.conf`, or the file that KRB5_CONFIG names.
  */
 export interface KerberosOptions {
-  /** The client's principal, such as `orders@EXAMPLE.COM`. Required with `keytab`. Default: the principal of the ticket cache. */
+  /**
+   * The client's principal, such as `orders@EXAMPLE.COM`. Required with `keytab`. Default: the principal of the ticket
+   * cache.
+   */
   readonly principal?: string
-  /** The path of a keytab, with which the client obtains and renews its own tickets. Default: it uses the ticket cache. */
+  /**
+   * The path of a keytab, with which the client obtains and renews its own tickets. Default: it uses the ticket cache.
+   */
   readonly keytab?: string
   /** The ticket cache that `kinit` fills. Default: KRB5CCNAME, or the cache that krb5.conf names. */
   readonly ticketCache?: string

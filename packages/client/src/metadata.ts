@@ -1,10 +1,10 @@
 /**
- * The client's metadata cache: the brokers, and the partition leaders of the topics in use. Metadata is refreshed after errors, when it is
- * stale, and for new topics. Concurrent calls share one request.
+ * The client's metadata cache: the brokers, and the partition leaders of the topics in use. Metadata is refreshed after
+ * errors, when it is stale, and for new topics. Concurrent calls share one request.
  *
- * An older leader epoch never replaces a newer one, because the responding broker may be lagging (KIP-320). The exception is a topic that
- * was deleted and recreated, which has a new topic id (KIP-516). Before the client accepts a new topic id, it queries several brokers,
- * because a partitioned broker may still report the deleted topic.
+ * An older leader epoch never replaces a newer one, because the responding broker may be lagging (KIP-320). The
+ * exception is a topic that was deleted and recreated, which has a new topic id (KIP-516). Before the client accepts a
+ * new topic id, it queries several brokers, because a partitioned broker may still report the deleted topic.
  */
 import { assert } from '@ottla/base'
 import type { ActiveTime, Clock, Timers } from '@ottla/base/time'
@@ -68,11 +68,15 @@ const REFRESH_INTERVAL_MS = 100
 const TOPIC_POLL_MS = 100
 /** How many brokers are queried to confirm a new topic id. */
 const CONFIRMING_BROKERS_MAX = 5
-/** If some brokers do not respond, a new topic id is accepted once the responding brokers have reported it for this long, in ms. */
+/**
+ * If some brokers do not respond, a new topic id is accepted once the responding brokers have reported it for this
+ * long, in ms.
+ */
 const UNCONFIRMED_MS_MAX = 60_000
 /**
- * The request timeout if there is another broker to fail over to, in ms. It must exceed the threshold for an unresponsive broker, or the
- * next request would go to the same broker. The margin covers the time to connect, and timers that fire early.
+ * The request timeout if there is another broker to fail over to, in ms. It must exceed the threshold for an
+ * unresponsive broker, or the next request would go to the same broker. The margin covers the time to connect, and
+ * timers that fire early.
  */
 const FAILOVER_MS = UNRESPONSIVE_MS + 500
 /** The maximum number of topics that one client can use. */
@@ -133,7 +137,10 @@ export class Metadata {
     return this.#controllerId
   }
 
-  /** Returns the cached metadata of a topic. Returns undefined if the topic is not cached or was evicted; use `find` to request it. */
+  /**
+   * Returns the cached metadata of a topic. Returns undefined if the topic is not cached or was evicted; use `find` to
+   * request it.
+   */
   topic(name: string): TopicMetadata | undefined {
     const known = this.#topics.get(name)
     if (known?.error === GONE) this.#goneMs.set(name, this.#clock.monotonicMs())
@@ -149,8 +156,8 @@ export class Metadata {
   }
 
   /**
-   * Refreshes the brokers and all topics in use. Concurrent calls share one request, and requests are rate-limited. Rejects if no broker
-   * responds.
+   * Refreshes the brokers and all topics in use. Concurrent calls share one request, and requests are rate-limited.
+   * Rejects if no broker responds.
    */
   async refresh(options: { signal?: AbortSignal } = {}): Promise<void> {
     this.#refreshing ??= this.#refresh().finally(() => {
@@ -160,8 +167,8 @@ export class Metadata {
   }
 
   /**
-   * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the broker that rejected
-   * the request, so that the request can be retried immediately.
+   * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the
+   * broker that rejected the request, so that the request can be retried immediately.
    */
   learnLeader(topicPartition: PartitionRef, hint: LeaderHint): boolean {
     const { leaderId, leaderEpoch } = hint.leader
@@ -188,8 +195,9 @@ export class Metadata {
   }
 
   /**
-   * Returns a topic's metadata, fetching it if it is not cached. The topic is then included in each refresh. A new topic takes a moment to
-   * propagate to all brokers, so a missing topic is requested again until `timeoutMs` has passed. Then the call rejects with ProtocolError.
+   * Returns a topic's metadata, fetching it if it is not cached. The topic is then included in each refresh. A new
+   * topic takes a moment to propagate to all brokers, so a missing topic is requested again until `timeoutMs` has
+   * passed. Then the call rejects with ProtocolError.
    */
   async find(
     name: string,
@@ -210,7 +218,10 @@ export class Metadata {
     }
   }
 
-  /** Fetches the metadata of all unknown topics in one request. A nonexistent topic is not an error here: `find` reports it. */
+  /**
+   * Fetches the metadata of all unknown topics in one request. A nonexistent topic is not an error here: `find` reports
+   * it.
+   */
   async findAll(names: readonly string[], options: { signal?: AbortSignal } = {}): Promise<void> {
     const unknown = names.filter((name) => !this.#topics.has(name))
     await this.lookUp(unknown, { autoCreate: false, ...options })
@@ -238,7 +249,8 @@ export class Metadata {
   }
 
   /**
-   * Evicts nonexistent topics that are no longer used. Otherwise an application that uses many short-lived topics would reach TOPICS_MAX.
+   * Evicts nonexistent topics that are no longer used. Otherwise an application that uses many short-lived topics would
+   * reach TOPICS_MAX.
    */
   #forgetGone(): void {
     const nowMs = this.#clock.monotonicMs()
@@ -250,8 +262,9 @@ export class Metadata {
   }
 
   /**
-   * Requests metadata, and tries the next broker if a broker is unresponsive or closes the connection. The last attempt gets the full
-   * request timeout. A broker that closed the connection may only have restarted, and may respond on a new connection.
+   * Requests metadata, and tries the next broker if a broker is unresponsive or closes the connection. The last attempt
+   * gets the full request timeout. A broker that closed the connection may only have restarted, and may respond on a
+   * new connection.
    */
   async #request(names: readonly string[], options: QueryOptions): Promise<MetadataResponse> {
     for (let left = this.#connections.brokers.size; ; left--) {
@@ -307,8 +320,8 @@ export class Metadata {
   }
 
   /**
-   * Returns the topics whose new id is confirmed by a majority of the queried brokers. The other topics are checked again at the next
-   * refresh.
+   * Returns the topics whose new id is confirmed by a majority of the queried brokers. The other topics are checked
+   * again at the next refresh.
    */
   async #confirmed(
     topics: readonly TopicMetadata[],
@@ -332,7 +345,10 @@ export class Metadata {
     })
   }
 
-  /** Whether the new topic id has been reported for long enough to be accepted by a client that can reach only some of the brokers. */
+  /**
+   * Whether the new topic id has been reported for long enough to be accepted by a client that can reach only some of
+   * the brokers.
+   */
   #hasConfirmationTimedOut(name: string, topicId: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     const unconfirmed = this.#unconfirmedIds.get(name)

@@ -1,7 +1,7 @@
 /**
- * Notices when a topic is created for which consumers of this client wait. Kafka's protocol has no notification for that, so the client
- * polls: one request a second for all its missing topics, and none while no topic is missing. A topic that the client finds by other
- * means, such as a send, is noticed immediately.
+ * Notices when a topic is created for which consumers of this client wait. Kafka's protocol has no notification for
+ * that, so the client polls: one request a second for all its missing topics, and none while no topic is missing. A
+ * topic that the client finds by other means, such as a send, is noticed immediately.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 import { isUsable, type Metadata, topicError } from './metadata.ts'
@@ -70,8 +70,8 @@ export class MissingTopics {
 }
 
 /**
- * Lets the broker create those of the topics that do not exist. They stay missing if its settings forbid that. Rejects with ProtocolError
- * for an invalid name or a missing ACL.
+ * Lets the broker create those of the topics that do not exist. They stay missing if its settings forbid that. Rejects
+ * with ProtocolError for an invalid name or a missing ACL.
  */
 export async function createMissing(
   metadata: Metadata,

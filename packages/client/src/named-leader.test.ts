@@ -13,8 +13,8 @@ import { FakeBroker, FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID }
 const NEXT = { nodeId: 2, host: 'next', port: 9092 }
 
 /**
- * The metadata lists broker 1 as the leader. The actual leader is broker 2, which only broker 1's error responses reveal. Requests are
- * logged as `<broker> <api>`.
+ * The metadata lists broker 1 as the leader. The actual leader is broker 2, which only broker 1's error responses
+ * reveal. Requests are logged as `<broker> <api>`.
  */
 async function fixture(hint: { leaderId: number; leaderEpoch: number } = { leaderId: 2, leaderEpoch: 1 }) {
   const cluster = await fakeCluster()

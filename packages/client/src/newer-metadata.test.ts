@@ -10,7 +10,9 @@ import { deleteRecords } from './admin/records.ts'
 import { listOffsets } from './offsets.ts'
 import { FakeBroker, fakeCluster, metadataResponse, settled } from './testing/fake-broker.ts'
 
-/** Creates a client that has cached `t` with one partition, led by the first broker. The topic now has two partitions. */
+/**
+ * Creates a client that has cached `t` with one partition, led by the first broker. The topic now has two partitions.
+ */
 async function grownTopic() {
   const { time, broker, open } = await fakeCluster()
   broker.on(ListOffsets, ({ topics }) => ({

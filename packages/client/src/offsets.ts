@@ -1,6 +1,6 @@
 /**
- * Sends ListOffsets requests to find the start and end offsets of partitions, or the first record at or after a timestamp. It sends one
- * request to each leader, and follows leader changes.
+ * Sends ListOffsets requests to find the start and end offsets of partitions, or the first record at or after a
+ * timestamp. It sends one request to each leader, and follows leader changes.
  */
 
 import { getOrInsert } from '@ottla/base'
@@ -13,9 +13,9 @@ import { SIGNAL, warnOfUnknown } from './ignored-options.ts'
 import { backoffMs, isRetriable } from './retry.ts'
 
 /**
- * `end` is the high watermark, or the last stable offset for read_committed. `max-timestamp` is the offset of the record with the largest
- * timestamp. With tiered storage, `local-beginning` is the first offset on the leader's disk, and `last-copied` is the last offset in the
- * object store, or −1 if there is none.
+ * `end` is the high watermark, or the last stable offset for read_committed. `max-timestamp` is the offset of the
+ * record with the largest timestamp. With tiered storage, `local-beginning` is the first offset on the leader's disk,
+ * and `last-copied` is the last offset in the object store, or −1 if there is none.
  */
 export type OffsetSpec =
   | 'beginning'
@@ -63,8 +63,8 @@ const NAMED: Readonly<Record<Extract<OffsetSpec, string>, { readonly timestamp: 
 }
 
 /**
- * Looks up the first or last offset of partitions, or the first record at or after a timestamp. Resolves with the results in the order of
- * the queries. Rejects with ProtocolError, or if a leader cannot be reached.
+ * Looks up the first or last offset of partitions, or the first record at or after a timestamp. Resolves with the
+ * results in the order of the queries. Rejects with ProtocolError, or if a leader cannot be reached.
  */
 export async function listOffsets(
   client: Client,
@@ -126,7 +126,10 @@ async function queryUntil(
   }
 }
 
-/** Returns the start position of each partition. If all records of a partition are older than the timestamp, its end offset is returned. */
+/**
+ * Returns the start position of each partition. If all records of a partition are older than the timestamp, its end
+ * offset is returned.
+ */
 export async function startOffsets(
   client: Client,
   topicPartitions: readonly { readonly topic: string; readonly partition: number }[],
@@ -257,8 +260,8 @@ function requestOf(client: Client, queries: readonly OffsetQuery[], options: Off
 }
 
 /**
- * Returns the timestamp to send. A negative timestamp is raised to 0, because no record is older than the Unix epoch and negative values
- * are special: −1 would mean the end offset.
+ * Returns the timestamp to send. A negative timestamp is raised to 0, because no record is older than the Unix epoch
+ * and negative values are special: −1 would mean the end offset.
  */
 function timestampOf(at: OffsetSpec): number {
   return typeof at === 'string' ? NAMED[at].timestamp : Math.max(0, at.timestampMs)

@@ -1,6 +1,6 @@
 /**
- * Lists the valid option names, and rejects others. TypeScript catches most mistakes, but a JavaScript application that passes `linger` for
- * `lingerMs`, or kafkajs's `fromBeginning`, would otherwise silently get the default.
+ * Lists the valid option names, and rejects others. TypeScript catches most mistakes, but a JavaScript application that
+ * passes `linger` for `lingerMs`, or kafkajs's `fromBeginning`, would otherwise silently get the default.
  */
 import { nearest } from '@ottla/base'
 import { checkValues } from './option-values.ts'
@@ -176,7 +176,10 @@ export const INTERNAL: readonly string[] = [
   'isSingleAttempt',
 ]
 
-/** Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an error. */
+/**
+ * Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an
+ * error.
+ */
 const ADDED: Readonly<Record<string, readonly string[]>> = {
   openClient: ['findBrokers', 'customSasl', 'kerberos', 'onRequest', 'adminRequestTimeoutMs', 'requestsInFlightMax'],
   ssl: ['nodeOptions'],
@@ -209,7 +212,8 @@ const FOREIGN_OPTION_HINTS: ReadonlyMap<string, string> = new Map([
 ])
 
 /**
- * The allowed values of each enum-like option. Without validation, an invalid value would silently be treated as one of the allowed values.
+ * The allowed values of each enum-like option. Without validation, an invalid value would silently be treated as one of
+ * the allowed values.
  */
 const CHOICES: ReadonlyMap<string, readonly unknown[]> = new Map<string, readonly unknown[]>([
   ['acks', ['all', 1, 0]],
@@ -224,15 +228,17 @@ const SYNONYMS: ReadonlyMap<string, readonly unknown[]> = new Map<string, readon
   ['from', ['earliest', 'latest']],
 ])
 
-/** The minimum length of a name that is matched as a prefix of an option. A shorter prefix would match too many options. */
+/**
+ * The minimum length of a name that is matched as a prefix of an option. A shorter prefix would match too many options.
+ */
 const PREFIX_LENGTH_MIN = 3
 
 /**
- * Throws TypeError for an unknown option, even if its value is undefined, and RangeError for a value that is not one of an
- * option's choices, or that the protocol cannot carry.
+ * Throws TypeError for an unknown option, even if its value is undefined, and RangeError for a value that is not one of
+ * an option's choices, or that the protocol cannot carry.
  *
- * A name that does not resemble any option is ignored, except by `Kafka` and queues: applications written before this check may pass an
- * object with additional fields. Returns these names, so that the caller can warn about them.
+ * A name that does not resemble any option is ignored, except by `Kafka` and queues: applications written before this
+ * check may pass an object with additional fields. Returns these names, so that the caller can warn about them.
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): string[] {
   const ignored: string[] = []
@@ -279,7 +285,8 @@ function adviceFor(
 /** Suggests the option that a name resembles, or returns null. */
 export function guessFor(name: string, known: readonly string[]): string | null {
   const plain = plainName(name)
-  // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for `nearest`.
+  // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for
+  // `nearest`.
   const isBeginning = (of: string): boolean => plain.length >= PREFIX_LENGTH_MIN && plainName(of).startsWith(plain)
   const meant = known.find(isBeginning) ?? nearest(name, known)
   return meant === null ? null : `did you mean "${meant}"?`

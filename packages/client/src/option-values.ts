@@ -1,8 +1,9 @@
 /**
- * Names the option or argument whose value the protocol cannot carry. The encoder would reject it too, but only when a request is sent,
- * often in the background, and its EncodeError names nothing that the caller wrote.
+ * Names the option or argument whose value the protocol cannot carry. The encoder would reject it too, but only when a
+ * request is sent, often in the background, and its EncodeError names nothing that the caller wrote.
  *
- * Only values that cannot be sent are rejected: applications may pass others that merely happen to work, such as `lingerMs: '5'`.
+ * Only values that cannot be sent are rejected: applications may pass others that merely happen to work, such as
+ * `lingerMs: '5'`.
  */
 import { type AnyApi, EncodeError } from '@ottla/protocol'
 

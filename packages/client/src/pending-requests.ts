@@ -35,14 +35,16 @@ export interface PendingRequestsOptions {
 export class PendingRequests {
   readonly #options: PendingRequestsOptions
   readonly #inFlight: BoundedQueue<Pending>
-  /** Requests that expect no response and are not yet written to the socket. Writes stall if the broker does not read. */
+  /**
+   * Requests that expect no response and are not yet written to the socket. Writes stall if the broker does not read.
+   */
   readonly #leaving = new Set<Pending>()
   readonly #waiting: BoundedQueue<Pending>
   #timer: Timer | null = null
   #timerMs = 0
   /**
-   * When the broker last showed activity, by sending bytes or, if no response is outstanding, by reading bytes. After an idle period, this
-   * is the time at which the first request was sent.
+   * When the broker last showed activity, by sending bytes or, if no response is outstanding, by reading bytes. After
+   * an idle period, this is the time at which the first request was sent.
    */
   #lastActivityMs = 0
   /** The broker throttles this client until this time (KIP-219). */
@@ -121,7 +123,10 @@ export class PendingRequests {
     this.#throttledUntilMs = this.#nowMs + throttleMs
   }
 
-  /** Arms the timer that all requests share. It fires at the earliest deadline, and is restarted if no request has timed out. */
+  /**
+   * Arms the timer that all requests share. It fires at the earliest deadline, and is restarted if no request has timed
+   * out.
+   */
   watch(deadlineMs: number): void {
     if (this.#timer !== null && this.#timerMs <= deadlineMs) return
     this.#timer?.cancel()
@@ -156,8 +161,9 @@ export class PendingRequests {
   }
 
   /**
-   * While a response is arriving, every request's timeout is measured from the last received bytes. Otherwise a large response on a slow
-   * link would be aborted and retried indefinitely. The timeout is also suspended while the client is throttled.
+   * While a response is arriving, every request's timeout is measured from the last received bytes. Otherwise a large
+   * response on a slow link would be aborted and retried indefinitely. The timeout is also suspended while the client
+   * is throttled.
    */
   #endMs({ expectsResponse, deadlineMs, timeoutMs }: Pending): number {
     const isArriving = expectsResponse && this.#options.isArriving()

@@ -1,8 +1,12 @@
-/** The reports of the option `onRequest`, for the requests of one connection. Without that option, nothing here runs. */
+/**
+ * The reports of the option `onRequest`, for the requests of one connection. Without that option, nothing here runs.
+ */
 import type { Clock } from '@ottla/base/time'
 import type { Pending } from './pending-requests.ts'
 
-/** One step of a request. A request that expects no response, or whose connection is lost, has no report after `sent`. */
+/**
+ * One step of a request. A request that expects no response, or whose connection is lost, has no report after `sent`.
+ */
 export interface RequestReport {
   readonly stage: 'sent' | 'responded' | 'timed-out'
   /** The broker's `host:port`. */

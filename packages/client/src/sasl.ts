@@ -1,4 +1,7 @@
-/** Client-side SASL authentication: one exchange on a new connection, and re-authentication before the session expires (KIP-368). */
+/**
+ * Client-side SASL authentication: one exchange on a new connection, and re-authentication before the session expires
+ * (KIP-368).
+ */
 import { errorMessageOf, systemRandom } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -22,7 +25,9 @@ export interface SaslOptions {
 /** Authenticates with a token from an identity provider (OAUTHBEARER). */
 export interface SaslTokenOptions {
   readonly mechanism: 'oauthbearer' | 'OAUTHBEARER'
-  /** Called for each authentication and re-authentication, so cache the token while it is valid. Use it only with `ssl`. */
+  /**
+   * Called for each authentication and re-authentication, so cache the token while it is valid. Use it only with `ssl`.
+   */
   readonly token: () => string | Promise<string>
   /** How long to wait for `token` before the connection fails with a retriable error. Default: no limit. */
   readonly tokenTimeoutMs?: number
@@ -35,8 +40,9 @@ export interface CustomSaslOptions {
   /** The name of the mechanism, in upper or lower case. */
   readonly mechanism: string
   /**
-   * Called for each authentication and re-authentication. `send` passes one token to the broker and resolves with its reply. If the
-   * function rejects, the connection fails with AuthenticationError. To have it retried, reject with ConnectionClosedError.
+   * Called for each authentication and re-authentication. `send` passes one token to the broker and resolves with its
+   * reply. If the function rejects, the connection fails with AuthenticationError. To have it retried, reject with
+   * ConnectionClosedError.
    */
   readonly authenticate: (exchange: {
     readonly host: string
@@ -47,7 +53,10 @@ export interface CustomSaslOptions {
 
 export type AnySasl = SaslOptions | SaslTokenOptions | CustomSaslOptions
 
-/** The connection that is being authenticated. Its other requests wait until the requests sent through this interface have completed. */
+/**
+ * The connection that is being authenticated. Its other requests wait until the requests sent through this interface
+ * have completed.
+ */
 interface SaslChannel {
   readonly address: string
   readonly timers: Timers
@@ -55,15 +64,17 @@ interface SaslChannel {
 }
 
 const NONCE_BYTES = 18
-/** As in the Java client, re-authentication happens after a random fraction of the session lifetime within this range. */
+/**
+ * As in the Java client, re-authentication happens after a random fraction of the session lifetime within this range.
+ */
 const SESSION_SHARE = { least: 0.85, most: 0.95 }
 
 /** Sends a SASL token to the broker and returns its response. */
 type SendToken = (token: string) => Promise<string>
 
 /**
- * Resolves with the time until re-authentication, in ms, or Infinity if the session does not expire. Rejects with AuthenticationError if
- * the broker rejects the credentials.
+ * Resolves with the time until re-authentication, in ms, or Infinity if the session does not expire. Rejects with
+ * AuthenticationError if the broker rejects the credentials.
  */
 export async function logIn(connection: SaslChannel, sasl: AnySasl): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
@@ -102,7 +113,10 @@ export async function logIn(connection: SaslChannel, sasl: AnySasl): Promise<num
   return sessionMs > 0 ? sessionMs * (least + (most - least) * systemRandom.float()) : Number.POSITIVE_INFINITY
 }
 
-/** The option `sasl` may have fields that the client does not know, so a custom mechanism is recognized by its lack of credentials. */
+/**
+ * The option `sasl` may have fields that the client does not know, so a custom mechanism is recognized by its lack of
+ * credentials.
+ */
 function isCustom(sasl: AnySasl): sasl is CustomSaslOptions {
   return 'authenticate' in sasl && !('token' in sasl) && !('username' in sasl)
 }
@@ -136,7 +150,8 @@ async function authenticateCustom(
 async function negotiateMechanism(connection: SaslChannel, mechanism: string): Promise<void> {
   const { address } = connection
   const { errorCode: code, mechanisms } = await connection.request(SaslHandshake, { mechanism }, { versionMin: 1 })
-  // A listener without SASL returns this error. The application has configured authentication, so it has connected to the wrong address.
+  // A listener without SASL returns this error. The application has configured authentication, so it has connected to
+  // the wrong address.
   if (code === errorCode('ILLEGAL_SASL_STATE')) {
     throw new AuthenticationError(`Cannot authenticate to ${address}: the listener does not use SASL`)
   }
@@ -154,8 +169,8 @@ async function authenticateScram(mechanism: ScramMechanism, user: SaslOptions, s
 }
 
 /**
- * Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and sends the error code once the client has
- * acknowledged the reason.
+ * Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and sends the error code once the
+ * client has acknowledged the reason.
  */
 async function authenticateOAuthBearer(
   { token, extensions }: { token: string; extensions: Readonly<Record<string, string>> },

@@ -19,15 +19,15 @@ export interface SslOptions {
   /** Whether a broker's certificate must match the host that the client connects to. Default: true. */
   readonly checkHostName?: boolean
   /**
-   * Options of Node's `tls.connect`, such as `servername` or `pfx`, which override the options above. With `rejectUnauthorized: false`,
-   * anyone on the network can pose as a broker.
+   * Options of Node's `tls.connect`, such as `servername` or `pfx`, which override the options above. With
+   * `rejectUnauthorized: false`, anyone on the network can pose as a broker.
    */
   readonly nodeOptions?: ConnectionOptions
 }
 
 /**
- * Converts the `ssl` option to TLS settings. It uses the names of Kafka's settings, so that the same error messages apply to brokers and
- * clients.
+ * Converts the `ssl` option to TLS settings. It uses the names of Kafka's settings, so that the same error messages
+ * apply to brokers and clients.
  */
 export function tlsOf(ssl: true | SslOptions): ClientTls {
   const { ca, cert, key, passphrase, checkHostName = true, nodeOptions } = ssl === true ? {} : ssl

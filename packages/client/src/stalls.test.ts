@@ -275,7 +275,10 @@ for (const protocol of PROTOCOLS) {
   }
 }
 
-/** Handles four records, freezes beyond the session, and sends a fifth. Returns the handled offsets and the group's offset. */
+/**
+ * Handles four records, freezes beyond the session, and sends a fifth. Returns the handled offsets and the group's
+ * offset.
+ */
 async function frozenAfterFour(
   application: Application,
   { options, meanwhile }: { options: Partial<GroupConsumerOptions>; meanwhile?: (other: Kafka) => Promise<unknown> },

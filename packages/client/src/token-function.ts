@@ -2,7 +2,10 @@
 import { type Timers, withTimeout } from '@ottla/base/time'
 import { RequestTimeoutError } from './errors.ts'
 
-/** Rejects with RequestTimeoutError, or with the function's error. The function cannot be aborted, so its late result is discarded. */
+/**
+ * Rejects with RequestTimeoutError, or with the function's error. The function cannot be aborted, so its late result is
+ * discarded.
+ */
 export async function tokenFrom(
   token: () => string | Promise<string>,
   { timers, timeoutMs }: { readonly timers: Timers; readonly timeoutMs: number | undefined },

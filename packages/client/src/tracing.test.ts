@@ -8,7 +8,10 @@ import { fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
-/** A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active context. */
+/**
+ * A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active
+ * context.
+ */
 function fakeApi() {
   const spans: Record<string, unknown>[] = []
   let active = 'none'

@@ -1,7 +1,7 @@
 /**
- * Creates spans for sent and processed records, with OpenTelemetry's Kafka messaging attributes. The trace context is propagated in the
- * record headers by the application's propagator: W3C `traceparent` by default. The application passes its own copy of
- * `@opentelemetry/api`, so this package does not depend on it.
+ * Creates spans for sent and processed records, with OpenTelemetry's Kafka messaging attributes. The trace context is
+ * propagated in the record headers by the application's propagator: W3C `traceparent` by default. The application
+ * passes its own copy of `@opentelemetry/api`, so this package does not depend on it.
  */
 import { asError } from '@ottla/base'
 import type { NewRecordHeader } from '@ottla/protocol/records'
@@ -60,15 +60,17 @@ const LINKS_MAX = 128
 /**
  * Creates OpenTelemetry spans for sent and processed records. Pass it to `Kafka` as the option `tracing`.
  *
- * The span of a `forEachBatch` call links to the traces of its records. A stream adds a span for each traced input record, and one for each
- * output record that carries its headers; operators run outside these spans.
+ * The span of a `forEachBatch` call links to the traces of its records. A stream adds a span for each traced input
+ * record, and one for each output record that carries its headers; operators run outside these spans.
  */
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
   /** The records and handlers that already have a span, so that the deprecated methods do not add a second one. */
   readonly #traced = new WeakSet<object>()
-  /** The span of each record that the body of a `for await` loop is processing, and the context in which it is active. */
+  /**
+   * The span of each record that the body of a `for await` loop is processing, and the context in which it is active.
+   */
   readonly #inLoops = new WeakMap<object, { readonly span: Span; readonly context: Context }>()
 
   /** Takes the OpenTelemetry module: `import * as api from '@opentelemetry/api'`, then `new Tracing(api)`. */
@@ -93,8 +95,9 @@ export class Tracing<Context = unknown> {
   }
 
   /**
-   * Wraps a `forEach` handler so that it runs in a span that continues the record's trace. The option `tracing` of `Kafka` does this for
-   * every handler. In a `for await` loop, the record has a span already, and this method makes that span the active one.
+   * Wraps a `forEach` handler so that it runs in a span that continues the record's trace. The option `tracing` of
+   * `Kafka` does this for every handler. In a `for await` loop, the record has a span already, and this method makes
+   * that span the active one.
    */
   process<R extends Processed = ConsumerRecord, Rest extends unknown[] = []>(
     group: string,
@@ -134,8 +137,8 @@ export class Tracing<Context = unknown> {
   }
 
   /**
-   * Gives each record or batch of a `for await` loop a span, which ends when the loop continues or exits. The span is not active in the
-   * loop's body, because OpenTelemetry activates a context only for a callback. @internal
+   * Gives each record or batch of a `for await` loop a span, which ends when the loop continues or exits. The span is
+   * not active in the loop's body, because OpenTelemetry activates a context only for a callback. @internal
    */
   async *loop<Item extends Processed | FetchedBatch>(
     group: string | null,
@@ -155,8 +158,9 @@ export class Tracing<Context = unknown> {
   }
 
   /**
-   * Runs a stream's operators for one record, and records a span if the record belongs to a trace. The span is not active, because the
-   * end of one asynchronous call starts the calls of other records, which would inherit its context. @internal
+   * Runs a stream's operators for one record, and records a span if the record belongs to a trace. The span is not
+   * active, because the end of one asynchronous call starts the calls of other records, which would inherit its
+   * context. @internal
    */
   step<T>(group: string, record: Processed, act: () => T): T {
     if (!this.#hasContext(record.headers)) return act()
@@ -172,8 +176,9 @@ export class Tracing<Context = unknown> {
   }
 
   /**
-   * Starts a span for each record, and returns the records with their trace headers. `end` ends the spans. With `isRelayed`, the caller
-   * sends on behalf of others: each record continues the trace in its own headers, or gets no span. @internal
+   * Starts a span for each record, and returns the records with their trace headers. `end` ends the spans. With
+   * `isRelayed`, the caller sends on behalf of others: each record continues the trace in its own headers, or gets no
+   * span. @internal
    */
   startSends(topic: string, { records, isRelayed }: { records: readonly ProducerRecord[]; isRelayed: boolean }) {
     const spans: Span[] = []
@@ -196,7 +201,10 @@ export class Tracing<Context = unknown> {
     return { records: traced, end }
   }
 
-  /** Returns the headers with the active trace context, if there is one. It replaces the context of a forwarded record. @internal */
+  /**
+   * Returns the headers with the active trace context, if there is one. It replaces the context of a forwarded
+   * record. @internal
+   */
   withActiveContext(headers: Headers): Headers {
     const { context, propagation } = this.#api
     const carrier: Carrier = {}

@@ -1,6 +1,6 @@
 /**
- * A topic with typed keys and values. It encodes for any producer or transaction, and decodes the records of any consumer. A decoding
- * failure is returned as a result, and never stops a consumer.
+ * A topic with typed keys and values. It encodes for any producer or transaction, and decodes the records of any
+ * consumer. A decoding failure is returned as a result, and never stops a consumer.
  */
 
 import { errorMessageOf, recognizeAcrossCopies } from '@ottla/base'
@@ -90,15 +90,18 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     this.#isAsync = [this.#key, value].some(({ isAsync, isLate }) => isAsync === true || isLate === true)
   }
 
-  /** Exposes the formats to the streams library, which partitions by key bytes and avoids copying in `encode` and `decode`. @internal */
+  /**
+   * Exposes the formats to the streams library, which partitions by key bytes and avoids copying in `encode` and
+   * `decode`. @internal
+   */
   get formats(): Required<TopicFormats<KIn, KOut, VIn, VOut>> & { readonly isAsync: boolean } {
     return { key: this.#key, value: this.#value, isAsync: this.#isAsync }
   }
 
   /**
-   * Encodes a record and sends it with the producer or transaction, in call order. Besides send errors, rejects if the key or value does
-   * not match the topic's format, and with SchemaRegistryError if a registry request fails. `options` is as for `producer.send`, and does
-   * not apply in a transaction.
+   * Encodes a record and sends it with the producer or transaction, in call order. Besides send errors, rejects if the
+   * key or value does not match the topic's format, and with SchemaRegistryError if a registry request fails. `options`
+   * is as for `producer.send`, and does not apply in a transaction.
    */
   send(to: Sender, record: NewTypedRecord<KIn, VIn>, options?: WaitOptions): Promise<RecordMetadata> {
     let encoded: Encoded
@@ -112,15 +115,18 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     return to.sendSoon?.(this.name, coming, options) ?? coming.then((ready) => to.send(this.name, ready, options))
   }
 
-  /** Encodes a record for `send` or `sendBatch`. Throws or rejects if the key or value does not match the topic's format. */
+  /**
+   * Encodes a record for `send` or `sendBatch`. Throws or rejects if the key or value does not match the topic's
+   * format.
+   */
   encode(record: NewTypedRecord<KIn, VIn>): Decoded<KOut, VOut, ProducerRecord> {
     const encoded = this.#isAsync ? this.#later(record) : this.#encoded(record)
     return encoded as Decoded<KOut, VOut, ProducerRecord>
   }
 
   /**
-   * Decodes a record, and never throws. With an asynchronous format, returns a promise, which rejects with SchemaRegistryError if the
-   * registry is unavailable. In that case the record may still be valid, so do not skip it.
+   * Decodes a record, and never throws. With an asynchronous format, returns a promise, which rejects with
+   * SchemaRegistryError if the registry is unavailable. In that case the record may still be valid, so do not skip it.
    */
   decode(record: ConsumerRecord): Decoded<KOut, VOut, DecodedRecord<Awaited<KOut>, Awaited<VOut>>> {
     const decoded = this.#isAsync ? this.#decodedLater(record) : this.#decoded(record)
@@ -150,8 +156,8 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   }
 
   /**
-   * Resolves only after all earlier records are encoded. Otherwise records with a cached schema would overtake records that wait for their
-   * schema.
+   * Resolves only after all earlier records are encoded. Otherwise records with a cached schema would overtake records
+   * that wait for their schema.
    */
   #afterEarlier(encoded: Encoded): Promise<ProducerRecord> {
     const mine = Promise.all([encoded, this.#earlier]).then(([record]) => record)

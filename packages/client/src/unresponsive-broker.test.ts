@@ -1,4 +1,6 @@
-/** Tests how a client handles a broker that accepts requests but never responds, because it is stalled or partitioned. */
+/**
+ * Tests how a client handles a broker that accepts requests but never responds, because it is stalled or partitioned.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -14,10 +16,15 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import { FakeBroker, FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const REQUEST_MS = 30_000
-/** The time to detect an unresponsive broker: a two-second threshold that is checked every second, plus a margin for in-flight data. */
+/**
+ * The time to detect an unresponsive broker: a two-second threshold that is checked every second, plus a margin for
+ * in-flight data.
+ */
 const NOTICED_MS = 5_000
 
-/** Creates two brokers that share one log, to simulate replication. `state` is the cluster metadata that both report. */
+/**
+ * Creates two brokers that share one log, to simulate replication. `state` is the cluster metadata that both report.
+ */
 async function fixture(bootstrap: string, options: ProducerOptions = {}) {
   const { time, network, broker: first, ports } = await fakeCluster()
   const second = await FakeBroker.start(network.join('second'), 9092)

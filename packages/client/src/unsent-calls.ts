@@ -1,6 +1,7 @@
 /**
- * Counts the calls of `kafka.send` and `queue.add` whose records have not reached a producer yet, because they wait for the first
- * connection, a schema or the setup of a queue. `kafka.close` waits for them, as a producer's `close` waits for its records.
+ * Counts the calls of `kafka.send` and `queue.add` whose records have not reached a producer yet, because they wait for
+ * the first connection, a schema or the setup of a queue. `kafka.close` waits for them, as a producer's `close` waits
+ * for its records.
  */
 import { type Deferred, deferred } from '@ottla/base'
 

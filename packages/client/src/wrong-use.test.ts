@@ -1,4 +1,7 @@
-/** Tests the errors that untyped JavaScript applications get for invalid arguments, and for option names of other libraries. */
+/**
+ * Tests the errors that untyped JavaScript applications get for invalid arguments, and for option names of other
+ * libraries.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'
@@ -106,7 +109,8 @@ interface OptionTypes {
 
 type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], boolean> }
 
-// The first line fails to compile if an option is missing from `OPTION_NAMES`. The second fails if `OPTION_NAMES` lists an unknown option.
+// The first line fails to compile if an option is missing from `OPTION_NAMES`. The second fails if `OPTION_NAMES` lists
+// an unknown option.
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 

@@ -1,6 +1,7 @@
 /**
- * A broker's configuration as an immutable value: the static settings from files and the command line, overridden by the dynamic settings
- * in the metadata image. Provides typed getters for settings that the broker uses, and `text`, `int` … for the others.
+ * A broker's configuration as an immutable value: the static settings from files and the command line, overridden by
+ * the dynamic settings in the metadata image. Provides typed getters for settings that the broker uses, and `text`,
+ * `int` … for the others.
  */
 import { resolve } from 'node:path'
 import { assert } from '@ottla/base'
@@ -55,8 +56,8 @@ export interface BrokerConfigParts {
 export class BrokerConfig {
   readonly nodeId: number
   /**
-   * The listeners for clients and brokers, excluding controller listeners. Never empty. Those of the static settings come first, in their
-   * order, because the first listener is the broker's bootstrap address.
+   * The listeners for clients and brokers, excluding controller listeners. Never empty. Those of the static settings
+   * come first, in their order, because the first listener is the broker's bootstrap address.
    */
   readonly listeners: readonly Listener[]
   /** The errors in the dynamic lists of listeners. If there are any, `listeners` has those of the static settings. */
@@ -87,7 +88,10 @@ export class BrokerConfig {
     this.listenerErrors = errors
   }
 
-  /** Whether the dynamic listener settings are in effect. If not, they are still described, so that an operator can delete them. */
+  /**
+   * Whether the dynamic listener settings are in effect. If not, they are still described, so that an operator can
+   * delete them.
+   */
   get hasDynamicListeners(): boolean {
     return this.#parts.written.get('dynamic.listeners.enable') !== 'false'
   }
@@ -97,7 +101,10 @@ export class BrokerConfig {
     return new Map([...this.#stored.cluster, ...this.#stored.broker].filter(([name]) => isListenerSetting(name)))
   }
 
-  /** The settings of the config providers. They are always static, so that the owner of the broker's file decides what can be read. */
+  /**
+   * The settings of the config providers. They are always static, so that the owner of the broker's file decides what
+   * can be read.
+   */
   get providerSettings(): ReadonlyMap<string, string> {
     return new Map(this.#parts.written.entries().filter(([name]) => name.startsWith('config.providers')))
   }
@@ -129,8 +136,9 @@ export class BrokerConfig {
   }
 
   /**
-   * Returns all values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide dynamic, static, default.
-   * As in Kafka's DescribeConfigs, synonyms that precede the first value of the setting itself are omitted.
+   * Returns all values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide
+   * dynamic, static, default. As in Kafka's DescribeConfigs, synonyms that precede the first value of the setting
+   * itself are omitted.
    */
   settings(name: string): ConfigSetting[] {
     const names = brokerSynonyms(name)
@@ -154,7 +162,10 @@ export class BrokerConfig {
     return this.#override(name) ?? this.#parts.defaults?.get(name) ?? keyNamed(name).defaultValue
   }
 
-  /** Returns a listener's value for a setting. `listener.name.LISTENER.NAME` overrides NAME. Returns null if neither is set. */
+  /**
+   * Returns a listener's value for a setting. `listener.name.LISTENER.NAME` overrides NAME. Returns null if neither is
+   * set.
+   */
   listenerText(listener: string, name: string): string | null {
     return this.ownListenerText(listener, name) ?? (BROKER_KEYS.has(name) ? this.text(name) : null)
   }
@@ -171,8 +182,8 @@ export class BrokerConfig {
   }
 
   /**
-   * Whether clients of the listener present a certificate: `none`, `requested` or `required`. As in Kafka, SASL listeners use only the
-   * listener-prefixed setting.
+   * Whether clients of the listener present a certificate: `none`, `requested` or `required`. As in Kafka, SASL
+   * listeners use only the listener-prefixed setting.
    */
   clientAuth(listener: string, { hasSasl }: { readonly hasSasl: boolean }): string {
     const name = 'ssl.client.auth'
@@ -181,8 +192,8 @@ export class BrokerConfig {
   }
 
   /**
-   * A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` overrides the per-listener and broker-wide
-   * values.
+   * A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` overrides the per-listener
+   * and broker-wide values.
    */
   mechanismText(of: { readonly listener: string; readonly mechanism: string }, name: string): string | null {
     const own = this.ownListenerText(of.listener, `${of.mechanism.toLowerCase()}.${name}`)
@@ -205,12 +216,12 @@ export class BrokerConfig {
   }
 
   /**
-   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is 9223372036854775807, which
-   * means never or unlimited.
+   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is
+   * 9223372036854775807, which means never or unlimited.
    */
   intOrNull(name: string): number | null {
-    // Each value is parsed only once, because some settings are read for every request. Caching is safe because a BrokerConfig never
-    // changes.
+    // Each value is parsed only once, because some settings are read for every request. Caching is safe because a
+    // BrokerConfig never changes.
     const known = this.#numbers.get(name)
     if (known !== undefined) return known
     const text = this.text(name)
@@ -253,16 +264,17 @@ export class BrokerConfig {
   }
 
   /**
-   * Whether this is the inter-broker listener and there is another listener, static or dynamic. As in Kafka, it then has its own limits for
-   * the number and the rate of connections, so that the clients of other listeners cannot lock out the brokers.
+   * Whether this is the inter-broker listener and there is another listener, static or dynamic. As in Kafka, it then
+   * has its own limits for the number and the rate of connections, so that the clients of other listeners cannot lock
+   * out the brokers.
    */
   isProtectedListener(listener: string): boolean {
     return this.listeners.length > 1 && listener === this.interBrokerListenerName
   }
 
   /**
-   * Whether this is the inter-broker listener and clients have a separate listener. A listener that is added dynamically does not take the
-   * clients from the only static one.
+   * Whether this is the inter-broker listener and clients have a separate listener. A listener that is added
+   * dynamically does not take the clients from the only static one.
    */
   isOnlyForBrokers(listener: string): boolean {
     return this.isProtectedListener(listener) && this.#parts.listeners.length > 1
@@ -284,13 +296,18 @@ export class BrokerConfig {
     return named.map((principal) => principal.trim()).filter((principal) => principal !== '')
   }
 
-  /** Whether consumers are redirected to a replica in their own rack, as Kafka's RackAwareReplicaSelector does (KIP-392). */
+  /**
+   * Whether consumers are redirected to a replica in their own rack, as Kafka's RackAwareReplicaSelector does
+   * (KIP-392).
+   */
   get selectsNearestReplica(): boolean {
     this.#selectsNearestReplica ??= (this.text('replica.selector.class') ?? '') !== ''
     return this.#selectsNearestReplica
   }
 
-  /** The replication throttle rate for the leader or follower side, in bytes per second. It can only be set dynamically. */
+  /**
+   * The replication throttle rate for the leader or follower side, in bytes per second. It can only be set dynamically.
+   */
   throttledRate(role: 'leader' | 'follower'): number {
     const text = this.#override(`${role}.replication.throttled.rate`)
     return text === undefined ? Number.POSITIVE_INFINITY : Number(text)

@@ -18,8 +18,8 @@ export function lockoutReason(config: BrokerConfig): string | null {
 }
 
 /**
- * The configuration to use for connection limits. Dynamic changes that would lock out every client are ignored, because they survive
- * restarts and no operator could connect to revert them.
+ * The configuration to use for connection limits. Dynamic changes that would lock out every client are ignored, because
+ * they survive restarts and no operator could connect to revert them.
  */
 export function configForConnections(config: BrokerConfig): BrokerConfig {
   const isOpen = config.connectionsMax > 0 && (config.connectionsPerIpMax > 0 || hasAddress(config))
@@ -31,8 +31,8 @@ function hasAddress(config: BrokerConfig): boolean {
 }
 
 /**
- * Whether the address overrides may be missing on other brokers. A cluster-wide change is validated on only one broker, and the other
- * brokers' configuration files may lack this broker's address overrides.
+ * Whether the address overrides may be missing on other brokers. A cluster-wide change is validated on only one broker,
+ * and the other brokers' configuration files may lack this broker's address overrides.
  */
 function mayLackOverridesOnPeers(config: BrokerConfig): boolean {
   const [limit] = config.settings(PER_ADDRESS)

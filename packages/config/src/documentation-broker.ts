@@ -1,6 +1,6 @@
 /**
- * The descriptions of broker settings. Descriptions of broker settings that only provide defaults and limits for topic and group settings
- * are derived in documentation.ts.
+ * The descriptions of broker settings. Descriptions of broker settings that only provide defaults and limits for topic
+ * and group settings are derived in documentation.ts.
  */
 export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'add.partitions.to.txn.retry.backoff.max.ms':

@@ -1,12 +1,14 @@
-/** The documentation of settings, for DescribeConfigs and docs/reference/settings.md. Only loaded when it is requested. */
+/**
+ * The documentation of settings, for DescribeConfigs and docs/reference/settings.md. Only loaded when it is requested.
+ */
 import { BROKER_DESCRIPTIONS } from './documentation-broker.ts'
 import { GROUP_DESCRIPTIONS } from './documentation-group.ts'
 import { GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 import { reasonGroupSettingIgnored, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 
 /**
- * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the text includes a note
- * to that effect, which `ottla broker alter` prints.
+ * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the
+ * text includes a note to that effect, which `ottla broker alter` prints.
  */
 export function documentationOf(kind: string, { name, value }: { name: string; value: string | null }): string | null {
   const reason = ignoredReason(kind, { name, value: value ?? '' })

@@ -1,4 +1,7 @@
-/** Dynamic broker settings: determines which settings are dynamic, validates changes, and reads the values from a metadata image. */
+/**
+ * Dynamic broker settings: determines which settings are dynamic, validates changes, and reads the values from a
+ * metadata image.
+ */
 
 import { namesProvider, nearest } from '@ottla/base'
 import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
@@ -50,8 +53,9 @@ const THREAD_COUNTS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Returns why this change of a broker setting is rejected, or null if it is valid. A `value` of null removes the setting. With `cluster`,
- * the change applies to all brokers. `config` is the configuration of the broker that validates the change.
+ * Returns why this change of a broker setting is rejected, or null if it is valid. A `value` of null removes the
+ * setting. With `cluster`, the change applies to all brokers. `config` is the configuration of the broker that
+ * validates the change.
  */
 export function dynamicBrokerProblem(
   change: { name: string; value: string | null; cluster: boolean },
@@ -61,8 +65,8 @@ export function dynamicBrokerProblem(
   const key = dynamicBrokerKey(name)
   if (key === undefined) return value === null ? null : unknownProblem(name)
   if (key.updateMode === 'read-only') return `Cannot update these configs dynamically: ${name}`
-  // Kafka accepts dynamic TLS and SASL settings. If they were accepted here without effect, an operator might wrongly believe that clients
-  // are authenticated.
+  // Kafka accepts dynamic TLS and SASL settings. If they were accepted here without effect, an operator might wrongly
+  // believe that clients are authenticated.
   const ignored = isDynamic(key) ? null : reasonIgnored(name, value ?? '')
   if (ignored !== null) return `Cannot update ${name}: ${ignored}`
   if (key.updateMode === 'per-broker' && cluster)

@@ -1,6 +1,6 @@
 /**
- * The rules for dynamic listener settings (KIP-226) that follow from the settings alone. The broker that a change concerns also checks its
- * files, ports and peers (`packages/broker/src/lifecycle/listener-changes.ts`).
+ * The rules for dynamic listener settings (KIP-226) that follow from the settings alone. The broker that a change
+ * concerns also checks its files, ports and peers (`packages/broker/src/lifecycle/listener-changes.ts`).
  */
 import { SECURITY_LEVEL } from '@ottla/metadata'
 import { type BrokerConfig, NO_OVERRIDES } from './broker-config.ts'
@@ -47,7 +47,10 @@ export function storedListenerProblems(config: BrokerConfig): readonly string[] 
   ]
 }
 
-/** The security settings that apply to a listener, static ones too. Those that a removed listener has left behind are harmless. */
+/**
+ * The security settings that apply to a listener, static ones too. Those that a removed listener has left behind are
+ * harmless.
+ */
 function securitySettings(config: BrokerConfig): Map<string, string> {
   const names = listenerNames(config)
   const own = config.listenerSettings.filter(
@@ -61,8 +64,8 @@ function valuesOf(config: BrokerConfig, names: readonly string[]): Map<string, s
 }
 
 /**
- * The static settings define the inter-broker listener. Otherwise a typo would cut the broker off, and a clone or a broker that has moved
- * would advertise the address of the original.
+ * The static settings define the inter-broker listener. Otherwise a typo would cut the broker off, and a clone or a
+ * broker that has moved would advertise the address of the original.
  */
 function movedInterBrokerListener(config: BrokerConfig): string[] {
   const name = config.interBrokerListenerName
@@ -116,8 +119,9 @@ export function listenerChangeProblem(change: ListenerChange): string | null {
 }
 
 /**
- * Returns a setting whose new value affects who can connect, or as whom. With such a change, its author could become any principal. A
- * listener's own certificate and its limits have no such effect, and neither has a value that is repeated to reload a file.
+ * Returns a setting whose new value affects who can connect, or as whom. With such a change, its author could become
+ * any principal. A listener's own certificate and its limits have no such effect, and neither has a value that is
+ * repeated to reload a file.
  */
 export function changedAccessSetting(before: BrokerConfig, after: BrokerConfig): string | undefined {
   const names = new Set([...before.storedListenerSettings.keys(), ...after.storedListenerSettings.keys()])
@@ -139,7 +143,10 @@ function movedListener(listener: Listener, { listeners }: BrokerConfig): string[
   return [`Cannot change the protocol or address of listener ${listener.name} (${socketOf(listener)}): ${advice}`]
 }
 
-/** A listener without a host that `advertised.listeners` omits advertises `localhost`, which misleads the clients of a remote broker. */
+/**
+ * A listener without a host that `advertised.listeners` omits advertises `localhost`, which misleads the clients of a
+ * remote broker.
+ */
 function unadvertisedListeners({ after, open }: ListenerChange): string[] {
   const remote = after.listeners.find(({ advertisedHost }) => !isLoopback(advertisedHost))
   if (remote === undefined) return []
@@ -154,7 +161,10 @@ function unadvertisedListeners({ after, open }: ListenerChange): string[] {
     })
 }
 
-/** The startup has checked the file's settings only for the file's listeners. A misspelt `ssl.client.auth` would admit every client. */
+/**
+ * The startup has checked the file's settings only for the file's listeners. A misspelt `ssl.client.auth` would admit
+ * every client.
+ */
 function addedListenerProblems({ after, open }: ListenerChange): string[] {
   const names = listenerNames(after)
   const added = after.listeners
@@ -185,7 +195,10 @@ function settingProblem(name: string, { before, after, open, hasHttps }: Listene
   return `Cannot update ${name} dynamically for the existing listener ${listener.toUpperCase()}: ${advice}`
 }
 
-/** The lower-case names of the listeners that the settings mention. As in Kafka, a listener can be configured before it is added. */
+/**
+ * The lower-case names of the listeners that the settings mention. As in Kafka, a listener can be configured before it
+ * is added.
+ */
 function declaredNames(config: BrokerConfig): string[] {
   const map = 'listener.security.protocol.map'
   const mapped = config.isSet(map) ? items(config.text(map)!).map((item) => item.split(':')[0]!.trim()) : []

@@ -1,6 +1,6 @@
 /**
- * Settings from environment variables, following the convention of Apache Kafka's container image: KAFKA_NUM_PARTITIONS is num.partitions.
- * Two underscores stand for an underscore, and three for a hyphen.
+ * Settings from environment variables, following the convention of Apache Kafka's container image: KAFKA_NUM_PARTITIONS
+ * is num.partitions. Two underscores stand for an underscore, and three for a hyphen.
  */
 import { editDistance } from '@ottla/base'
 import { BROKER_KEYS } from './tables.ts'
@@ -10,7 +10,10 @@ const PREFIX = 'KAFKA_'
 
 export interface EnvironmentSettings {
   readonly settings: { readonly [key: string]: string }
-  /** Variables that match no setting. They are not errors: Kubernetes, for example, sets such variables for a service named kafka. */
+  /**
+   * Variables that match no setting. They are not errors: Kubernetes, for example, sets such variables for a service
+   * named kafka.
+   */
   readonly others: readonly string[]
   /** Variables that are clearly misspelt settings, mapped to the correct name. */
   readonly misspelt: ReadonlyMap<string, string>

@@ -1,4 +1,7 @@
-/** The definitions and validation of settings (Kafka's and Ottla's own), their configured values, and their effective values. */
+/**
+ * The definitions and validation of settings (Kafka's and Ottla's own), their configured values, and their effective
+ * values.
+ */
 
 export { assignorName, STREAMS_ASSIGNOR } from './assignor-names.ts'
 export {

@@ -1,6 +1,7 @@
 /**
- * The credentials with which this broker authenticates to other brokers. As in Kafka, they are in the `sasl.jaas.config` of the listener
- * and mechanism, together with the options that the listener uses to authenticate its clients.
+ * The credentials with which this broker authenticates to other brokers. As in Kafka, they are in the
+ * `sasl.jaas.config` of the listener and mechanism, together with the options that the listener uses to authenticate
+ * its clients.
  */
 import { parseJaas } from '@ottla/base'
 import { isScram, type ScramMechanism } from '@ottla/protocol/sasl'
@@ -19,9 +20,10 @@ interface PasswordCredentials {
 const MECHANISM = 'sasl.mechanism.inter.broker.protocol'
 
 /**
- * Returns the credentials for connecting to the listener with this name on another broker. If `sasl.mechanism.inter.broker.protocol` is not
- * set, GSSAPI is chosen as in Kafka, or else the first mechanism that has a configured user name. This fallback is needed because a broker
- * may have to reach another broker on a listener that is not yet its own inter-broker listener.
+ * Returns the credentials for connecting to the listener with this name on another broker. If
+ * `sasl.mechanism.inter.broker.protocol` is not set, GSSAPI is chosen as in Kafka, or else the first mechanism that has
+ * a configured user name. This fallback is needed because a broker may have to reach another broker on a listener that
+ * is not yet its own inter-broker listener.
  */
 export function brokerCredentials(
   config: BrokerConfig,
@@ -43,8 +45,8 @@ export function brokerCredentials(
 }
 
 /**
- * Returns why brokers with this configuration could not authenticate to each other. Returns null if they can, or if no authentication is
- * needed.
+ * Returns why brokers with this configuration could not authenticate to each other. Returns null if they can, or if no
+ * authentication is needed.
  */
 export function problemBetweenBrokers(config: BrokerConfig): string | null {
   const listener = config.interBrokerListenerName
@@ -56,7 +58,10 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
     : null
 }
 
-/** Reads the credentials from the JAAS configuration. Error messages never quote that setting, because it contains passwords. */
+/**
+ * Reads the credentials from the JAAS configuration. Error messages never quote that setting, because it contains
+ * passwords.
+ */
 function credentialsFor(
   mechanism: string,
   { config, listener }: { config: BrokerConfig; listener: string },

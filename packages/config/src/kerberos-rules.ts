@@ -1,10 +1,11 @@
 /**
- * `sasl.kerberos.principal.to.local.rules`: maps a Kerberos principal to a user name, as Kafka's KerberosShortNamer does. The first rule
- * that yields a name applies.
+ * `sasl.kerberos.principal.to.local.rules`: maps a Kerberos principal to a user name, as Kafka's KerberosShortNamer
+ * does. The first rule that yields a name applies.
  *
- * DEFAULT yields the first component of a principal of the default realm. `RULE:[n:format](match)s/from/to/g/L` applies to principals of n
- * components. It builds a text from the format, in which $0 is the realm and $1 and $2 are the components. If all of that text matches, the
- * substitution is made, once or with `g` everywhere. L or U converts the result to lower or upper case.
+ * DEFAULT yields the first component of a principal of the default realm. `RULE:[n:format](match)s/from/to/g/L` applies
+ * to principals of n components. It builds a text from the format, in which $0 is the realm and $1 and $2 are the
+ * components. If all of that text matches, the substitution is made, once or with `g` everywhere. L or U converts the
+ * result to lower or upper case.
  */
 import { JavaPatternError, javaPattern, javaReplacement } from '@ottla/base'
 import { items } from './values.ts'
@@ -62,7 +63,9 @@ export function kerberosRulesProblem(text: string, required?: string): string | 
   }
 }
 
-/** Kafka notices an unknown `$3` only when a principal reaches the rule, and then rejects the principal. So does this. */
+/**
+ * Kafka notices an unknown `$3` only when a principal reaches the rule, and then rejects the principal. So does this.
+ */
 function ruleOf(text: string): Rule {
   if (text === 'DEFAULT') return ([realm, first], defaultRealm) => (realm === defaultRealm ? first! : null)
   const { count, format, match, from, to, all, letters } = RULE.exec(text)?.groups ?? {}

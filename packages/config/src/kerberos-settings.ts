@@ -1,4 +1,7 @@
-/** The Kerberos identity of a listener. As in Kafka, the broker uses it both to accept clients and to connect to other brokers. */
+/**
+ * The Kerberos identity of a listener. As in Kafka, the broker uses it both to accept clients and to connect to other
+ * brokers.
+ */
 import { KEYTAB_EXAMPLE, parseKrb5Login } from '@ottla/base'
 import type { BrokerConfig } from './broker-config.ts'
 

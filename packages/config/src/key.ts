@@ -3,8 +3,8 @@
 export type ConfigType = 'boolean' | 'string' | 'int' | 'short' | 'long' | 'double' | 'list' | 'class' | 'password'
 export type Importance = 'high' | 'medium' | 'low'
 /**
- * Whether the value can be changed while the broker runs: not at all, for individual brokers, or both for individual brokers and
- * cluster-wide.
+ * Whether the value can be changed while the broker runs: not at all, for individual brokers, or both for individual
+ * brokers and cluster-wide.
  */
 export type UpdateMode = 'read-only' | 'per-broker' | 'cluster-wide'
 
@@ -12,8 +12,8 @@ export interface ConfigKey {
   readonly name: string
   readonly type: ConfigType
   /**
-   * The default as DescribeConfigs reports it, or null if there is none. It is a string because Kafka's 9223372036854775807 does not fit
-   * into a double.
+   * The default as DescribeConfigs reports it, or null if there is none. It is a string because Kafka's
+   * 9223372036854775807 does not fit into a double.
    */
   readonly defaultValue: string | null
   readonly importance: Importance
@@ -26,8 +26,8 @@ export interface ConfigKey {
   /** Whether DescribeConfigs omits the setting unless it is set. */
   readonly internal: boolean
   /**
-   * For a setting that is stored in the metadata: the level of `ottla.metadata` that any value but the default needs. The package's README
-   * explains how to choose it.
+   * For a setting that is stored in the metadata: the level of `ottla.metadata` that any value but the default needs.
+   * The package's README explains how to choose it.
    */
   readonly level?: number
   /** For a topic setting: the broker settings that provide its default. The first one that is set takes precedence. */

@@ -1,4 +1,7 @@
-/** Parses listener-prefixed setting names: `listener.name.LISTENER.SETTING` and `listener.name.LISTENER.MECHANISM.SETTING`. */
+/**
+ * Parses listener-prefixed setting names: `listener.name.LISTENER.SETTING` and
+ * `listener.name.LISTENER.MECHANISM.SETTING`.
+ */
 import type { BrokerConfig } from './broker-config.ts'
 import { GROUPS_CLAIM } from './ottla-keys.ts'
 import { items } from './values.ts'
@@ -34,8 +37,8 @@ export function listenerNames({ listeners }: BrokerConfig): string[] {
 }
 
 /**
- * Splits a listener-prefixed key into the listener and the setting. The known listener names are needed because a listener name may contain
- * dots.
+ * Splits a listener-prefixed key into the listener and the setting. The known listener names are needed because a
+ * listener name may contain dots.
  */
 export function splitListenerKey(
   key: string,

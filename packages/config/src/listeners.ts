@@ -2,7 +2,8 @@
  * Where a broker listens, and which addresses it advertises to clients. Combines `listeners`, `advertised.listeners`,
  * `listener.security.protocol.map` and `controller.listener.names`. Host names are not resolved, and there is no I/O.
  *
- * Controller listeners are accepted and ignored, because the controller runs inside the broker and accepts no connections.
+ * Controller listeners are accepted and ignored, because the controller runs inside the broker and accepts no
+ * connections.
  */
 import type { SecurityProtocol } from '@ottla/metadata'
 import { BROKER_KEYS } from './tables.ts'
@@ -24,13 +25,16 @@ interface ListenerTexts {
   readonly listeners: string
   readonly advertisedListeners: string | null
   readonly protocolMap: string
-  /** Whether `listener.security.protocol.map` was set. The names of controller listeners are added only to the default map. */
+  /**
+   * Whether `listener.security.protocol.map` was set. The names of controller listeners are added only to the default
+   * map.
+   */
   readonly protocolMapIsSet: boolean
   readonly controllerListenerNames: string
   readonly interBrokerListenerName: string
   /**
-   * The host to advertise for a listener that does not specify a host. Null if every listener must specify a host, because other machines
-   * have to reach this broker.
+   * The host to advertise for a listener that does not specify a host. Null if every listener must specify a host,
+   * because other machines have to reach this broker.
    */
   readonly hostName: string | null
 }
@@ -80,8 +84,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Returns warnings about advertised addresses, one sentence each. These are not errors, because such addresses are valid if all clients run
- * on this machine, or if connections are forwarded to this machine.
+ * Returns warnings about advertised addresses, one sentence each. These are not errors, because such addresses are
+ * valid if all clients run on this machine, or if connections are forwarded to this machine.
  */
 export function misleadingAddresses(listeners: readonly Listener[], isAdvertisedGiven: boolean): string[] {
   return listeners.flatMap(({ name, bindHost, bindPort, advertisedHost, advertisedPort }) => {
@@ -131,8 +135,8 @@ function textsOf(values: ReadonlyMap<string, string>, hostName: string | null): 
 }
 
 /**
- * Returns the host for an inter-broker listener that is missing from `advertised.listeners`. Other machines need an address for that
- * listener, so the host that is advertised to clients is used. Kafka fails to start in this case.
+ * Returns the host for an inter-broker listener that is missing from `advertised.listeners`. Other machines need an
+ * address for that listener, so the host that is advertised to clients is used. Kafka fails to start in this case.
  */
 function interBrokerHost(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
   const advertisedEndPoint = advertised?.values().find(({ host }) => !isEveryAddress(host))
@@ -229,7 +233,9 @@ function endPoints(key: string, text: string, problems: string[]): EndPoint[] {
   return found
 }
 
-/** As in Kafka, two listeners can use the same port only if one is on an IPv4 address and the other on an IPv6 address. */
+/**
+ * As in Kafka, two listeners can use the same port only if one is on an IPv4 address and the other on an IPv6 address.
+ */
 function collide(one: EndPoint, other: EndPoint): boolean {
   if (one.port !== other.port) return false
   const hosts = [one.host, other.host]
@@ -252,8 +258,8 @@ function protocolMap(
     }
     protocols.set(name, protocol as SecurityProtocol)
   }
-  // Each protocol name maps to itself by default. Kafka requires the map to list these identity entries too, but Ottla does not, because
-  // `--listen` replaces the listeners that the map in the configuration file was written for.
+  // Each protocol name maps to itself by default. Kafka requires the map to list these identity entries too, but Ottla
+  // does not, because `--listen` replaces the listeners that the map in the configuration file was written for.
   for (const name of PROTOCOLS) protocols.set(name, protocols.get(name) ?? (name as SecurityProtocol))
   // As in Kafka, the default map assigns PLAINTEXT to the controller listeners.
   if (!texts.protocolMapIsSet)

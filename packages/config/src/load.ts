@@ -1,6 +1,6 @@
 /**
- * Builds a BrokerConfig from the contents of configuration files and the command line, without doing I/O. Later values take precedence:
- * defaults, then files in order, then overrides.
+ * Builds a BrokerConfig from the contents of configuration files and the command line, without doing I/O. Later values
+ * take precedence: defaults, then files in order, then overrides.
  */
 
 import { editDistance, namesProvider, nearest, PropertiesError, parseProperties, variablesIn } from '@ottla/base'
@@ -17,7 +17,9 @@ import { canonical, items, violation } from './values.ts'
 
 /** Java classes for which Ottla has a built-in equivalent. */
 const BUILT_IN = /^org\.apache\.kafka\.common\.security\.(plain|scram|oauthbearer|ssl)\./
-/** Java's built-in trust manager algorithms. They are accepted because OpenSSL validates certificates in the same way. */
+/**
+ * Java's built-in trust manager algorithms. They are accepted because OpenSSL validates certificates in the same way.
+ */
 const BUILT_IN_TRUST = /^(Sun|Ibm)?(PKIX|X\.?509)$/i
 
 export interface ConfigFile {
@@ -25,7 +27,8 @@ export interface ConfigFile {
   readonly name: string
   readonly text: string
   /**
-   * Whether the file only overrides the values of settings from earlier files. Error messages then refer to the locations in those files.
+   * Whether the file only overrides the values of settings from earlier files. Error messages then refer to the
+   * locations in those files.
    */
   readonly replacesValues?: true
 }
@@ -85,7 +88,10 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   return { config, ignored: withoutEffect(config, written, { hasHttps: sources.hasHttps ?? false }) }
 }
 
-/** Adds the file name and line number of the first setting that the message names, unless the message already includes them. */
+/**
+ * Adds the file name and line number of the first setting that the message names, unless the message already includes
+ * them.
+ */
 function placed(problem: string, texts: Texts): string {
   // The line of a suggested name is not where the typo is.
   const names = problem.replace(/did you mean .*/, '').match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
@@ -120,8 +126,8 @@ function gather(sources: ConfigSources, problems: string[]): Map<string, { text:
   for (const [key, text] of Object.entries(sources.overrides ?? {})) texts.set(key, { text, where: '' })
   // The default of `log.dirs` would otherwise override an explicit `log.dir`.
   if (texts.has('log.dir') && texts.get('log.dirs') === directories) texts.delete('log.dirs')
-  // A file that advertises a non-local address but does not set `listeners` relies on Kafka's default, which binds to all
-  // interfaces.
+  // A file that advertises a non-local address but does not set `listeners` relies on Kafka's default, which binds to
+  // all interfaces.
   const advertised = texts.get('advertised.listeners')
   const isOfFile = advertised !== undefined && advertised.where !== ''
   if (isOfFile && texts.get('listeners') === listeners && namesAnotherMachine(advertised.text))
@@ -161,8 +167,8 @@ function checkValues(texts: Texts, foreign: readonly string[], problems: string[
 }
 
 /**
- * Reports config provider variables that are still unresolved. `ottla start` resolves them before it loads the configuration. If used
- * literally, such placeholders would be easily guessed passwords.
+ * Reports config provider variables that are still unresolved. `ottla start` resolves them before it loads the
+ * configuration. If used literally, such placeholders would be easily guessed passwords.
  */
 function unresolvedVariables(texts: Texts): string[] {
   const providers = items(texts.get('config.providers')?.text ?? '')
@@ -185,7 +191,8 @@ const LIKE_SETTING = /^[a-z][a-z\d_-]*(\.[\w-]+)*$/
 
 function unknownKey(name: string, where: string, foreign: readonly string[]): string {
   const meant = nearest(name, [...BROKER_KEYS.keys(), ...foreign])
-  // Omit the name: the lines of a private key without line continuations are parsed as setting names, and must not be logged.
+  // Omit the name: the lines of a private key without line continuations are parsed as setting names, and must not be
+  // logged.
   if (where !== '' && meant === null && !LIKE_SETTING.test(name)) {
     return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the previous line, end that line with a backslash`
   }
@@ -213,8 +220,8 @@ function nodeIdOf(written: ReadonlyMap<string, string>, problems: string[]): num
 }
 
 /**
- * A missing object store causes only a warning, because Kafka configurations use this setting with a Java plugin, and earlier releases
- * started with such configurations.
+ * A missing object store causes only a warning, because Kafka configurations use this setting with a Java plugin, and
+ * earlier releases started with such configurations.
  */
 function missingObjectStore(config: BrokerConfig): IgnoredKey[] {
   const key = 'remote.log.storage.system.enable'
@@ -232,9 +239,9 @@ function ignoredOf(written: ReadonlyMap<string, string>): IgnoredKey[] {
 }
 
 /**
- * Returns the errors in listener-prefixed settings, in the order in which the settings were written. These are security-relevant mistakes
- * that fail startup: a misspelt setting, or a Java class that would authenticate clients. See `unprotected.ts` for the mistakes that only
- * cause a warning.
+ * Returns the errors in listener-prefixed settings, in the order in which the settings were written. These are
+ * security-relevant mistakes that fail startup: a misspelt setting, or a Java class that would authenticate clients.
+ * See `unprotected.ts` for the mistakes that only cause a warning.
  */
 export function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<string, string>): string[] {
   const names = listenerNames(config)
@@ -251,8 +258,8 @@ export function listenerSettingProblems(config: BrokerConfig, written: ReadonlyM
 }
 
 /**
- * Rejects Java classes that authenticate clients, for example against a user directory. If such a class were ignored, the broker would
- * authenticate the users in the configuration file instead.
+ * Rejects Java classes that authenticate clients, for example against a user directory. If such a class were ignored,
+ * the broker would authenticate the users in the configuration file instead.
  */
 function forbiddenClass(config: BrokerConfig, key: string, className: string): string | null {
   if (className === '' || BUILT_IN.test(className)) return null
@@ -290,8 +297,8 @@ function settingProblem(prefix: string, setting: string, value: string): string 
   const name = mechanism === undefined || mechanism === 'sasl' ? setting : ofMechanism!
   const key = BROKER_KEYS.get(name)
   if (key === undefined) {
-    // An unknown name without an `ssl.` or `sasl.` prefix is an error only if it resembles a known setting, because Java classes may define
-    // their own settings.
+    // An unknown name without an `ssl.` or `sasl.` prefix is an error only if it resembles a known setting, because
+    // Java classes may define their own settings.
     const isKafkas = /^(ssl|sasl)\./i.test(name)
     const known = [...BROKER_KEYS.keys()]
     const meant = isKafkas
@@ -306,8 +313,8 @@ function settingProblem(prefix: string, setting: string, value: string): string 
 
 /**
  * Returns the setting that was probably meant if a prefix is missing or superfluous. A listener named SSL needs
- * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. Only SASL settings can have a mechanism prefix, so
- * `plain.ssl.client.auth` must have been meant for the listener.
+ * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. Only SASL settings can have a mechanism prefix,
+ * so `plain.ssl.client.auth` must have been meant for the listener.
  */
 function suggestPrefixFix(name: string): string | undefined {
   const mechanism = MECHANISMS.find((one) => name.startsWith(`${one}.`))

@@ -91,8 +91,8 @@ export function parseMetadataStore(text: string): MetadataStoreLocation {
 }
 
 /**
- * Detects an unescaped "/" in a password, which causes the rest of the password to be parsed as hosts, prefix and options. Error messages
- * must not include those parts.
+ * Detects an unescaped "/" in a password, which causes the rest of the password to be parsed as hosts, prefix and
+ * options. Error messages must not include those parts.
  */
 function hasUnescapedPassword(path: string, query: string): boolean {
   const [option = ''] = query.split('=', 1)

@@ -17,7 +17,8 @@
  * | kms-key    | s3     | the key for aws:kms                                                             |
  * | account    | azblob | the storage account, if the environment does not name it                        |
  *
- * Credentials are not part of the URL. As with the clouds' own tools, they come from the environment, files or a workload identity.
+ * Credentials are not part of the URL. As with the clouds' own tools, they come from the environment, files or a
+ * workload identity.
  */
 import type { AzureLocation } from '@ottla/base/objects/azure'
 import type { GoogleLocation } from '@ottla/base/objects/google'
@@ -35,7 +36,9 @@ type BucketLocation<Type, Location> = Omit<Location, 'authorities'> & {
   readonly ca: string | null
 }
 
-/** Thrown for an invalid value. The message is a sentence fragment that gives the reason, and never contains a password. */
+/**
+ * Thrown for an invalid value. The message is a sentence fragment that gives the reason, and never contains a password.
+ */
 export class ObjectStoreProblem extends Error {
   override readonly name = 'ObjectStoreProblem'
 }

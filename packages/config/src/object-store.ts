@@ -1,4 +1,7 @@
-/** Opens the store configured in `object.store`. Only brokers with tiered storage load this file, and each cloud's code is loaded only for its stores. */
+/**
+ * Opens the store configured in `object.store`. Only brokers with tiered storage load this file, and each cloud's code
+ * is loaded only for its stores.
+ */
 
 import { decodeText, MissingModuleError } from '@ottla/base'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
@@ -12,7 +15,9 @@ import { ConfigError } from './load.ts'
 import { type ObjectStoreLocation, parseObjectStore } from './object-store-location.ts'
 
 interface OpenOptions {
-  /** Whether the caller can do with listings in the order of a tree of directories, as Azure Data Lake Storage has them. */
+  /**
+   * Whether the caller can do with listings in the order of a tree of directories, as Azure Data Lake Storage has them.
+   */
   readonly acceptsDirectories?: boolean
 }
 
@@ -38,7 +43,8 @@ export async function openBrokerObjects(
   text: string,
   { logger, variables }: BrokerObjectsOptions,
 ): Promise<ObjectStore> {
-  // Variables can name the account or the endpoint, and an application that embeds the broker may change them before the thread starts.
+  // Variables can name the account or the endpoint, and an application that embeds the broker may change them before
+  // the thread starts.
   const environment = { ...variables }
   const store = await openConfiguredObjects(text)
   // A directory store already copies in the thread pool, and computes no hashes.

@@ -2,7 +2,9 @@
 import { anyItems, boolean, type ConfigKey, int, list, long, password, row, string } from './key.ts'
 import { OTTLA_TOPIC_KEYS } from './topic-keys.ts'
 
-/** The broker setting that provides the default of one of Ottla's topic settings has the same type, values and level. */
+/**
+ * The broker setting that provides the default of one of Ottla's topic settings has the same type, values and level.
+ */
 const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, level, brokerSynonyms }) =>
   brokerSynonyms.map(({ name }) => row(type)(name, defaultValue, { update: 'cluster-wide', valid, level })),
 )
@@ -52,7 +54,8 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
     valid: { list: { ...anyItems.list, itemOneOf: ['acls', 'users', 'quotas', 'moves', 'schemas', 'listeners'] } },
   }),
   list('console.shown.fields', '', { valid: anyItems }),
-  // An empty token is rejected: it usually results from an unset variable or a failed command, and would grant access to everyone.
+  // An empty token is rejected: it usually results from an unset variable or a failed command, and would grant access
+  // to everyone.
   password('console.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string('console.url', null),
   long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0, level: 1 }),
@@ -77,7 +80,8 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
   long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
-  // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
+  // Defaults to true once every broker version that can join the cluster supports the journal
+  // (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
   boolean('metrics.health', 'true'),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide', level: 1 }),

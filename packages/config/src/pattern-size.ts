@@ -1,14 +1,17 @@
-/** Estimates the cost of an RE2 regular expression without compiling it. The estimate is never far below the actual cost. */
+/**
+ * Estimates the cost of an RE2 regular expression without compiling it. The estimate is never far below the actual
+ * cost.
+ */
 
 export interface PatternSize {
   /**
-   * The number of steps after counted repetitions are expanded, as the RE2 library expands them: `(ab){1000}` has 2,000 steps. Compiling
-   * each step takes microseconds and half a kilobyte.
+   * The number of steps after counted repetitions are expanded, as the RE2 library expands them: `(ab){1000}` has 2,000
+   * steps. Compiling each step takes microseconds and half a kilobyte.
    */
   readonly steps: number
   /**
-   * The number of consecutive optional or repeated parts. Each input character is compared with every part that could match it, so each
-   * part adds about 0.1 ms to a match.
+   * The number of consecutive optional or repeated parts. Each input character is compared with every part that could
+   * match it, so each part adds about 0.1 ms to a match.
    */
   readonly choices: number
 }

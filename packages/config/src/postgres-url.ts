@@ -1,5 +1,6 @@
 /**
- * Parses the PostgreSQL form of `metadata.store`, which is libpq's URL with two more options, `schema` and `password-file`:
+ * Parses the PostgreSQL form of `metadata.store`, which is libpq's URL with two more options, `schema` and
+ * `password-file`:
  *
  *   postgres[ql]://[user[:password]@]host[:port][,host[:port] …][/database][?name=value[&name=value …]]
  *
@@ -94,7 +95,10 @@ function schemaOf(name: string): string {
   )
 }
 
-/** A longer timeout, or 0 for none, is shortened instead of rejected, because the URLs of managed services often have one. */
+/**
+ * A longer timeout, or 0 for none, is shortened instead of rejected, because the URLs of managed services often have
+ * one.
+ */
 function secondsOf(text: string): number {
   if (!/^\d+$/.test(text))
     throw new MetadataStoreProblem('the option "connect_timeout" must be a whole number of seconds')

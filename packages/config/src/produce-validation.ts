@@ -1,10 +1,16 @@
-/** Decides whether a topic may have `produce.validation=checksum`, with which brokers do not decompress its batches. No I/O. */
+/**
+ * Decides whether a topic may have `produce.validation=checksum`, with which brokers do not decompress its batches. No
+ * I/O.
+ */
 import { TOPIC_KEYS } from './tables.ts'
 import type { TopicSettings } from './topic-keys.ts'
 
 const VALIDATION = 'produce.validation'
 
-/** A broker's own defaults can conflict with a stored setting, as after a restart with another file. It then validates every record. */
+/**
+ * A broker's own defaults can conflict with a stored setting, as after a restart with another file. It then validates
+ * every record.
+ */
 export function validatesChecksumOnly(topic: TopicSettings): boolean {
   return topic.text(VALIDATION) === 'checksum' && settingThatReadsRecords(topic) === undefined
 }

@@ -1,6 +1,6 @@
 /**
- * Resolves `config.providers` variables in a broker's settings. Kafka leaves an unresolved variable as literal text, which could become a
- * password that anyone can guess. Ottla fails to start instead.
+ * Resolves `config.providers` variables in a broker's settings. Kafka leaves an unresolved variable as literal text,
+ * which could become a password that anyone can guess. Ottla fails to start instead.
  */
 import {
   ConfigProviders,
@@ -40,7 +40,8 @@ export function withProvidedValues<T extends Given>(given: T, sources: ProviderS
     })
   const [found, foundSettings] = [changed(ofFiles), changed(ofSettings)]
   if (problems.length > 0) throw new ConfigError(problems)
-  // Values that are resolved from a file's variables retain file-level precedence, so that other sources still override them.
+  // Values that are resolved from a file's variables retain file-level precedence, so that other sources still override
+  // them.
   const more =
     found.length === 0 ? [] : [{ name: PROVIDERS, text: found.map(propertyOf).join(''), replacesValues: true as const }]
   return { ...given, files: [...files, ...more], settings: { ...settings, ...Object.fromEntries(foundSettings) } }
@@ -81,7 +82,9 @@ function entriesOf(text: string): [string, string][] {
   return propertiesOf(text).map(({ key, value }) => [key, value])
 }
 
-/** Parses a properties file. Syntax errors are ignored here, because they are reported when the configuration is loaded. */
+/**
+ * Parses a properties file. Syntax errors are ignored here, because they are reported when the configuration is loaded.
+ */
 function propertiesOf(text: string): readonly Property[] {
   try {
     return parseProperties(text)

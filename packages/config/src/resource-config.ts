@@ -10,8 +10,8 @@ import { CLIENT_METRICS_RESOURCE_KEYS, GROUP_RESOURCE_KEYS, LINK_RESOURCE_KEYS }
 import { items, matchesType, violation } from './values.ts'
 
 /**
- * Returns the effective value of a group setting: the group's override, otherwise the broker's setting for all groups, otherwise the
- * default.
+ * Returns the effective value of a group setting: the group's override, otherwise the broker's setting for all groups,
+ * otherwise the default.
  */
 export function groupValue(key: ConfigKey, own: ReadonlyMap<string, string>, broker: BrokerConfig): string {
   return own.get(key.name) ?? (key.defaultFrom === undefined ? null : broker.text(key.defaultFrom)) ?? key.defaultValue!
@@ -52,7 +52,10 @@ function heartbeatProblem(own: ReadonlyMap<string, string>, broker: BrokerConfig
   return null
 }
 
-/** Like `groupConfigProblem`, but also returns the error code, because Kafka uses a different code for a wrong type or an invalid `match`. */
+/**
+ * Like `groupConfigProblem`, but also returns the error code, because Kafka uses a different code for a wrong type or
+ * an invalid `match`.
+ */
 export function clientMetricsConfigProblem(
   own: ReadonlyMap<string, string>,
 ): { error: 'INVALID_CONFIG' | 'INVALID_REQUEST'; message: string } | null {
@@ -80,8 +83,8 @@ function patternProblem(matches: string): string | null {
 }
 
 /**
- * Validates a cluster link's settings. Returns the first error message, or null if they are valid. The message never includes a sensitive
- * value.
+ * Validates a cluster link's settings. Returns the first error message, or null if they are valid. The message never
+ * includes a sensitive value.
  */
 export function linkConfigProblem(own: ReadonlyMap<string, string>): string | null {
   for (const [name, value] of own) {

@@ -15,7 +15,8 @@ export function isSecret(name: string, value: string): boolean {
   if (hasPassword(value)) return true
   if (name === 'metadata.store') return /[?&]password=/.test(value)
   const key = BROKER_KEYS.get(name.replace(OF_LISTENER, ''))
-  // Service settings have no definition in the broker's configuration tables, so they are classified by their name suffix.
+  // Service settings have no definition in the broker's configuration tables, so they are classified by their name
+  // suffix.
   if (key === undefined) return /\.(token|password)$/.test(name)
   return key.sensitive === true && !PUBLIC.includes(key.name)
 }

@@ -9,7 +9,9 @@ const LOGOUT_URL = 'console.oidc.logout.url'
 const CLAIMS = 'console.oidc.required.claims'
 const OPTIONAL = ['console.oidc.scope', CLAIMS, PARAMETERS, AUTH_METHOD, LOGOUT_URL]
 const AUTH_METHODS = ['client_secret_basic', 'client_secret_post']
-/** The parameters that the console sets itself, or that would replace its request or move the response out of the query. */
+/**
+ * The parameters that the console sets itself, or that would replace its request or move the response out of the query.
+ */
 const OWN_PARAMETER =
   /^(?:client_id|client_secret|redirect_uri|response_(?:type|mode)|scope|state|nonce|code_challenge(?:_method)?|request(?:_uri)?)$/
 /** Anyone can get a cookie that is encrypted with a key from the secret, and then try to guess the secret offline. */

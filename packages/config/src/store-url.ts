@@ -1,6 +1,8 @@
 /** What the URLs of etcd and PostgreSQL in `metadata.store` have in common. */
 
-/** Thrown for an invalid value. The message is a sentence fragment that gives the reason, and never contains a password. */
+/**
+ * Thrown for an invalid value. The message is a sentence fragment that gives the reason, and never contains a password.
+ */
 export class MetadataStoreProblem extends Error {
   override readonly name = 'MetadataStoreProblem'
 }

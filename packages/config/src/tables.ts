@@ -48,8 +48,8 @@ export const CLIENT_METRICS_RESOURCE_KEYS: KeyTable = tableOf(CLIENT_METRICS_KEY
 export const LINK_RESOURCE_KEYS: KeyTable = tableOf(LINK_KEYS)
 
 /**
- * Groups of settings that express the same value in different units, or replace each other. Within a group, the first setting that is set
- * takes precedence.
+ * Groups of settings that express the same value in different units, or replace each other. Within a group, the first
+ * setting that is set takes precedence.
  */
 const SYNONYM_GROUPS: readonly (readonly string[])[] = [
   ['log.roll.ms', 'log.roll.hours'],

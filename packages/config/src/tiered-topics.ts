@@ -1,6 +1,6 @@
 /**
- * Validates a topic's tiered storage settings: Kafka's rules (KIP-405, KIP-950, KIP-1241), and the rules for attaching existing objects. No
- * I/O.
+ * Validates a topic's tiered storage settings: Kafka's rules (KIP-405, KIP-950, KIP-1241), and the rules for attaching
+ * existing objects. No I/O.
  */
 import type { BrokerConfig } from './broker-config.ts'
 
@@ -92,24 +92,24 @@ function isTrue(configs: Values, name: string): boolean {
 }
 
 /**
- * The key with which `ottla bucket attach` creates a topic whose objects it has already copied to the object store. The value is `<topic
- * id>:<leader epoch>`. It is an argument of CreateTopics rather than a setting: the controller does not store it, and an earlier release
- * rejects it as unknown.
+ * The key with which `ottla bucket attach` creates a topic whose objects it has already copied to the object store. The
+ * value is `<topic id>:<leader epoch>`. It is an argument of CreateTopics rather than a setting: the controller does
+ * not store it, and an earlier release rejects it as unknown.
  */
 export const ATTACHMENT = 'attach.objects'
 
 export interface Attachment {
   readonly topicId: string
   /**
-   * The initial leader epoch of all partitions. It is positive and exceeds all epochs in the attached objects, so each leader reads the
-   * partition's manifest before it appends.
+   * The initial leader epoch of all partitions. It is positive and exceeds all epochs in the attached objects, so each
+   * leader reads the partition's manifest before it appends.
    */
   readonly leaderEpoch: number
 }
 
 /**
- * The topic id must be the canonical base64url encoding of 16 bytes that are not all zero. The epoch has at most nine digits, which leaves
- * room for a billion further increments.
+ * The topic id must be the canonical base64url encoding of 16 bytes that are not all zero. The epoch has at most nine
+ * digits, which leaves room for a billion further increments.
  */
 const VALUE = /^(?!A{22})(\w[\w-]{20}[AQgw]):([1-9]\d{0,8})$/
 

@@ -1,6 +1,6 @@
 /**
- * The effective settings of a topic. In order of precedence, they come from its overrides, its own defaults (`TopicImage.defaults`), the
- * broker's settings, and the built-in defaults. Also validates topic overrides.
+ * The effective settings of a topic. In order of precedence, they come from its overrides, its own defaults
+ * (`TopicImage.defaults`), the broker's settings, and the built-in defaults. Also validates topic overrides.
  */
 import { assert, nearest } from '@ottla/base'
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting } from './broker-config.ts'
@@ -32,14 +32,17 @@ export class TopicConfig {
     return this.#own.get(name) ?? this.#topicDefault(name) ?? fromBroker(key, this.#broker) ?? key.defaultValue
   }
 
-  /** The automatic `min.insync.replicas` only stands in for the broker's setting, so it yields as soon as an operator sets that. */
+  /**
+   * The automatic `min.insync.replicas` only stands in for the broker's setting, so it yields as soon as an operator
+   * sets that.
+   */
   #topicDefault(name: string): string | undefined {
     return name === 'min.insync.replicas' && this.#broker.isSet(name) ? undefined : this.#defaults?.get(name)
   }
 
   /**
-   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is 9223372036854775807, which
-   * means never or unlimited.
+   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is
+   * 9223372036854775807, which means never or unlimited.
    */
   number(name: string): number {
     const text = this.text(name)
@@ -108,7 +111,10 @@ export class TopicConfig {
   }
 }
 
-/** Returns the value of the first broker synonym that is set, converted to the topic setting's unit; null if no synonym is set. */
+/**
+ * Returns the value of the first broker synonym that is set, converted to the topic setting's unit; null if no synonym
+ * is set.
+ */
 function fromBroker(key: ConfigKey, broker: BrokerConfig): string | null {
   const set = key.brokerSynonyms.find((synonym) => broker.isSet(synonym.name))
   // The defaults of the broker settings are ignored, because they are equivalent to the topic setting's own default.
@@ -116,8 +122,8 @@ function fromBroker(key: ConfigKey, broker: BrokerConfig): string | null {
 }
 
 /**
- * Returns the value that a topic without an override inherits from a broker of any Kafka cluster, given the settings that the broker
- * describes. Returns null if the broker sets none, so that the default applies.
+ * Returns the value that a topic without an override inherits from a broker of any Kafka cluster, given the settings
+ * that the broker describes. Returns null if the broker sets none, so that the default applies.
  */
 export function inheritedValue(
   name: string,

@@ -1,6 +1,7 @@
 /**
- * Declares each topic setting, sorted by name within its table. Validation, DescribeConfigs, the reference, the console's translations and
- * the oracle's intended differences all follow from these rows. The package's README explains how to add one.
+ * Declares each topic setting, sorted by name within its table. Validation, DescribeConfigs, the reference, the
+ * console's translations and the oracle's intended differences all follow from these rows. The package's README
+ * explains how to add one.
  */
 import { type ConfigKey, type ConfigType, type RowOptions, row } from './key.ts'
 
@@ -16,7 +17,10 @@ export interface TopicSettings {
 export type TopicTrait =
   /** A change can delete records, so `deletion.protection` rejects it. */
   | 'protected'
-  /** It decides which records the topic retains or accepts, so a mirror gets even the value that its source only inherits. */
+  /**
+   * It decides which records the topic retains or accepts, so a mirror gets even the value that its source only
+   * inherits.
+   */
   | 'mirrored'
   /** A mirror never gets it, because it depends on the cluster's brokers, or would block the link's own changes. */
   | 'local'
@@ -26,7 +30,10 @@ export type TopicTrait =
 export interface TopicKey extends ConfigKey {
   readonly level: number
   readonly traits: readonly TopicTrait[]
-  /** Whether the topic's value makes the broker read each produced record, which rules out `produce.validation=checksum`. */
+  /**
+   * Whether the topic's value makes the broker read each produced record, which rules out
+   * `produce.validation=checksum`.
+   */
   readonly readsRecords: false | ((topic: TopicSettings) => boolean)
   /** The documentation in DescribeConfigs and in the reference. */
   readonly description: string

@@ -1,6 +1,7 @@
 /**
- * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism that the broker
- * does not have. Kafka configuration files may legitimately contain such settings, so they only cause warnings.
+ * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism
+ * that the broker does not have. Kafka configuration files may legitimately contain such settings, so they only cause
+ * warnings.
  */
 import { parseRequiredClaims } from '@ottla/base'
 import type { BrokerConfig } from './broker-config.ts'
@@ -34,7 +35,9 @@ const OF_WHOLE_BROKER =
 
 type Found = readonly [key: string, reason: string]
 
-/** Returns the security settings that have no effect on this broker. `hasHttps` is whether the HTTP endpoint uses TLS. */
+/**
+ * Returns the security settings that have no effect on this broker. `hasHttps` is whether the HTTP endpoint uses TLS.
+ */
 export function unprotected(
   config: BrokerConfig,
   written: ReadonlyMap<string, string>,
@@ -63,8 +66,8 @@ export function unprotected(
 }
 
 /**
- * Finds settings for listeners that do not exist, which are typically left over from a removed listener. Controller listeners are exempt,
- * because Kafka configuration files contain settings for them.
+ * Finds settings for listeners that do not exist, which are typically left over from a removed listener. Controller
+ * listeners are exempt, because Kafka configuration files contain settings for them.
  */
 function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const names = listenerNames(config)
@@ -77,8 +80,8 @@ function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, stri
 }
 
 /**
- * Finds listeners that are less secure than their names suggest. An operator who reads SASL_SSL://:9093 in `listeners` expects TLS and
- * authentication.
+ * Finds listeners that are less secure than their names suggest. An operator who reads SASL_SSL://:9093 in `listeners`
+ * expects TLS and authentication.
  */
 function misleadingListenerNames({ listeners }: BrokerConfig): Found[] {
   const weaker = listeners.filter(({ name, securityProtocol }) => {
@@ -92,7 +95,10 @@ function misleadingListenerNames({ listeners }: BrokerConfig): Found[] {
   ])
 }
 
-/** Finds settings that the listener's protocol does not use, which typically indicate a mistake in listener.security.protocol.map. */
+/**
+ * Finds settings that the listener's protocol does not use, which typically indicate a mistake in
+ * listener.security.protocol.map.
+ */
 function forOtherProtocols(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const protocols = new Map(config.listeners.map((one) => [one.name.toLowerCase(), one.securityProtocol]))
   return settingsOfListeners(written, [...protocols.keys()]).flatMap(({ key, value, listener, setting }): Found[] => {
@@ -114,8 +120,8 @@ function forWholeBroker(config: BrokerConfig, written: ReadonlyMap<string, strin
 }
 
 /**
- * Finds settings of the HTTP endpoint that have no effect. An operator may otherwise believe that the endpoint requires certificates when
- * it is in fact open.
+ * Finds settings of the HTTP endpoint that have no effect. An operator may otherwise believe that the endpoint requires
+ * certificates when it is in fact open.
  */
 function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, string>, hasHttps: boolean): Found[] {
   if (config.listeners.some(({ name }) => name.toLowerCase() === HTTP)) return []
@@ -130,8 +136,8 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
 }
 
 /**
- * Security settings that provide no protection when they are empty, typically because a variable is unset. An empty value does not fail
- * startup, because it is the default in Kafka or in earlier Ottla releases.
+ * Security settings that provide no protection when they are empty, typically because a variable is unset. An empty
+ * value does not fail startup, because it is the default in Kafka or in earlier Ottla releases.
  */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so authorization is disabled'],
@@ -186,8 +192,8 @@ function reasonOfMechanism(setting: string, enabled: readonly string[]): string 
     return 'this mechanism is not in sasl.enabled.mechanisms'
   }
   const readsTokens = mechanism === undefined ? enabled.includes('oauthbearer') : mechanism === 'oauthbearer'
-  // Kafka also warns about `sasl.jaas.config` without a mechanism prefix. Only OAUTHBEARER, which has no user list, reads the setting in
-  // that form.
+  // Kafka also warns about `sasl.jaas.config` without a mechanism prefix. Only OAUTHBEARER, which has no user list,
+  // reads the setting in that form.
   if (setting === USERS && !readsTokens) {
     if (enabled.includes('gssapi')) return 'it needs a prefix: listener.name.LISTENER.MECHANISM.sasl.jaas.config'
     return 'the users that it lists cannot authenticate: define them in listener.name.LISTENER.MECHANISM.sasl.jaas.config'
@@ -257,7 +263,10 @@ function unusedPrincipalMappings(config: BrokerConfig, written: ReadonlyMap<stri
     .map(([key]) => [key, reason])
 }
 
-/** For each claim: the setting that holds the expected value, the setting that disables the check, and the warning if neither is set. */
+/**
+ * For each claim: the setting that holds the expected value, the setting that disables the check, and the warning if
+ * neither is set.
+ */
 const CLAIMS = [
   [
     'sasl.oauthbearer.expected.audience',
@@ -272,8 +281,8 @@ const CLAIMS = [
 ] as const
 
 /**
- * Warns about unverified token claims. The reasoning is the same as Kafka's: an identity provider issues tokens to many applications, and a
- * token for another application would also be accepted here.
+ * Warns about unverified token claims. The reasoning is the same as Kafka's: an identity provider issues tokens to many
+ * applications, and a token for another application would also be accepted here.
  */
 function unverifiedTokenClaims(config: BrokerConfig): Found[] {
   const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
@@ -287,7 +296,10 @@ function unverifiedTokenClaims(config: BrokerConfig): Found[] {
 /** Matches Google's issuer, the addresses of its keys, and its client ids. */
 const OF_GOOGLE = /accounts\.google\.com|googleapis\.com\/oauth2\/|\.apps\.googleusercontent\.com/
 
-/** All of Google's customers share one issuer, and their service accounts may choose any audience. So only a further claim limits who is admitted. */
+/**
+ * All of Google's customers share one issuer, and their service accounts may choose any audience. So only a further
+ * claim limits who is admitted.
+ */
 function anyGoogleAccount(config: BrokerConfig): Found[] {
   const isOpen = config.listeners.some(({ name: listener }) => {
     const textOf = (setting: string): string =>
@@ -304,7 +316,10 @@ function anyGoogleAccount(config: BrokerConfig): Found[] {
   return isOpen ? [[REQUIRED_CLAIMS, reason]] : []
 }
 
-/** Warns if `console.token` is ignored because of SASL. An operator may otherwise believe that the console requires the token as well. */
+/**
+ * Warns if `console.token` is ignored because of SASL. An operator may otherwise believe that the console requires the
+ * token as well.
+ */
 function tokenWithSasl(config: BrokerConfig): Found[] {
   const forClients = config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
   const haveSasl = forClients.every(({ securityProtocol }) => securityProtocol.startsWith('SASL'))
@@ -312,7 +327,10 @@ function tokenWithSasl(config: BrokerConfig): Found[] {
   return [['console.token', 'all client listeners use SASL, so the console requires SASL credentials instead']]
 }
 
-/** Finds config provider settings that have no effect. They matter because they may be meant to restrict what a provider can read. */
+/**
+ * Finds config provider settings that have no effect. They matter because they may be meant to restrict what a provider
+ * can read.
+ */
 function unusedProviderSettings(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const providers = config.list('config.providers')
   return [...written.keys()].flatMap((key): Found[] => {
@@ -325,7 +343,10 @@ function unusedProviderSettings(config: BrokerConfig, written: ReadonlyMap<strin
   })
 }
 
-/** Finds `super.users` entries that cannot match any client's principal, so that the intended permissions are never granted. */
+/**
+ * Finds `super.users` entries that cannot match any client's principal, so that the intended permissions are never
+ * granted.
+ */
 export function uselessSuperUsers(config: BrokerConfig): IgnoredKey[] {
   return config.superUsers.flatMap((principal) => {
     const reason = config.hasAuthorizer ? reasonOfPrincipal(principal, config) : null

@@ -1,6 +1,7 @@
 /**
- * Kafka settings that have no effect in Ottla. Most are accepted, so that Kafka's configuration files load, and are logged with the reason.
- * Settings that name a Java policy or quota class cause a startup failure, because ignoring them would silently bypass its restrictions.
+ * Kafka settings that have no effect in Ottla. Most are accepted, so that Kafka's configuration files load, and are
+ * logged with the reason. Settings that name a Java policy or quota class cause a startup failure, because ignoring
+ * them would silently bypass its restrictions.
  */
 import { BROKER_KEYS, GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 
@@ -49,8 +50,9 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
 ]
 
 /**
- * Settings that are logged only if their value differs from Kafka's default, because operators do not rely on a setting that they left at
- * its default. Kafka's example file sets such values for internal topics that Ottla does not have yet.
+ * Settings that are logged only if their value differs from Kafka's default, because operators do not rely on a setting
+ * that they left at its default. Kafka's example file sets such values for internal topics that Ottla does not have
+ * yet.
  */
 const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/^num\.replica\.fetchers$/, 'a follower fetches all partitions from a leader over one connection'],
@@ -84,8 +86,9 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
 ]
 
 /**
- * Settings that Kafka has removed since 3.9. Old configuration files still contain them, and Kafka ignores them. The address settings that
- * predate `listeners` (host.name, port …) are not in this list, because ignoring them would make the broker listen on a different address.
+ * Settings that Kafka has removed since 3.9. Old configuration files still contain them, and Kafka ignores them. The
+ * address settings that predate `listeners` (host.name, port …) are not in this list, because ignoring them would make
+ * the broker listen on a different address.
  */
 const REMOVED: ReadonlySet<string> = new Set([
   ...['auto.include.jmx.reporter', 'broker.id.generation.enable', 'control.plane.listener.name'],
@@ -130,14 +133,17 @@ export function reasonIgnored(key: string, value: string): string | null {
 }
 
 /**
- * Whether the setting may be changed dynamically although it has no effect. This is safe, because the setting only controls how a Java
- * process refreshes its own credentials.
+ * Whether the setting may be changed dynamically although it has no effect. This is safe, because the setting only
+ * controls how a Java process refreshes its own credentials.
  */
 export function isHarmless(key: string): boolean {
   return /^sasl\.(kerberos|login\.refresh)\./.test(key) && !KERBEROS_SERVED.test(key)
 }
 
-/** Like `reasonIgnored`, for a topic setting. A topic setting is ignored for the same reason as the matching broker setting. */
+/**
+ * Like `reasonIgnored`, for a topic setting. A topic setting is ignored for the same reason as the matching broker
+ * setting.
+ */
 export function reasonTopicSettingIgnored(key: string, value: string): string | null {
   const [synonym] = TOPIC_KEYS.get(key)?.brokerSynonyms ?? []
   return synonym === undefined ? null : reasonIgnored(synonym.name, value)
@@ -151,8 +157,8 @@ export function reasonGroupSettingIgnored(key: string, value: string): string | 
 }
 
 /**
- * Whether Kafka recognizes a setting that is not in the configuration tables: either the setting has a plug-in or listener prefix, or it
- * was removed from Kafka.
+ * Whether Kafka recognizes a setting that is not in the configuration tables: either the setting has a plug-in or
+ * listener prefix, or it was removed from Kafka.
  */
 export function isUnlistedKafkaSetting(key: string): boolean {
   return isRemoved(key) || /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)
@@ -167,7 +173,10 @@ const REJECTED: { readonly [key: string]: string } = {
   'client.quota.callback.class': JAVA_CLASS,
 }
 
-/** Returns why the broker fails to start with this value, or null if the value is accepted. An empty value is always accepted. */
+/**
+ * Returns why the broker fails to start with this value, or null if the value is accepted. An empty value is always
+ * accepted.
+ */
 export function reasonRejected(key: string, value: string): string | null {
   return value === '' ? null : (REJECTED[key] ?? null)
 }

@@ -1,6 +1,6 @@
 /**
- * Validates and parses setting values. Kafka holds, reports and stores configuration as strings, so Ottla also passes strings around, and
- * parses them where they are used.
+ * Validates and parses setting values. Kafka holds, reports and stores configuration as strings, so Ottla also passes
+ * strings around, and parses them where they are used.
  */
 import type { ConfigKey, ValidValues, ValueForm } from './key.ts'
 
@@ -11,8 +11,8 @@ const INTEGER_BITS = { short: 16n, int: 32n, long: 64n } as const
 export const VALUE_LENGTH_MAX = 32767
 
 /**
- * Returns why the text is invalid for the setting, as a sentence fragment that follows the value in an error message. Returns null if it is
- * valid.
+ * Returns why the text is invalid for the setting, as a sentence fragment that follows the value in an error message.
+ * Returns null if it is valid.
  */
 export function violation(key: ConfigKey, text: string | null): string | null {
   if (text === null) return mayBeNull(key) ? null : `expected ${expected(key)}`
@@ -20,7 +20,10 @@ export function violation(key: ConfigKey, text: string | null): string | null {
   return legal ? null : `expected ${expected(key)}`
 }
 
-/** The canonical form of a valid value, as in Kafka: trimmed and, for a list, without spaces around commas or duplicate items. */
+/**
+ * The canonical form of a valid value, as in Kafka: trimmed and, for a list, without spaces around commas or duplicate
+ * items.
+ */
 export function canonical(key: ConfigKey, text: string): string {
   switch (key.type) {
     case 'list':

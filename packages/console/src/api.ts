@@ -1,8 +1,10 @@
 /**
- * The contract between the console's pages and its server: the JSON of each path below `/api/v1`. The pages, the server and the OpenAPI
- * description use these types. The types shared with `ottla top` are in views.ts. Names of topics and groups in paths are percent-encoded.
+ * The contract between the console's pages and its server: the JSON of each path below `/api/v1`. The pages, the server
+ * and the OpenAPI description use these types. The types shared with `ottla top` are in views.ts. Names of topics and
+ * groups in paths are percent-encoded.
  *
- * Offsets are numbers, which are exact up to 2^53. Values of settings and records are strings, to avoid losing precision.
+ * Offsets are numbers, which are exact up to 2^53. Values of settings and records are strings, to avoid losing
+ * precision.
  */
 import type { AclWarning, BrokerSummary, HostSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
 
@@ -27,11 +29,14 @@ export interface ClusterOverview {
   readonly signedInAs: string | null
   /** Whether the server rejects all changes. */
   readonly readOnly: boolean
-  /** The kinds of changes that are rejected because `console.shared.changes` lacks them, such as `schemas`. Absent if there are none. */
+  /**
+   * The kinds of changes that are rejected because `console.shared.changes` lacks them, such as `schemas`. Absent if
+   * there are none.
+   */
   readonly locked?: readonly string[]
   /**
-   * What the caller may not see: `brokers` (their disks and load, moves, mirrors, ACLs and users), `settings` (those of the brokers, and
-   * quotas), `commits` (the history of groups) and `audit`. Absent if nothing is known to be hidden.
+   * What the caller may not see: `brokers` (their disks and load, moves, mirrors, ACLs and users), `settings` (those of
+   * the brokers, and quotas), `commits` (the history of groups) and `audit`. Absent if nothing is known to be hidden.
    */
   readonly hidden?: readonly string[]
   /** How the caller has connected to `bootstrap`. `mechanism` is null without SASL. */
@@ -66,7 +71,8 @@ export interface MirrorSummary {
 }
 
 /**
- * An entry in the response of `GET /topics?internal=true`, which lists all topics with their metadata. It is cheap even with 10,000 topics.
+ * An entry in the response of `GET /topics?internal=true`, which lists all topics with their metadata. It is cheap even
+ * with 10,000 topics.
  */
 export interface TopicSummary {
   readonly name: string
@@ -87,15 +93,18 @@ export interface NewTopic {
   readonly settings?: Readonly<Record<string, string>>
 }
 
-/** The response of `GET /topics/NAME`. `DELETE /topics/NAME` deletes the topic, and `POST /topics/NAME/partitions` adds partitions. */
+/**
+ * The response of `GET /topics/NAME`. `DELETE /topics/NAME` deletes the topic, and `POST /topics/NAME/partitions` adds
+ * partitions.
+ */
 export interface Topic extends TopicSummary {
   readonly id: string
   readonly partitionList: readonly Partition[]
 }
 
 /**
- * `GET /topics/NAME/deletions?before=MS` previews which older records would be deleted. `POST /topics/NAME/deletions` with `plan` deletes
- * them.
+ * `GET /topics/NAME/deletions?before=MS` previews which older records would be deleted. `POST /topics/NAME/deletions`
+ * with `plan` deletes them.
  */
 export type DeletionPlan = readonly {
   readonly partition: number
@@ -108,12 +117,15 @@ export type DeletionPlan = readonly {
 
 export interface Deletion {
   readonly plan: DeletionPlan
-  /** The id of the topic before the preview. If the topic has been recreated since, the deletion is rejected with 409. */
+  /**
+   * The id of the topic before the preview. If the topic has been recreated since, the deletion is rejected with 409.
+   */
   readonly topicId?: string
 }
 
 /**
- * The response of `GET /topics/NAME/oldest`. The timestamp is null if the topic is empty, or if the caller is not authorized to read it.
+ * The response of `GET /topics/NAME/oldest`. The timestamp is null if the topic is empty, or if the caller is not
+ * authorized to read it.
  */
 export interface OldestRecord {
   readonly timestampMs: number | null
@@ -137,8 +149,8 @@ export interface PartitionTotal {
 }
 
 /**
- * The request body of `PATCH /topics/NAME/settings` and `PATCH /brokers/ID/settings`. Null restores the default. Settings that are not
- * listed are unchanged.
+ * The request body of `PATCH /topics/NAME/settings` and `PATCH /brokers/ID/settings`. Null restores the default.
+ * Settings that are not listed are unchanged.
  */
 export type SettingChanges = Readonly<Record<string, string | null>>
 
@@ -157,7 +169,9 @@ export interface Setting {
   readonly explanation: string | null
 }
 
-/** The request body of `POST /topics/NAME/records/search`, which resumes a search. The cursor may be too long for a URL. */
+/**
+ * The request body of `POST /topics/NAME/records/search`, which resumes a search. The cursor may be too long for a URL.
+ */
 export interface SearchCursor {
   readonly cursor: string
 }
@@ -182,7 +196,9 @@ export type Bytes = null | { readonly text: string } | { readonly base64: string
 export interface JobCounts {
   /** The number of unfinished jobs that are neither active nor known to be delayed. */
   readonly waiting: number
-  /** The number of jobs that a member has acquired. These jobs are either running or backing off after a failed attempt. */
+  /**
+   * The number of jobs that a member has acquired. These jobs are either running or backing off after a failed attempt.
+   */
   readonly active: number
   /** The number of delayed jobs, or null while no member is connected. */
   readonly delayed: number | null
@@ -194,7 +210,9 @@ export interface JobCounts {
 /** The response of `POST /groups/NAME/jobs/retry`, which moves dead letters back to their topics. */
 export interface RetriedJobs {
   readonly retried: number
-  /** Dead letters that were not retried, because they have no value or the group does not consume their source topic. */
+  /**
+   * Dead letters that were not retried, because they have no value or the group does not consume their source topic.
+   */
   readonly kept: number
 }
 
@@ -211,15 +229,15 @@ export type OffsetPlan = readonly {
   readonly old: number | null
   readonly new: number
   /**
-   * Whether `new` is the end offset of the partition because no record is at or after the requested time, or the requested offset does not
-   * exist yet.
+   * Whether `new` is the end offset of the partition because no record is at or after the requested time, or the
+   * requested offset does not exist yet.
    */
   readonly isBeyond?: boolean
 }[]
 
 /**
- * The request body of `POST /groups/NAME/offsets`. A previewed plan is applied exactly, or rejected with 409 if the group has committed
- * since the preview. An `OffsetMove` is planned and applied in one step.
+ * The request body of `POST /groups/NAME/offsets`. A previewed plan is applied exactly, or rejected with 409 if the
+ * group has committed since the preview. An `OffsetMove` is planned and applied in one step.
  */
 export type OffsetChange = OffsetMove | { readonly plan: OffsetPlan }
 
@@ -262,7 +280,9 @@ export interface MovePlan {
   readonly leaderless: number
   /** The number of partitions that will have several replicas on one host. */
   readonly sharingHost: number
-  /** The number of partitions that will have fewer in-sync replicas left after the loss of a broker, a host or a rack. */
+  /**
+   * The number of partitions that will have fewer in-sync replicas left after the loss of a broker, a host or a rack.
+   */
   readonly weakened: number
   /** The cordoned brokers, which get no replicas. Omits the drained ones. */
   readonly cordoned: readonly number[]
@@ -286,11 +306,13 @@ export interface MovesToStart {
   /** The brokers that the plan drains. If the balancer is on, they are cordoned, so that it does not refill them. */
   readonly drain?: readonly number[]
   /**
-   * Whether to move 20 partitions at a time. Moves that have not started are dropped if this console restarts. Default: false, unless a
-   * topic has too many moves to throttle them at once.
+   * Whether to move 20 partitions at a time. Moves that have not started are dropped if this console restarts. Default:
+   * false, unless a topic has too many moves to throttle them at once.
    */
   readonly gradual?: boolean
-  /** The plan's count of weakened partitions. If the moves would now weaken more, the plan is stale. Default: no limit. */
+  /**
+   * The plan's count of weakened partitions. If the moves would now weaken more, the plan is stale. Default: no limit.
+   */
   readonly weakened?: number
 }
 
@@ -436,7 +458,9 @@ export interface AclRule {
   readonly host?: string
 }
 
-/** The request body of `PATCH /acls` and `POST /acls/plan`: adds ACLs, removes one, or removes all ACLs of a principal. */
+/**
+ * The request body of `PATCH /acls` and `POST /acls/plan`: adds ACLs, removes one, or removes all ACLs of a principal.
+ */
 export type AclChange = { readonly add: AclRule } | { readonly remove: AclEntry } | { readonly removePrincipal: string }
 
 export interface AclPlan {
@@ -461,9 +485,14 @@ export interface Decision {
   readonly resourceType: string
   readonly resourceName: string
   readonly allowed: boolean
-  /** `allow-acl`, `deny-acl`, `no-allow-acl`, `super-user`, `no-acl-found` or `no-authorizer`. Later releases may add rules. */
+  /**
+   * `allow-acl`, `deny-acl`, `no-allow-acl`, `super-user`, `no-acl-found` or `no-authorizer`. Later releases may add
+   * rules.
+   */
   readonly rule: string
-  /** The type of the resource whose rule decided. A permission on the cluster can allow creating or deleting a topic. */
+  /**
+   * The type of the resource whose rule decided. A permission on the cluster can allow creating or deleting a topic.
+   */
   readonly ruleResourceType: string
   /** The entry of `super.users` that matches. */
   readonly superUser: string | null

@@ -1,11 +1,12 @@
 /**
- * Serves the files of `pages/` to a browser. There is no build step: types are stripped when a file is first requested, and the names of
- * npm packages are rewritten to URLs. A browser needs about 40 small files, which it caches until they change. `index.html` preloads them
- * all, so that the browser requests them in parallel rather than one import level at a time.
+ * Serves the files of `pages/` to a browser. There is no build step: types are stripped when a file is first requested,
+ * and the names of npm packages are rewritten to URLs. A browser needs about 40 small files, which it caches until they
+ * change. `index.html` preloads them all, so that the browser requests them in parallel rather than one import level at
+ * a time.
  *
  * - `/assets/NAME` is a file of `pages/`, or a module of an npm package that the pages import.
- * - Every other path is `index.html`, because the pages have their own URLs, such as `/topics/orders`. Its `<base>` points to the root with
- *   `../`, so the console works under any path prefix of a proxy.
+ * - Every other path is `index.html`, because the pages have their own URLs, such as `/topics/orders`. Its `<base>`
+ *   points to the root with `../`, so the console works under any path prefix of a proxy.
  */
 import { createHash } from 'node:crypto'
 import { stripTypeScriptTypes } from 'node:module'
@@ -50,7 +51,9 @@ export class PageFiles {
     this.#disk = disk
   }
 
-  /** Returns the file for a GET request, or null if there is no such asset. The path must not include a query string. */
+  /**
+   * Returns the file for a GET request, or null if there is no such asset. The path must not include a query string.
+   */
   find(path: string): PageFile | null {
     if (path.startsWith(ASSETS)) return this.#asset(path.slice(ASSETS.length))
     const page = this.#asset('index.html')

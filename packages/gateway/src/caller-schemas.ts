@@ -1,6 +1,6 @@
 /**
- * Converts between JSON and record bytes, using only the schemas that the caller may read. Every record that leaves the gateway passes
- * through `jsonOf`, which applies the console's field masking.
+ * Converts between JSON and record bytes, using only the schemas that the caller may read. Every record that leaves the
+ * gateway passes through `jsonOf`, which applies the console's field masking.
  */
 import { systemRandom } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'
@@ -41,7 +41,10 @@ const STATUS: Readonly<Record<SchemaRegistryError['code'], number>> = {
 
 export interface JsonOptions {
   readonly decode: boolean
-  /** A job whose schema the caller may not read is returned undecoded, because it would otherwise block the jobs after it permanently. */
+  /**
+   * A job whose schema the caller may not read is returned undecoded, because it would otherwise block the jobs after
+   * it permanently.
+   */
   readonly isJob?: boolean
 }
 
@@ -51,7 +54,10 @@ export class CallerSchemas {
   readonly #schemas: Schemas
   readonly #reader: RecordReader
   readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
-  /** Compiled encoders by schema id and subject. They are cached because compiling is expensive and a schema never changes. */
+  /**
+   * Compiled encoders by schema id and subject. They are cached because compiling is expensive and a schema never
+   * changes.
+   */
   readonly #formats = new RecentResults<JsonEncoder>(systemClock, Number.POSITIVE_INFINITY)
 
   constructor(access: RegistryAccess | null, masks: Masks | null) {
@@ -70,7 +76,10 @@ export class CallerSchemas {
     this.#reader = new RecordReader(this.#schemas, masks)
   }
 
-  /** Serializes a record as a JSON line. If decoding or masking is enabled, rejects with HttpError while the registry is unavailable. */
+  /**
+   * Serializes a record as a JSON line. If decoding or masking is enabled, rejects with HttpError while the registry is
+   * unavailable.
+   */
   jsonOf(record: ConsumerRecord, options: JsonOptions): string | Promise<string> {
     if (options.decode || this.#isMasked) return this.#displayed(record, options)
     const { topic, partition, offset, timestampMs: timestamp } = record
@@ -108,8 +117,8 @@ export class CallerSchemas {
   async #displayed(record: ConsumerRecord, { decode, isJob = false }: JsonOptions): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
-    // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would never receive its
-    // content.
+    // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would
+    // never receive its content.
     const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
     if (delayed !== undefined && (!isJob || this.#schemas.isRegistryFailing))
       throw new HttpError(
@@ -119,7 +128,8 @@ export class CallerSchemas {
     const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
       // Line breaks in valid JSON occur only as whitespace, so they can be replaced safely.
       if (isDecoded && isJson(content)) return content.text.replace(/[\r\n]/g, ' ')
-      // With masking, return the text instead of the raw bytes, which may contain unmasked data that the decoded text omits.
+      // With masking, return the text instead of the raw bytes, which may contain unmasked data that the decoded text
+      // omits.
       const isText = bytes !== null && (this.#isMasked || content.scalar !== undefined)
       return JSON.stringify(isText ? content.text : jsonBytes(bytes))
     }
@@ -145,8 +155,8 @@ export class CallerSchemas {
 }
 
 /**
- * Whether the text can be embedded as JSON. The text is parsed because masking may have changed it, and because large values have not been
- * validated yet.
+ * Whether the text can be embedded as JSON. The text is parsed because masking may have changed it, and because large
+ * values have not been validated yet.
  */
 function isJson({ as, text, scalar }: Content): boolean {
   if (as === 'null' || as === 'text' || as === 'hex' || scalar === 'string') return false

@@ -1,4 +1,7 @@
-/** The OpenAPI document. Its paths come from routes.ts, and openapi.test.ts validates real responses against its schemas. */
+/**
+ * The OpenAPI document. Its paths come from routes.ts, and openapi.test.ts validates real responses against its
+ * schemas.
+ */
 import { getOrInsert, VERSION } from '@ottla/base'
 import { type Bodies, JSON_TYPE, type JsonSchema, type RouteDefinition } from './route.ts'
 import { JOBS_MAX, ROUTES, ref } from './routes.ts'

@@ -1,6 +1,9 @@
 import type { Client } from '@ottla/client'
 
-/** State that belongs to one caller. It is garbage collected with the caller's client, which the runtime closes after an idle timeout. */
+/**
+ * State that belongs to one caller. It is garbage collected with the caller's client, which the runtime closes after an
+ * idle timeout.
+ */
 export class PerClient<T> {
   readonly #values = new WeakMap<Client, T>()
 

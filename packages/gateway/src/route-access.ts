@@ -3,7 +3,10 @@ import { permits } from '@ottla/client/gateway-token'
 import { type Caller, HttpError, type ServiceSettings } from '@ottla/service'
 import type { RouteDefinition } from './route.ts'
 
-/** Returns the access check. By default the gateway is read-only if the console is, because both APIs are served on the same port. */
+/**
+ * Returns the access check. By default the gateway is read-only if the console is, because both APIs are served on the
+ * same port.
+ */
 export function accessCheck(
   settings: Pick<ServiceSettings, 'text' | 'boolean'>,
 ): (route: RouteDefinition, target: Pick<Caller, 'grant'> & { readonly name: string }) => void {

@@ -1,4 +1,7 @@
-/** The types of route declarations and handler arguments. The router, the OpenAPI document and the reference share the declarations. */
+/**
+ * The types of route declarations and handler arguments. The router, the OpenAPI document and the reference share the
+ * declarations.
+ */
 import { isUtf8 } from 'node:buffer'
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -57,7 +60,10 @@ export const JSON_LINES = 'application/x-ndjson'
 
 /** The query parameter with the access token, which the authentication guard reads. */
 const TOKEN = 'access_token'
-/** With this name in the parameter `keep`, the query string is stored, and the later parameters are the sender's. It is from RFC 9421. */
+/**
+ * With this name in the parameter `keep`, the query string is stored, and the later parameters are the sender's. It is
+ * from RFC 9421.
+ */
 export const QUERY_COMPONENT = '@query'
 
 export function invalid(message: string): HttpError {
@@ -68,7 +74,10 @@ export function jsonResponse(json: string, status = 200): Response {
   return new TextResponse(`${json}\n`, { status, headers: { 'content-type': JSON_TYPE } })
 }
 
-/** Parses the query string. Throws on invalid UTF-8, which URLSearchParams would replace, making different record keys identical. */
+/**
+ * Parses the query string. Throws on invalid UTF-8, which URLSearchParams would replace, making different record keys
+ * identical.
+ */
 function parametersOf(query: string): URLSearchParams {
   for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
     if (!isUtf8(Buffer.from(escaped.replaceAll('%', ''), 'hex')))
@@ -86,7 +95,10 @@ function withoutSenders(query: string): string {
   return last < 0 ? query : pairs.slice(0, last + 1).join('&')
 }
 
-/** The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an invalid one. */
+/**
+ * The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an
+ * invalid one.
+ */
 export class Query {
   readonly #text: string
   readonly #given: URLSearchParams

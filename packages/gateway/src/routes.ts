@@ -75,7 +75,10 @@ export const WRITE_RECORDS: RouteDefinition = {
   },
 }
 
-/** The handshake with which a sender of CloudEvents asks whether it may write. It has the URL of that write, and needs the same access. */
+/**
+ * The handshake with which a sender of CloudEvents asks whether it may write. It has the URL of that write, and needs
+ * the same access.
+ */
 export const VALIDATE_WEBHOOK: RouteDefinition = { ...WRITE_RECORDS, method: 'OPTIONS' }
 
 export const READ_RECORDS: RouteDefinition = {

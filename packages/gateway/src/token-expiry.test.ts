@@ -11,7 +11,10 @@ import { gatewayFixture, type Sent } from './testing/gateway-fixture.ts'
 
 const ADMIN = { user: 'admin' }
 
-/** Slows the clocks of the broker and the gateway down, so that no token expires before `skip` is called. Timers keep their speed. */
+/**
+ * Slows the clocks of the broker and the gateway down, so that no token expires before `skip` is called. Timers keep
+ * their speed.
+ */
 function slowClocks(t: TestContext): { skip: (ms: number) => void } {
   const { monotonicMs } = systemClock
   const [wallMs, startMs] = [systemClock.wallMs(), monotonicMs()]

@@ -1,6 +1,6 @@
 /**
- * A per-user cache that lives across requests. It holds results that several pages request concurrently, and the latest counts, from which
- * rates are computed. There is no background refresh.
+ * A per-user cache that lives across requests. It holds results that several pages request concurrently, and the latest
+ * counts, from which rates are computed. There is no background refresh.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import { type Client, listOffsets } from '@ottla/client'
@@ -19,7 +19,10 @@ import type { GroupSummary, GroupsBehind, Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
-/** The maximum age of a cached result, regardless of its computation time, so that a broker's recovery is visible promptly. */
+/**
+ * The maximum age of a cached result, regardless of its computation time, so that a broker's recovery is visible
+ * promptly.
+ */
 const SHARED_MS_MAX = 30_000
 /** Above this partition count, listing all end offsets is too expensive for a single statistic on the Overview page. */
 const COUNTED_PARTITIONS_MAX = 2_000
@@ -36,8 +39,8 @@ const RATE_WINDOW_MS = 10_000
 const RATE_FORGOTTEN_MS = 60_000
 
 /**
- * The client and the cache that are used to read a view. Each user has a separate cache, because other users may not be authorized to see
- * the cached data.
+ * The client and the cache that are used to read a view. Each user has a separate cache, because other users may not be
+ * authorized to see the cached data.
  */
 export interface Access {
   readonly client: Client
@@ -49,8 +52,8 @@ interface Counted {
   /** Empty if the caller is not authorized to describe the brokers. In that case, the traffic is unavailable too. */
   readonly directories: readonly LogDirectory[]
   /**
-   * The bytes that the brokers have received and sent, which the Kafka protocol does not report. Null unless the values of all brokers are
-   * available.
+   * The bytes that the brokers have received and sent, which the Kafka protocol does not report. Null unless the values
+   * of all brokers are available.
    */
   readonly traffic: { readonly brokers: number; readonly inBytes: number; readonly outBytes: number } | null
 }
@@ -81,9 +84,9 @@ export class ClusterMemory {
   }
 
   /**
-   * Computes a result once for all open pages that poll it. A result is valid for a second, or for ten times as long as it took to compute,
-   * so that a cluster with thousands of topics does not spend its time on monitoring. A failure is shared with the callers that are waiting
-   * for it, and is not cached.
+   * Computes a result once for all open pages that poll it. A result is valid for a second, or for ten times as long as
+   * it took to compute, so that a cluster with thousands of topics does not spend its time on monitoring. A failure is
+   * shared with the callers that are waiting for it, and is not cached.
    */
   async shared<T>(name: string, compute: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
@@ -107,8 +110,8 @@ export class ClusterMemory {
   }
 
   /**
-   * Called when a broker does not respond. Shortens the TTL of cached results, which may still show the broker as healthy, and may have a
-   * long TTL only because that broker slowed their computation.
+   * Called when a broker does not respond. Shortens the TTL of cached results, which may still show the broker as
+   * healthy, and may have a long TTL only because that broker slowed their computation.
    */
   expireSoon(): void {
     this.#unresponsiveMs = this.#clock.monotonicMs()
@@ -161,8 +164,8 @@ async function endsOf(client: Client, led: readonly { topic: string; partition: 
 }
 
 /**
- * Tracks the statistics of thousands of groups by refreshing them in batches: first those that are displayed or lagging, then the least
- * recently refreshed. So a poll costs the same with any number of groups.
+ * Tracks the statistics of thousands of groups by refreshing them in batches: first those that are displayed or
+ * lagging, then the least recently refreshed. So a poll costs the same with any number of groups.
  */
 class KnownGroups {
   /** The groups, ordered from least to most recently refreshed. */
@@ -260,9 +263,9 @@ export class GrowthRates {
   }
 
   /**
-   * Returns the rate per second. Returns null for the first sample of a series, and if the sample covers a different number of partitions
-   * than before, because a partition that comes back online would appear to gain all its records at once. Decreases caused by deleted
-   * records are ignored.
+   * Returns the rate per second. Returns null for the first sample of a series, and if the sample covers a different
+   * number of partitions than before, because a partition that comes back online would appear to gain all its records
+   * at once. Decreases caused by deleted records are ignored.
    */
   of(name: string, count: number, parts: number): number | null {
     const atMs = this.#clock.monotonicMs()

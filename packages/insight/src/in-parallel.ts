@@ -1,4 +1,6 @@
-/** Maps over items with bounded concurrency, so that thousands of groups do not overflow the connection's request queue. */
+/**
+ * Maps over items with bounded concurrency, so that thousands of groups do not overflow the connection's request queue.
+ */
 
 const AT_A_TIME_MAX = 32
 

@@ -1,5 +1,6 @@
 /**
- * Parses JSON without converting numbers: 9223372036854775807 is preserved as written, and so are the order of fields and duplicate names.
+ * Parses JSON without converting numbers: 9223372036854775807 is preserved as written, and so are the order of fields
+ * and duplicate names.
  */
 import { type JsonDialect, readJsonAs } from '@ottla/base/json-reader'
 export type JsonNode =
@@ -26,7 +27,10 @@ const NODES: JsonDialect<JsonNode> = {
   tooDeep: () => new SyntaxError('Nested too deeply'),
 }
 
-/** Returns null if the text is not JSON. If `isCut` is set, the text is truncated, and only its complete parts are returned. */
+/**
+ * Returns null if the text is not JSON. If `isCut` is set, the text is truncated, and only its complete parts are
+ * returned.
+ */
 export function readJson(text: string, { isCut = false } = {}): JsonNode | null {
   try {
     return readJsonAs(text, { ...NODES, isCut })
@@ -40,8 +44,8 @@ export function readJson(text: string, { isCut = false } = {}): JsonNode | null 
 export const UNKNOWN_FIELD = '…'
 
 /**
- * Returns the value at a path such as `customer.id`: a scalar's text, or an object's or array's size. Null if the path is absent. A name
- * may itself contain dots.
+ * Returns the value at a path such as `customer.id`: a scalar's text, or an object's or array's size. Null if the path
+ * is absent. A name may itself contain dots.
  */
 export function fieldText(node: JsonNode | null, path: string): string | null {
   return node === null ? null : textAt(node, path.split('.'))
@@ -59,7 +63,10 @@ function textAt(node: JsonNode, path: readonly string[]): string | null {
   return isCut(node) ? UNKNOWN_FIELD : null
 }
 
-/** Formats the size of an object or array, such as `{3}`, or `[71+]` if the text was truncated and more items may follow. */
+/**
+ * Formats the size of an object or array, such as `{3}`, or `[71+]` if the text was truncated and more items may
+ * follow.
+ */
 export function sizeText(node: JsonNode): string {
   const size = `${childrenOf(node).length}${isCut(node) ? '+' : ''}`
   return node.kind === 'list' ? `[${size}]` : `{${size}}`

@@ -1,6 +1,6 @@
 /**
- * Converts records to and from JSON lines, the format that `ottla produce --json`, `ottla consume --json` and the HTTP gateway share.
- * Errors include the line number.
+ * Converts records to and from JSON lines, the format that `ottla produce --json`, `ottla consume --json` and the HTTP
+ * gateway share. Errors include the line number.
  */
 import { isUtf8 } from 'node:buffer'
 import { isObject } from '@ottla/base'
@@ -39,8 +39,8 @@ export interface JsonOptions {
   /** Overrides the partition of each line. */
   readonly partition: number | null
   /**
-   * Whether this key or value is JSON that is stored verbatim, without loss of precision. By default, only a string, null and
-   * `{"base64": "…"}` are accepted.
+   * Whether this key or value is JSON that is stored verbatim, without loss of precision. By default, only a string,
+   * null and `{"base64": "…"}` are accepted.
    */
   readonly isJson?: (part: 'key' | 'value', parsed: unknown) => boolean
   /** What to do about a line with unknown fields. */
@@ -149,7 +149,10 @@ export function isBase64(value: unknown): value is { readonly base64: string } {
   return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
-/** Whether the text is valid base64. A single character in the last group encodes no byte, which indicates a truncated text. */
+/**
+ * Whether the text is valid base64. A single character in the last group encodes no byte, which indicates a truncated
+ * text.
+ */
 export function isValidBase64(text: string): boolean {
   return /^[\w+/-]*={0,2}$/.test(text) && text.replace(/==?$/, '').length % 4 !== 1
 }

@@ -1,6 +1,7 @@
 /**
- * The views of a cluster, as plain data. The console's API returns them as JSON, so a change here changes that API; the comments are
- * used as the OpenAPI descriptions, and name the routes. This file has only types, so that pages in a browser can import it.
+ * The views of a cluster, as plain data. The console's API returns them as JSON, so a change here changes that API; the
+ * comments are used as the OpenAPI descriptions, and name the routes. This file has only types, so that pages in a
+ * browser can import it.
  */
 
 /** A broker, with its partitions and disks. */
@@ -14,7 +15,10 @@ export interface BrokerSummary {
   readonly replicas: number
   readonly logBytes: number | null
   readonly disks: readonly { readonly path: string; readonly freeBytes: number; readonly totalBytes: number }[]
-  /** The share of the last seconds in which the broker's event loop was busy, from 0 to 1. Null until it has been measured. */
+  /**
+   * The share of the last seconds in which the broker's event loop was busy, from 0 to 1. Null until it has been
+   * measured.
+   */
   readonly utilization: number | null
   /** Absent until it has been measured, and if the broker does not count it. */
   readonly traffic?: ClientTraffic
@@ -134,7 +138,10 @@ export interface Rates {
 export interface TopicFigures {
   readonly name: string
   readonly bytes: number | null
-  /** End offsets minus start offsets. `exact` is false if the topic may be compacted or transactional: "at most N records". */
+  /**
+   * End offsets minus start offsets. `exact` is false if the topic may be compacted or transactional: "at most N
+   * records".
+   */
   readonly records: number | null
   readonly exact: boolean
   readonly newestMs: number | null
@@ -143,12 +150,18 @@ export interface TopicFigures {
   readonly cleanupPolicy: string | null
 }
 
-/** `GET /topics/NAME/groups`: the groups that have offsets or assignments for the topic. Expensive with thousands of groups. */
+/**
+ * `GET /topics/NAME/groups`: the groups that have offsets or assignments for the topic. Expensive with thousands of
+ * groups.
+ */
 export interface TopicGroup {
   readonly name: string
   /** Null if the lag of any partition is unknown. */
   readonly lag: number | null
-  /** Only with `unconfirmed=true`: the group's coordinator did not respond, so the group may or may not consume the topic. */
+  /**
+   * Only with `unconfirmed=true`: the group's coordinator did not respond, so the group may or may not consume the
+   * topic.
+   */
   readonly unconfirmed?: true
 }
 
@@ -189,21 +202,30 @@ export interface RecordRow {
   /** The number of omitted headers. Lists show at most 100 headers per record. Absent if none were omitted. */
   readonly moreHeaders?: number
   /**
-   * Absent for a committed or non-transactional record. `aborted`: its transaction was aborted; `open`: its transaction was still open when
-   * the record was read. Consumers with read_committed do not receive such a record.
+   * Absent for a committed or non-transactional record. `aborted`: its transaction was aborted; `open`: its transaction
+   * was still open when the record was read. Consumers with read_committed do not receive such a record.
    */
   readonly transaction?: 'aborted' | 'open'
-  /** If the value is truncated: the texts of the fields requested with `column`; null if the value does not have the field. */
+  /**
+   * If the value is truncated: the texts of the fields requested with `column`; null if the value does not have the
+   * field.
+   */
   readonly columns?: Readonly<Record<string, string | null>>
 }
 
-/** Bytes rendered for display. `GET /topics/NAME/records/PARTITION/OFFSET` returns the full content; lists return only a prefix. */
+/**
+ * Bytes rendered for display. `GET /topics/NAME/records/PARTITION/OFFSET` returns the full content; lists return only a
+ * prefix.
+ */
 export interface Content {
   /** `null` is a missing value (a tombstone); an empty value is an empty string. */
   readonly as: 'null' | 'json' | 'text' | 'hex' | 'avro' | 'protobuf' | 'message-pack'
   /** The displayed text. JSON is returned exactly as it was written, so numbers do not lose precision. */
   readonly text: string
-  /** Set if the decoded value is neither an object nor an array. The text of a `string` has no quotes, and that of a `literal` is JSON. */
+  /**
+   * Set if the decoded value is neither an object nor an array. The text of a `string` has no quotes, and that of a
+   * `literal` is JSON.
+   */
   readonly scalar?: 'string' | 'literal'
   readonly bytes: number
   /** Whether the text is truncated. The stored record is complete. */
@@ -212,7 +234,8 @@ export interface Content {
   readonly number?: string
   readonly schemaId?: number
   /**
-   * The raw bytes in base64, if the text was decoded from them, as with Avro. Absent if the text is truncated, or if values may be masked.
+   * The raw bytes in base64, if the text was decoded from them, as with Avro. Absent if the text is truncated, or if
+   * values may be masked.
    */
   readonly original?: string
   /** Whether the content has masked values, in which case the record cannot be resent as shown. */
@@ -248,8 +271,8 @@ export interface SearchProgress {
 export interface SearchEnd {
   readonly type: 'end'
   /**
-   * `complete`: everything was read; `limit`: enough records were found; `key`: only the partition of the key was read; `time`: the
-   * server's timeout expired; `error`: see message.
+   * `complete`: everything was read; `limit`: enough records were found; `key`: only the partition of the key was read;
+   * `time`: the server's timeout expired; `error`: see message.
    */
   readonly reason: 'complete' | 'limit' | 'key' | 'time' | 'error'
   readonly message?: string
@@ -260,8 +283,8 @@ export interface SearchEnd {
 }
 
 /**
- * `GET /groups`. If there are more than 100 groups, their statistics are null. `GET /group-figures?name=A&name=B` returns the statistics of
- * up to 100 groups.
+ * `GET /groups`. If there are more than 100 groups, their statistics are null. `GET /group-figures?name=A&name=B`
+ * returns the statistics of up to 100 groups.
  */
 export interface GroupSummary {
   readonly name: string
@@ -275,21 +298,33 @@ export interface GroupSummary {
   readonly verdict: Verdict | null
   /** The number of partitions whose lag is unknown. Absent if there are none. */
   readonly unknownPartitions?: number
-  /** With the verdict `catching-up`: the estimated time to catch up at the current rate. Absent if there is too little history. */
+  /**
+   * With the verdict `catching-up`: the estimated time to catch up at the current rate. Absent if there is too little
+   * history.
+   */
   readonly caughtUpSeconds?: number
-  /** True if records seem to have waited for over 5 minutes, but the group consumes that many within a minute. Absent otherwise. */
+  /**
+   * True if records seem to have waited for over 5 minutes, but the group consumes that many within a minute. Absent
+   * otherwise.
+   */
   readonly keepsUp?: boolean
-  /** The partitions in which the group makes no progress, while a record has waited for over 5 minutes. Absent if there are none. */
+  /**
+   * The partitions in which the group makes no progress, while a record has waited for over 5 minutes. Absent if there
+   * are none.
+   */
   readonly stuck?: readonly { readonly topic: string; readonly partition: number }[]
-  /** The topics whose records were deleted before the group consumed them, with the number of offsets. Absent if there are none. */
+  /**
+   * The topics whose records were deleted before the group consumed them, with the number of offsets. Absent if there
+   * are none.
+   */
   readonly expired?: readonly { readonly topic: string; readonly offsets: number }[]
   /** The topics with old records that no member of the running group consumes. Absent if there are none. */
   readonly unsubscribed?: readonly string[]
 }
 
 /**
- * `GET /groups-behind`: cheap, even with thousands of groups. Each call refreshes the statistics of a batch of groups, so `counted` grows
- * with each call until it reaches `total`.
+ * `GET /groups-behind`: cheap, even with thousands of groups. Each call refreshes the statistics of a batch of groups,
+ * so `counted` grows with each call until it reaches `total`.
  */
 export interface GroupsBehind {
   readonly total: number
@@ -302,16 +337,16 @@ export interface GroupsBehind {
   /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]
   /**
-   * The groups whose lag is known, but not its trend, which are not counted above. For `late` of them, a record is known to have waited for
-   * over a minute. Absent if there are none.
+   * The groups whose lag is known, but not its trend, which are not counted above. For `late` of them, a record is
+   * known to have waited for over a minute. Absent if there are none.
    */
   readonly unjudged?: { readonly total: number; readonly late: number; readonly furthest: readonly GroupSummary[] }
 }
 
 /**
- * `fine`: the group is keeping up; `catching-up`: it is lagging, but its lag is decreasing; `behind`: it is consuming, but falling behind;
- * `stuck`: its offsets are not advancing; `stopped`: it has lag, and no consumer is committing; `ahead`: its offset is beyond the end of
- * the partition.
+ * `fine`: the group is keeping up; `catching-up`: it is lagging, but its lag is decreasing; `behind`: it is consuming,
+ * but falling behind; `stuck`: its offsets are not advancing; `stopped`: it has lag, and no consumer is committing;
+ * `ahead`: its offset is beyond the end of the partition.
  */
 export type Verdict = 'fine' | 'catching-up' | 'behind' | 'stuck' | 'stopped' | 'ahead'
 
@@ -349,9 +384,9 @@ export interface GroupMember {
 }
 
 /**
- * `no-commit`: the partition is assigned and has records, but the group has committed no offset for it; `no-leader`: its end offset is
- * unavailable; `not-authorized`: the user may not describe its topic; `no-history`: its lag is known, but not the trend, because the user
- * may not read `__consumer_offsets`, or the group is a share group.
+ * `no-commit`: the partition is assigned and has records, but the group has committed no offset for it; `no-leader`:
+ * its end offset is unavailable; `not-authorized`: the user may not describe its topic; `no-history`: its lag is known,
+ * but not the trend, because the user may not read `__consumer_offsets`, or the group is a share group.
  */
 export type UnknownReason = 'no-commit' | 'no-leader' | 'not-authorized' | 'no-history'
 
@@ -369,20 +404,26 @@ export interface GroupOffset {
   readonly inFlight?: RecordsInFlight | null
 }
 
-/** The records of a share group that are acquired by a member, released and awaiting redelivery, not yet due, or archived. */
+/**
+ * The records of a share group that are acquired by a member, released and awaiting redelivery, not yet due, or
+ * archived.
+ */
 export interface RecordsInFlight {
   readonly locked: number
   readonly waiting: number
   readonly delayed: number
-  /** Records that were rejected or reached the delivery limit since members of the group began to fetch from this leader. */
+  /**
+   * Records that were rejected or reached the delivery limit since members of the group began to fetch from this
+   * leader.
+   */
   readonly archived: number
   /** Deprecated: use `archived`. */
   readonly givenUp: number
 }
 
 /**
- * `GET /groups/NAME/lag?minutes=60`: the lag of each partition by minute, ending now. The history covers at most an hour. With thousands of
- * partitions, the interval between samples is longer.
+ * `GET /groups/NAME/lag?minutes=60`: the lag of each partition by minute, ending now. The history covers at most an
+ * hour. With thousands of partitions, the interval between samples is longer.
  */
 export interface LagHistory {
   readonly timesMs: readonly number[]
@@ -395,7 +436,9 @@ export interface LagHistory {
 
 /** `GET /last-hour`: the history of the Overview page, from the timestamps of records and commits. */
 export interface LastHour {
-  /** The records of all visible topics in the interval before each time. Null if there are more than 2,000 partitions. */
+  /**
+   * The records of all visible topics in the interval before each time. Null if there are more than 2,000 partitions.
+   */
   readonly traffic: {
     readonly timesMs: readonly number[]
     readonly recordsPerSecond: readonly number[]
@@ -407,8 +450,9 @@ export interface LastHour {
 }
 
 /**
- * A consequence of a change of ACLs. `locks-out`: the caller can no longer manage ACLs. With `allow.everyone.if.no.acl.found=true`, `closes`:
- * the resource gets its first ACL, so everyone else loses access; `opens`: it loses its last ACL, so everyone gains access.
+ * A consequence of a change of ACLs. `locks-out`: the caller can no longer manage ACLs. With
+ * `allow.everyone.if.no.acl.found=true`, `closes`: the resource gets its first ACL, so everyone else loses access;
+ * `opens`: it loses its last ACL, so everyone gains access.
  */
 export interface AclWarning {
   readonly kind: 'locks-out' | 'closes' | 'opens'
@@ -424,7 +468,10 @@ export interface AuditPage {
   readonly topic: string
   /** `denied`: the caller may not read the topic; `missing`: there is no such audit topic. */
   readonly access: 'readable' | 'denied' | 'missing'
-  /** The running brokers with `audit.enable`, those without it, and those that did not respond or do not disclose their settings. */
+  /**
+   * The running brokers with `audit.enable`, those without it, and those that did not respond or do not disclose their
+   * settings.
+   */
   readonly recording: readonly number[]
   readonly notRecording: readonly number[]
   readonly unconfirmed: readonly number[]
@@ -444,7 +491,10 @@ export interface AuditEntry {
   readonly timeMs: number
   /** The beginning of the period that the event covers, if it stands for several occurrences. */
   readonly sinceMs: number | null
-  /** `gap`: events are missing; `lifecycle`: a broker has started or stopped auditing. Both match every filter but the time. */
+  /**
+   * `gap`: events are missing; `lifecycle`: a broker has started or stopped auditing. Both match every filter but the
+   * time.
+   */
   readonly kind: 'change' | 'denial' | 'login' | 'gap' | 'lifecycle'
   readonly user: string | null
   readonly groups: readonly string[]

@@ -1,6 +1,7 @@
 /**
- * The types of the package. They have the names and shapes that programs written for kafkajs 2.2 use. This file is written by hand,
- * because those programs need real enums, which the project's dialect of TypeScript lacks. The implementation is checked against it.
+ * The types of the package. They have the names and shapes that programs written for kafkajs 2.2 use. This file is
+ * written by hand, because those programs need real enums, which the project's dialect of TypeScript lacks. The
+ * implementation is checked against it.
  *
  * Durations are in ms. Offsets and timestamps are decimal strings.
  */
@@ -382,7 +383,10 @@ export enum CompressionTypes {
   LZ4 = 3,
   ZSTD = 4,
 }
-/** All four codecs are built in. A codec that a program registers here is not called, because it must write the same format. */
+/**
+ * All four codecs are built in. A codec that a program registers here is not called, because it must write the same
+ * format.
+ */
 export const CompressionCodecs: Record<Exclude<CompressionTypes, CompressionTypes.None>, () => Unchecked>
 
 // Consumers
@@ -461,7 +465,9 @@ export interface EachBatchPayload extends HandlerControls {
   /** Marks the messages up to this offset as processed. */
   resolveOffset(offset: string): void
   uncommittedOffsets(): OffsetsByTopicPartition
-  /** Commits the given offsets. Without any, commits the processed offsets if the threshold or the interval is reached. */
+  /**
+   * Commits the given offsets. Without any, commits the processed offsets if the threshold or the interval is reached.
+   */
   commitOffsetsIfNecessary(offsets?: Offsets): Promise<void>
   /** Whether a seek has made the rest of the batch obsolete. */
   isStale(): boolean

@@ -1,4 +1,7 @@
-/** Runs `connect`, `disconnect` and similar calls in call order. A listener may make one while another is still in progress. */
+/**
+ * Runs `connect`, `disconnect` and similar calls in call order. A listener may make one while another is still in
+ * progress.
+ */
 export class CallQueue {
   #last: Promise<unknown> = Promise.resolve()
 

@@ -1,6 +1,6 @@
 /**
- * Manages the cluster connection that the consumer and the producer of a NestJS server or client share. The connection opens when the first
- * of the two connects, and closes when both have disconnected.
+ * Manages the cluster connection that the consumer and the producer of a NestJS server or client share. The connection
+ * opens when the first of the two connects, and closes when both have disconnected.
  */
 import { systemClock } from '@ottla/base/time'
 import type { Client, ClientEvent } from '@ottla/client'
@@ -27,7 +27,10 @@ export interface ConnectionOptions {
   readonly log: Log
 }
 
-/** How long to wait for the brokers, in ms. This allows time for a cluster to start, for example with `docker compose up`. */
+/**
+ * How long to wait for the brokers, in ms. This allows time for a cluster to start, for example with
+ * `docker compose up`.
+ */
 const WAIT_FOR_BROKERS_MS = 30_000
 /** kafkajs's log levels. Messages above the application's `logLevel` are suppressed. */
 const LEVELS = { error: 1, warn: 2, info: 4 }

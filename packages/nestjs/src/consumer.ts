@@ -1,7 +1,8 @@
 /**
  * The consumer of a NestJS server: kafkajs's API, implemented by an Ottla group consumer.
  *
- * A message whose handler has failed is redelivered after a backoff, as with kafkajs. Other partitions continue meanwhile.
+ * A message whose handler has failed is redelivered after a backoff, as with kafkajs. Other partitions continue
+ * meanwhile.
  */
 import { isError, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -36,7 +37,10 @@ export interface Payload {
   readonly topic: string
   readonly partition: number
   readonly message: ReceivedMessage
-  /** Sends a heartbeat if one is due. Only a handler that blocks the event loop needs this, because heartbeats run in the background. */
+  /**
+   * Sends a heartbeat if one is due. Only a handler that blocks the event loop needs this, because heartbeats run in
+   * the background.
+   */
   readonly heartbeat: () => Promise<void>
   /** Pauses the partition, and returns a function that resumes it. */
   readonly pause: () => () => void
@@ -68,11 +72,16 @@ export interface ConsumerSettings {
 
 /** The delay before rejoining after an error has stopped the consumer. */
 const RESTART_MS = 1000
-/** How long to wait for a topic that is being created, in ms. If the topic is created later, the group still discovers it. */
+/**
+ * How long to wait for a topic that is being created, in ms. If the topic is created later, the group still discovers
+ * it.
+ */
 const TOPIC_TIMEOUT_MS = 2000
 /** How long `listen` waits for an assignment, in ms. A server must start even if it is assigned no partitions. */
 const READY_WAIT_MS_MAX = 5000
-/** How long `stop` waits for running handlers, unless `processingTimeoutMs` is set, in ms. It is that option's default. */
+/**
+ * How long `stop` waits for running handlers, unless `processingTimeoutMs` is set, in ms. It is that option's default.
+ */
 const HANDLERS_MS_MAX = 300_000
 
 export class KafkajsConsumer {
@@ -87,7 +96,10 @@ export class KafkajsConsumer {
   /** Each call of `stop` aborts this controller, and replaces it. */
   #stopping = new AbortController()
   #running: Promise<void> = Promise.resolve()
-  /** The options of a run that has announced a restart. If a listener stops the consumer first, the next `connect` restarts it. */
+  /**
+   * The options of a run that has announced a restart. If a listener stops the consumer first, the next `connect`
+   * restarts it.
+   */
   #restarting: RunOptions | null = null
   readonly #calls = new CallQueue()
   /** The number of pending calls that handlers have made. `stop` must not wait for these handlers. */
@@ -121,13 +133,18 @@ export class KafkajsConsumer {
     return Promise.resolve()
   }
 
-  /** Resolves when the member has its assignment, or after READY_WAIT_MS_MAX. In both cases, no later message is missed. */
+  /**
+   * Resolves when the member has its assignment, or after READY_WAIT_MS_MAX. In both cases, no later message is missed.
+   */
   run(options: RunOptions): Promise<void> {
     const { signal } = this.#stopping
     return this.#enqueue(async () => await this.#run(options, signal))
   }
 
-  /** Finishes the messages in progress, commits their offsets, and leaves the group. A handler that calls it is not waited for. */
+  /**
+   * Finishes the messages in progress, commits their offsets, and leaves the group. A handler that calls it is not
+   * waited for.
+   */
   stop(): Promise<void> {
     this.#interrupt()
     return this.#enqueue(async () => await this.#stop())
@@ -254,11 +271,15 @@ export class KafkajsConsumer {
   #onJoined(groupId: string): void {
     const assigned = partitionsByTopic(this.#consumer?.assignment ?? [])
     this.#events.emit(CONSUMER_EVENTS.GROUP_JOIN, { groupId, memberAssignment: Object.fromEntries(assigned) })
-    // Also emit CONNECT, because the status in NestJS would otherwise remain "rebalancing" after the group has been joined.
+    // Also emit CONNECT, because the status in NestJS would otherwise remain "rebalancing" after the group has been
+    // joined.
     this.#events.emit(CONSUMER_EVENTS.CONNECT)
   }
 
-  /** Resolves the subscription to topic names. As with kafkajs, a regular expression matches only the topics that exist at startup. */
+  /**
+   * Resolves the subscription to topic names. As with kafkajs, a regular expression matches only the topics that exist
+   * at startup.
+   */
   async #topicNames(kafka: Kafka, client: Client): Promise<string[]> {
     const names = new Set(this.#topics.filter((topic) => typeof topic === 'string'))
     const patterns = this.#topics.filter((topic) => typeof topic !== 'string')
@@ -331,8 +352,8 @@ export interface Subscription {
 }
 
 /**
- * Requests a topic's metadata, which creates the topic if the brokers allow auto-creation. Returns null if the topic is still missing after
- * `timeoutMs`.
+ * Requests a topic's metadata, which creates the topic if the brokers allow auto-creation. Returns null if the topic is
+ * still missing after `timeoutMs`.
  */
 export async function createdTopic(
   client: Client,
@@ -349,8 +370,8 @@ export async function createdTopic(
 }
 
 /**
- * Converts a thrown value to an Error. NestJS's exception filter passes on a plain object, such as `{ status, message }`, but a dead letter
- * needs an error name and message.
+ * Converts a thrown value to an Error. NestJS's exception filter passes on a plain object, such as
+ * `{ status, message }`, but a dead letter needs an error name and message.
  */
 function asError(thrown: unknown): unknown {
   if (isError(thrown) || typeof thrown !== 'object') return thrown

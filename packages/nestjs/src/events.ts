@@ -27,7 +27,10 @@ export class Events {
     this.#options = options
   }
 
-  /** Adds a listener, and returns a function that removes it. Throws RangeError for an event that this object never emits. */
+  /**
+   * Adds a listener, and returns a function that removes it. Throws RangeError for an event that this object never
+   * emits.
+   */
   on(name: string, listener: Listener): () => void {
     if (!this.#names.includes(name))
       throw new RangeError(`Unknown event "${name}": the events are ${this.#names.join(', ')}`)

@@ -5,8 +5,8 @@
  *
  *     app.connectMicroservice({ strategy: new OttlaServer({ client: { brokers }, consumer: { groupId: 'billing' } }) })
  *
- * Messages, patterns, replies and errors behave as in NestJS's own transport, because its classes still handle them. This module implements
- * only the part of the kafkajs API that these classes use.
+ * Messages, patterns, replies and errors behave as in NestJS's own transport, because its classes still handle them.
+ * This module implements only the part of the kafkajs API that these classes use.
  */
 
 import { ClientKafka, type KafkaOptions as NestKafkaOptions, ServerKafka } from '@nestjs/microservices'
@@ -34,8 +34,8 @@ export interface OttlaOptions {
   /** Options for the producer that sends requests, events and replies. */
   readonly producer?: ProducerOptions
   /**
-   * The maximum number of attempts for a message. Default: unlimited, as with kafkajs. After the last attempt the message goes to
-   * `deadLetters`.
+   * The maximum number of attempts for a message. Default: unlimited, as with kafkajs. After the last attempt the
+   * message goes to `deadLetters`.
    */
   readonly attempts?: number
   /** The initial and maximum retry backoff, in ms. Default: 300 to 30,000. */
@@ -81,9 +81,9 @@ const ATTEMPTS = 5
 /**
  * The transport strategy for a microservice. It replaces `transport: Transport.KAFKA`.
  *
- * `listen()` resolves when the server has partitions, or after 5 seconds without any. `app.close()` waits for the running handlers, so a
- * handler must not await it. The consumer of a `KafkaContext` has `commitOffsets`, `seek`, `pause`, `resume` and `paused`, and its producer
- * has `send` and `sendBatch`.
+ * `listen()` resolves when the server has partitions, or after 5 seconds without any. `app.close()` waits for the
+ * running handlers, so a handler must not await it. The consumer of a `KafkaContext` has `commitOffsets`, `seek`,
+ * `pause`, `resume` and `paused`, and its producer has `send` and `sendBatch`.
  */
 export class OttlaServer extends ServerKafka {
   #connection: Connection | null = null
@@ -118,8 +118,8 @@ export class OttlaServer extends ServerKafka {
 /** The client of a microservice: `customClass: OttlaClient` replaces `transport: Transport.KAFKA`. */
 export class OttlaClient extends ClientKafka {
   /**
-   * This declaration exists only for the compiler: with the field type inherited from ClientKafka, the class is not assignable to
-   * `customClass`.
+   * This declaration exists only for the compiler: with the field type inherited from ClientKafka, the class is not
+   * assignable to `customClass`.
    */
   declare protected _status$: never
   #connection: Connection | null = null

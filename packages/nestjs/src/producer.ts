@@ -1,6 +1,6 @@
 /**
- * The producer for NestJS: kafkajs's API, implemented by Ottla's producers. kafkajs sets acks and compression per call, whereas Ottla sets
- * them per producer, so there is one producer for each combination in use.
+ * The producer for NestJS: kafkajs's API, implemented by Ottla's producers. kafkajs sets acks and compression per call,
+ * whereas Ottla sets them per producer, so there is one producer for each combination in use.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Client } from '@ottla/client'

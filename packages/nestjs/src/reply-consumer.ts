@@ -1,7 +1,8 @@
 /**
- * Consumes the replies to a NestJS client's requests. A request specifies the topic and partition of its reply, so this consumer reads one
- * partition of each reply topic, from the end, without a group: there is nothing to commit, and no rebalance when another client starts or
- * stops. Clients may share a partition, because NestJS matches replies by correlation id.
+ * Consumes the replies to a NestJS client's requests. A request specifies the topic and partition of its reply, so this
+ * consumer reads one partition of each reply topic, from the end, without a group: there is nothing to commit, and no
+ * rebalance when another client starts or stops. Clients may share a partition, because NestJS matches replies by
+ * correlation id.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -14,7 +15,9 @@ import { CONSUMER_EVENTS, createdTopic, type RunOptions, type Subscription } fro
 import type { Events } from './events.ts'
 
 const RESTART_MS = 1000
-/** How long to wait for a reply topic that is being created, in ms. Replies cannot be received until the topic exists. */
+/**
+ * How long to wait for a reply topic that is being created, in ms. Replies cannot be received until the topic exists.
+ */
 const TOPIC_TIMEOUT_MS = 15_000
 
 export class ReplyConsumer {
@@ -132,7 +135,8 @@ interface Reading {
 }
 
 /**
- * Chooses a random partition, which spreads clients over the partitions. Throws if the topic is missing and the brokers do not create it.
+ * Chooses a random partition, which spreads clients over the partitions. Throws if the topic is missing and the brokers
+ * do not create it.
  */
 async function replyPartitionOf(client: Client, topic: string): Promise<TopicPartition> {
   const found = await createdTopic(client, topic, TOPIC_TIMEOUT_MS)

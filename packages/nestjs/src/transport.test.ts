@@ -1,4 +1,7 @@
-/** Tests NestJS applications against this repository's broker, both with Ottla's client and together with applications that use kafkajs. */
+/**
+ * Tests NestJS applications against this repository's broker, both with Ottla's client and together with applications
+ * that use kafkajs.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type KafkaContext, RpcException } from '@nestjs/microservices'

@@ -1,6 +1,7 @@
 /**
- * A polyfill of AsyncDisposableStack for Node 22. Later versions of Node use the built-in class. In the built package, the code imports
- * this file instead of using the global class (packages/ottla/build-plugins.ts). Remove it when Ottla no longer supports Node 22.
+ * A polyfill of AsyncDisposableStack for Node 22. Later versions of Node use the built-in class. In the built package,
+ * the code imports this file instead of using the global class (packages/ottla/build-plugins.ts). Remove it when Ottla
+ * no longer supports Node 22.
  */
 type Disposal = () => PromiseLike<void> | void
 
@@ -38,7 +39,10 @@ class Stack implements globalThis.AsyncDisposableStack {
     return moved
   }
 
-  /** Disposes the resources sequentially, in reverse order. An error does not stop the disposal of the remaining resources. */
+  /**
+   * Disposes the resources sequentially, in reverse order. An error does not stop the disposal of the remaining
+   * resources.
+   */
   async disposeAsync(): Promise<void> {
     const disposals = this.#disposals ?? []
     this.#disposals = null

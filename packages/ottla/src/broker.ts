@@ -1,5 +1,6 @@
 /**
- * The module `ottla/broker`: runs a broker, or a cluster of several brokers, in the process of a test or an application.
+ * The module `ottla/broker`: runs a broker, or a cluster of several brokers, in the process of a test or an
+ * application.
  *
  *     import { Broker } from 'ottla/broker'
  *

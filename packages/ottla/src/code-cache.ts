@@ -1,10 +1,10 @@
 /**
- * The V8 code cache for `ottla start` in the installed package. Node's own cache contains only a file's top-level code, because Node writes
- * the cache before the file runs. This cache is written after the broker has started, so it contains all functions that startup needs. That
- * reduces the startup time by a sixth.
+ * The V8 code cache for `ottla start` in the installed package. Node's own cache contains only a file's top-level code,
+ * because Node writes the cache before the file runs. This cache is written after the broker has started, so it
+ * contains all functions that startup needs. That reduces the startup time by a sixth.
  *
- * A cache file is named after its source file and the Node version. The name omits the build id, so that an upgrade replaces the file.
- * Numbers are big-endian:
+ * A cache file is named after its source file and the Node version. The name omits the build id, so that an upgrade
+ * replaces the file. Numbers are big-endian:
  *
  * | bytes | content               |
  * | ----- | --------------------- |
@@ -12,8 +12,8 @@
  * | 4     | CRC-32 of V8's data   |
  * | …     | V8's data             |
  *
- * Validity: both checksums must match. V8 checks its own version and flags, but checks only the length of the source, and does not check
- * its data.
+ * Validity: both checksums must match. V8 checks its own version and flags, but checks only the length of the source,
+ * and does not check its data.
  * Crash rule: cache files are not fsynced. A torn or missing file is recreated.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: This file runs before packages/base is loaded.
@@ -25,13 +25,17 @@ import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
 /**
- * The delay before the cache is written. The broker has started by then, and V8 has not yet flushed the bytecode of startup-only functions.
+ * The delay before the cache is written. The broker has started by then, and V8 has not yet flushed the bytecode of
+ * startup-only functions.
  */
 const STORE_AFTER_MS = 1000
 const HEADER_BYTES = 8
 const BUILD_ID = /-[0-9a-f]{8}(?=\d*\.cjs$)/
 
-/** The method that Node calls to compile each CommonJS file. It is undocumented, but all tools that transform modules override it. */
+/**
+ * The method that Node calls to compile each CommonJS file. It is undocumented, but all tools that transform modules
+ * override it.
+ */
 type Compile = (this: Module, source: string, path: string, ...more: unknown[]) => unknown
 
 interface Uncached {
@@ -40,7 +44,9 @@ interface Uncached {
   readonly sourceCrc: number
 }
 
-/** Uses the code cache in `cacheDirectory` for the files of `sourceDirectory` that are loaded within the next second. */
+/**
+ * Uses the code cache in `cacheDirectory` for the files of `sourceDirectory` that are loaded within the next second.
+ */
 export function useCodeCache(sourceDirectory: string, cacheDirectory: string): void {
   const prototype = Module.prototype as Module & { _compile: Compile }
   const ofNode = prototype._compile

@@ -1,6 +1,7 @@
 /**
- * No entry point ignores an unknown option silently: it rejects it, or warns. The entry points are read from the API reference, which is
- * generated from the public types, so a new one with options fails this test until it has a case here. Streams have their own test.
+ * No entry point ignores an unknown option silently: it rejects it, or warns. The entry points are read from the API
+ * reference, which is generated from the public types, so a new one with options fails this test until it has a case
+ * here. Streams have their own test.
  */
 import 'reflect-metadata'
 import assert from 'node:assert/strict'

@@ -1,6 +1,6 @@
 /**
- * Covers the modules that early applications imported before the `ottla` package existed. The type check fails if one of these exports is
- * removed.
+ * Covers the modules that early applications imported before the `ottla` package existed. The type check fails if one
+ * of these exports is removed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

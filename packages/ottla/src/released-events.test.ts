@@ -1,6 +1,6 @@
 /**
- * A program of release 0.3.0 may handle each type of event exhaustively. The type check fails if one of these unions gains a member, and
- * the tests show that later warnings reach the user as process warnings instead.
+ * A program of release 0.3.0 may handle each type of event exhaustively. The type check fails if one of these unions
+ * gains a member, and the tests show that later warnings reach the user as process warnings instead.
  */
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'

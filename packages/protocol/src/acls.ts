@@ -1,6 +1,6 @@
 /**
- * The fields of ACLs: Ottla's names, and Kafka's wire codes. Code 0 (unknown) is never valid. Filters may also use `any`, and a pattern
- * filter may use `match`, which selects every pattern that applies to a name.
+ * The fields of ACLs: Ottla's names, and Kafka's wire codes. Code 0 (unknown) is never valid. Filters may also use
+ * `any`, and a pattern filter may use `match`, which selects every pattern that applies to a name.
  */
 export const ACL_RESOURCE_TYPES = {
   topic: 2,
@@ -40,7 +40,10 @@ export type AclPermission = keyof typeof ACL_PERMISSIONS
 /** One entry of an access control list. */
 export interface Acl {
   readonly resourceType: AclResourceType
-  /** `literal`: the resource with this name, or every resource if the name is `*`. `prefixed`: all resources with this prefix. */
+  /**
+   * `literal`: the resource with this name, or every resource if the name is `*`. `prefixed`: all resources with this
+   * prefix.
+   */
   readonly patternType: AclPatternType
   readonly resourceName: string
   /** `User:NAME`, `User:*` for all users, or `Group:NAME` for the members of a group of the identity provider. */
@@ -71,8 +74,8 @@ export function nameOfCode<Name extends string>(
 }
 
 /**
- * Whether the principal is the wildcard or has a type that a client can have. In Kafka, types other than `User` require a custom Java
- * class.
+ * Whether the principal is the wildcard or has a type that a client can have. In Kafka, types other than `User` require
+ * a custom Java class.
  */
 export function isOfClients(principal: string): boolean {
   return /^User:./s.test(principal) || isGroupPrincipal(principal)

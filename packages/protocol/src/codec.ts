@@ -1,15 +1,17 @@
 /**
- * Compiles schema tables to codecs. A table describes a message with all its versions (types.ts). On first use of a version, this file
- * generates the source of a reader and a writer for exactly that version, and compiles it with `new Function`. The generated
- * code has no branches for versions. No generated files are needed. Only this file uses `any` and `new Function`. Tests compare the
- * compiled code with a simple interpreter of the same tables (testing/interpret.ts).
+ * Compiles schema tables to codecs. A table describes a message with all its versions (types.ts). On first use of a
+ * version, this file generates the source of a reader and a writer for exactly that version, and compiles it with
+ * `new Function`. The generated code has no branches for versions. No generated files are needed. Only this file uses
+ * `any` and `new Function`. Tests compare the compiled code with a simple interpreter of the same tables
+ * (testing/interpret.ts).
  *
  * Guarantees of the compiled code:
- * - Reading throws only DecodeError. It checks counts before it allocates memory. Absent fields get new defaults, never shared
- *   objects. All versions of a table decode to objects of the same shape, which V8 optimizes well.
- * - An int64 beyond 2^53 is a DecodeError. Fields that clients may set to Long.MAX for "unlimited" are `int64Saturating` instead.
- *   Fields that need all 64 bits are `bigint64` (types.ts).
- * - Writing throws only EncodeError. Setting a field that does not exist in the version fails the write, unless the field is ignorable.
+ * - Reading throws only DecodeError. It checks counts before it allocates memory. Absent fields get new defaults, never
+ *   shared objects. All versions of a table decode to objects of the same shape, which V8 optimizes well.
+ * - An int64 beyond 2^53 is a DecodeError. Fields that clients may set to Long.MAX for "unlimited" are
+ *   `int64Saturating` instead. Fields that need all 64 bits are `bigint64` (types.ts).
+ * - Writing throws only EncodeError. Setting a field that does not exist in the version fails the write, unless the
+ *   field is ignorable.
  */
 // biome-ignore-all lint/suspicious/noExplicitAny: compiled code handles tables of any type; see above.
 import { assert, errorMessageOf } from '@ottla/base'
@@ -74,7 +76,9 @@ export interface Api<Q extends Table = Table, S extends Table = Table> {
   readonly name: string
   /** The versions of the current Kafka. Ottla's client sends no others. */
   readonly versions: VersionRange
-  /** The versions that a broker serves, which include those that Kafka 4 has removed (KIP-896) if they carry no records. */
+  /**
+   * The versions that a broker serves, which include those that Kafka 4 has removed (KIP-896) if they carry no records.
+   */
   readonly servedVersions: VersionRange
   readonly flexible: number
   /** The listeners on which Kafka accepts the request. */
@@ -114,8 +118,8 @@ export function api<Q extends Table, S extends Table>(
 }
 
 /**
- * A message that is persisted or embedded in another message, rather than sent as a request. `type` is its record type, or -1 if it has
- * none.
+ * A message that is persisted or embedded in another message, rather than sent as a request. `type` is its record type,
+ * or -1 if it has none.
  */
 export class DataMessage<T extends Table> extends Message<T> {
   readonly type: number
@@ -161,8 +165,8 @@ type Row = {
 }
 
 /**
- * The minimum encoded size of each type, used to validate array lengths before allocating memory. For strings and bytes it is the size of
- * the length prefix.
+ * The minimum encoded size of each type, used to validate array lengths before allocating memory. For strings and bytes
+ * it is the size of the length prefix.
  */
 const bytesMin: Readonly<Record<string, number>> = {
   bool: 1,
@@ -180,9 +184,9 @@ const bytesMin: Readonly<Record<string, number>> = {
 }
 
 /**
- * Generates the source code for one version of a message. The script has a pair of functions for each nested table and each array, with
- * numbered names. `r` is the Reader, `w` the Writer, `v` a struct, `e` one value. Field names are the only text from a table that is
- * inserted into the script, and they are validated.
+ * Generates the source code for one version of a message. The script has a pair of functions for each nested table and
+ * each array, with numbered names. `r` is the Reader, `w` the Writer, `v` a struct, `e` one value. Field names are the
+ * only text from a table that is inserted into the script, and they are validated.
  */
 class Compiler {
   readonly #label: string
@@ -331,8 +335,8 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
   }
 
   /**
-   * Returns an expression for the value, or for its default if the caller has omitted it. If the field has no default, the type check
-   * throws.
+   * Returns an expression for the value, or for its default if the caller has omitted it. If the field has no default,
+   * the type check throws.
    */
   #orOmitted(row: Row, e: string): string {
     const standIn = this.#standIn(row)
@@ -425,7 +429,10 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     return `${this.#family}${nullable ? 'Nullable' : ''}${kind === 'string' ? 'String' : 'Bytes'}`
   }
 
-  /** Returns the field's default as source code. Arrays and buffers are shared, so do not use this for values that callers may mutate. */
+  /**
+   * Returns the field's default as source code. Arrays and buffers are shared, so do not use this for values that
+   * callers may mutate.
+   */
   #literal(field: AnyField): string {
     const value = defaultOf(field)
     if (Array.isArray(value)) return 'noElements'

@@ -1,6 +1,6 @@
 /**
- * The errors of Kafka's protocol. Each has a code, a flag for whether it is retriable, and a default message. Ottla's source code uses the
- * names. The numeric codes occur only in protocol messages.
+ * The errors of Kafka's protocol. Each has a code, a flag for whether it is retriable, and a default message. Ottla's
+ * source code uses the names. The numeric codes occur only in protocol messages.
  */
 import { recognizeAcrossCopies } from '@ottla/base'
 
@@ -208,7 +208,9 @@ export function errorCode(name: ErrorName): number {
   return rows[name].code
 }
 
-/** Returns the name of a code. An unknown code from a newer Kafka becomes UNKNOWN_SERVER_ERROR, as in Kafka's clients. */
+/**
+ * Returns the name of a code. An unknown code from a newer Kafka becomes UNKNOWN_SERVER_ERROR, as in Kafka's clients.
+ */
 export function errorName(code: number): ErrorName {
   return namesByCode.get(code) ?? 'UNKNOWN_SERVER_ERROR'
 }
@@ -222,8 +224,8 @@ export function isRetriable(name: ErrorName): boolean {
 }
 
 /**
- * An error that a broker returns for a request, or for a part of one. `error` is Kafka's name for the error. If `retriable` is true, a
- * retry may succeed.
+ * An error that a broker returns for a request, or for a part of one. `error` is Kafka's name for the error. If
+ * `retriable` is true, a retry may succeed.
  */
 export class ProtocolError extends Error {
   override readonly name: 'ProtocolError' = 'ProtocolError'
@@ -246,9 +248,9 @@ export class ProtocolError extends Error {
 recognizeAcrossCopies({ ProtocolError })
 
 /**
- * Creates an error without a stack trace, for constants that are created at module load and returned often. Capturing a stack trace takes
- * longer than all other work for one topic or group. A stack trace would also retain the objects that were in use when it was captured,
- * which can include a whole broker if the module is loaded during a request.
+ * Creates an error without a stack trace, for constants that are created at module load and returned often. Capturing a
+ * stack trace takes longer than all other work for one topic or group. A stack trace would also retain the objects that
+ * were in use when it was captured, which can include a whole broker if the module is loaded during a request.
  */
 export function errorWithoutStack(error: ErrorName): ProtocolError {
   const made = new ProtocolError(error)

@@ -1,13 +1,15 @@
 /**
- * A frame is an int32 size, a header and a body. This file encodes and decodes frames, but handles neither sockets nor buffering.
+ * A frame is an int32 size, a header and a body. This file encodes and decodes frames, but handles neither sockets nor
+ * buffering.
  *
  * ```
  * request header   v1: int16 apiKey, int16 apiVersion, int32 correlationId, nullable string clientId (always classic)
  *                  v2: the same, then a tagged section
  * response header  v0: int32 correlationId      v1: the same, then a tagged section
  * ```
- * If the version of the body is flexible, the request has header v2 and the response header v1. ApiVersions is the exception: its
- * response always has header v0, because the client has not yet discovered which versions the broker supports.
+ * If the version of the body is flexible, the request has header v2 and the response header v1. ApiVersions is the
+ * exception: its response always has header v0, because the client has not yet discovered which versions the broker
+ * supports.
  */
 
 import type { MessagePart } from '@ottla/base/sending'
@@ -38,9 +40,9 @@ export function responseHeaderVersion(api: HeaderForm, apiVersion: number): 0 | 
 }
 
 /**
- * Reads the header of a request. Leaves the reader at the body. `flexibleOf` returns the first flexible version of an API (Infinity
- * if there is none), or undefined for an unknown API key. An unknown key is a DecodeError, because the format of the request is
- * unknown.
+ * Reads the header of a request. Leaves the reader at the body. `flexibleOf` returns the first flexible version of an
+ * API (Infinity if there is none), or undefined for an unknown API key. An unknown key is a DecodeError, because the
+ * format of the request is unknown.
  */
 export function readRequestHeader(reader: Reader, flexibleOf: (apiKey: number) => number | undefined): RequestHeader {
   const apiKey = reader.int16()
@@ -78,8 +80,8 @@ export function writeResponseHeader(writer: Writer, version: 0 | 1, correlationI
 }
 
 /**
- * Encodes a complete request, including its size prefix, as a list of buffers for writev. Large record batches are referenced, not copied.
- * The writer is reset first, so it can be reused.
+ * Encodes a complete request, including its size prefix, as a list of buffers for writev. Large record batches are
+ * referenced, not copied. The writer is reset first, so it can be reused.
  */
 export function encodeRequest<A extends AnyApi>(
   api: A,

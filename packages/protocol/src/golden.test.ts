@@ -1,4 +1,7 @@
-/** Tests against bytes written by Kafka's own classes, for each field type in each of its encodings (testing/golden.ndjson). */
+/**
+ * Tests against bytes written by Kafka's own classes, for each field type in each of its encodings
+ * (testing/golden.ndjson).
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -19,7 +22,10 @@ const golden = text
   .map((line) => JSON.parse(line) as Golden)
 const headers = golden.filter(({ name }) => /^Re(quest|sponse)Header$/.test(name))
 
-/** JSON has neither bytes nor bigints, so the table determines which values to convert. An omitted key means the default. */
+/**
+ * JSON has neither bytes nor bigints, so the table determines which values to convert. An omitted key means the
+ * default.
+ */
 function fromJson(table: Table, value: Value): Value {
   assert.deepEqual(
     Object.keys(value).filter((name) => !(name in table)),

@@ -1,5 +1,6 @@
 /**
- * Tests frames that a broken or malicious peer can send. The seeds are fixed, and a failure names the message, version, round and bytes.
+ * Tests frames that a broken or malicious peer can send. The seeds are fixed, and a failure names the message, version,
+ * round and bytes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -11,12 +11,14 @@ export class Reader {
   buffer: Buffer
   at: number
   end: number
-  /** The maximum number of array elements in a message. A client may raise this limit for responses to its own requests. */
+  /**
+   * The maximum number of array elements in a message. A client may raise this limit for responses to its own requests.
+   */
   elementsMax = elementsMax
   #elements = 0
   /**
-   * The last string of each size, once the reader is reused. Consecutive requests repeat their client id and topic, and a new string would
-   * cost a native call, and a new hash for its first lookup in a map.
+   * The last string of each size, once the reader is reused. Consecutive requests repeat their client id and topic, and
+   * a new string would cost a native call, and a new hash for its first lookup in a map.
    */
   #recentStrings: string[] | null = null
 
@@ -87,7 +89,10 @@ export class Reader {
     return this.int32() >>> 0
   }
 
-  /** Reads an int64, and throws if it is not a safe integer. Fields that may have such values use `bigint64` or `int64Saturating`. */
+  /**
+   * Reads an int64, and throws if it is not a safe integer. Fields that may have such values use `bigint64` or
+   * `int64Saturating`.
+   */
   int64(): number {
     const high = this.int32()
     const value = high * 0x1_0000_0000 + this.uint32()
@@ -197,8 +202,9 @@ export class Reader {
   }
 
   /**
-   * Reads the length of an array whose elements have at least `elementBytesMin` bytes (1 or more). Throws if the remaining bytes
-   * cannot hold the array, or if the message has more than `elementsMax` elements. This bounds the caller's allocations.
+   * Reads the length of an array whose elements have at least `elementBytesMin` bytes (1 or more). Throws if the
+   * remaining bytes cannot hold the array, or if the message has more than `elementsMax` elements. This bounds the
+   * caller's allocations.
    */
   classicCount(elementBytesMin: number): number {
     return this.#admit(notNull(this.int32()), elementBytesMin)
@@ -282,8 +288,8 @@ function isZero(buffer: Buffer, at: number, size: number): boolean {
 }
 
 /**
- * Whether the bytes at `at` spell `text`, which was decoded from as many bytes as it has characters. So each of those is ASCII or U+FFFD,
- * which equals no byte. The comparison runs backwards, because names tend to share their prefix.
+ * Whether the bytes at `at` spell `text`, which was decoded from as many bytes as it has characters. So each of those
+ * is ASCII or U+FFFD, which equals no byte. The comparison runs backwards, because names tend to share their prefix.
  */
 function isAsciiAt(text: string, buffer: Buffer, at: number): boolean {
   for (let index = text.length - 1; index >= 0; index--) if (text.charCodeAt(index) !== buffer[at + index]) return false

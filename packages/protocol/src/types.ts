@@ -1,6 +1,7 @@
 /**
- * The building blocks of a message table: field types and their modifiers. A table lists the fields of a message in their order on the
- * wire. codec.ts compiles it for one version. TypeScript infers the types of the message from the same table.
+ * The building blocks of a message table: field types and their modifiers. A table lists the fields of a message in
+ * their order on the wire. codec.ts compiles it for one version. TypeScript infers the types of the message from the
+ * same table.
  *
  * Example: `members: array({ … }).since(3).nullable(5).default([])`
  * - `since`, `until`  the first and last version with the field; default: all versions of the message
@@ -9,8 +10,8 @@
  * - `tag`             a tagged field starting with that version, which is not written if it equals its default
  * - `ignorable`       a value is dropped if the version lacks the field; without this modifier the write fails
  *
- * A writer may omit some fields. An omitted field with a tag or a default gets its default. An omitted nullable field becomes null,
- * or its zero value in a version that does not allow null.
+ * A writer may omit some fields. An omitted field with a tag or a default gets its default. An omitted nullable field
+ * becomes null, or its zero value in a version that does not allow null.
  */
 import { assert } from '@ottla/base'
 import type { MessagePart } from '@ottla/base/sending'
@@ -121,15 +122,18 @@ export const int32 = new Field<number>({ kind: 'int32' })
 /** An int64 for offsets, times, sizes, epochs and producer ids. Decoding a value beyond 2^53 throws a DecodeError. */
 export const int64 = new Field<number>({ kind: 'int64' })
 /**
- * For fields that clients may set to Long.MAX or Long.MIN, meaning "unlimited" or "the end". Such a value is read as the nearest safe
- * integer, because Kafka accepts it and an error would close the client's connection. Values are written unchanged.
+ * For fields that clients may set to Long.MAX or Long.MIN, meaning "unlimited" or "the end". Such a value is read as
+ * the nearest safe integer, because Kafka accepts it and an error would close the client's connection. Values are
+ * written unchanged.
  */
 export const int64Saturating = new Field<number>({ kind: 'int64Saturating' })
 /** A time at which something expires. "Never" is Long.MAX on the wire, and the highest safe integer in memory. */
 export const expiry64 = new Field<number>({ kind: 'expiry64' })
 /** An int64 for record timestamps, which may exceed 2^53. See records/int64.ts. */
 export const timestamp64 = new Field<number>({ kind: 'timestamp64' })
-/** An int64 decoded as a bigint, for fields that need all 64 bits, such as hashes and fields with defaults beyond 2^53. */
+/**
+ * An int64 decoded as a bigint, for fields that need all 64 bits, such as hashes and fields with defaults beyond 2^53.
+ */
 export const bigint64 = new Field<bigint>({ kind: 'bigint64' })
 export const float64 = new Field<number>({ kind: 'float64' })
 export const string = new Field<string>({ kind: 'string' })
@@ -173,8 +177,8 @@ export function isNullable(rules: Rules, version: number): boolean {
 }
 
 /**
- * Returns the default value of a field, or undefined for a struct, whose fields have their own defaults. Default arrays are shared, so
- * callers must copy them.
+ * Returns the default value of a field, or undefined for a struct, whose fields have their own defaults. Default arrays
+ * are shared, so callers must copy them.
  */
 export function defaultOf(field: Field<unknown, unknown, boolean>): unknown {
   if (field.rules.default !== undefined) return field.rules.default

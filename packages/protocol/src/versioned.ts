@@ -1,5 +1,6 @@
 /**
- * Messages that begin with their own version or type, as in the records of internal topics and in the data of group members.
+ * Messages that begin with their own version or type, as in the records of internal topics and in the data of group
+ * members.
  *
  * ```
  * value  int16 version, then the message in that version

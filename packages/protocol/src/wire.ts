@@ -1,7 +1,8 @@
 /**
- * Definitions shared by the primitive encodings of Kafka's protocol (big-endian): limits, the two error classes, and the text form of a
- * UUID. `Reader` checks all bounds, copies nothing, and throws only DecodeError for any input. `Writer` throws EncodeError for values that
- * cannot be encoded. The message tables define the encoding of each field (codec.ts).
+ * Definitions shared by the primitive encodings of Kafka's protocol (big-endian): limits, the two error classes, and
+ * the text form of a UUID. `Reader` checks all bounds, copies nothing, and throws only DecodeError for any input.
+ * `Writer` throws EncodeError for values that cannot be encoded. The message tables define the encoding of each field
+ * (codec.ts).
  *
  * There are two encodings of lengths:
  * - classic: int16 for strings, int32 for bytes and arrays; -1 for null;
@@ -13,12 +14,13 @@ export type Uuid = string
 export const ZERO_UUID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAA'
 
 /**
- * The maximum number of array elements in one message. It bounds memory, because a 3-byte element can decode to an object 40 times as
- * large.
+ * The maximum number of array elements in one message. It bounds memory, because a 3-byte element can decode to an
+ * object 40 times as large.
  */
 export const elementsMax = 1_000_000
 /**
- * The higher element limit for responses to Ottla's own requests. A Metadata response has seven elements for each partition of the cluster.
+ * The higher element limit for responses to Ottla's own requests. A Metadata response has seven elements for each
+ * partition of the cluster.
  */
 export const responseElementsMax = 20_000_000
 /** Kafka's Java code rejects longer strings in both encodings, so Ottla neither reads nor writes them. */
@@ -31,7 +33,10 @@ export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-/** Thrown when a value cannot be encoded, which is the caller's error. `unsupportedVersion` is true if another version could encode it. */
+/**
+ * Thrown when a value cannot be encoded, which is the caller's error. `unsupportedVersion` is true if another version
+ * could encode it.
+ */
 export class EncodeError extends Error {
   override readonly name = 'EncodeError'
   readonly unsupportedVersion: boolean

@@ -7,9 +7,9 @@ const slabBytes = 16 * 1024
 const shortTextLength = 24
 
 /**
- * Writes messages. Small values are copied to a growing buffer. Large byte fields are not copied: the message references the memory
- * of the caller. `parts()` returns all pieces in order, for one writev call. The caller must not modify those bytes until they are
- * sent.
+ * Writes messages. Small values are copied to a growing buffer. Large byte fields are not copied: the message
+ * references the memory of the caller. `parts()` returns all pieces in order, for one writev call. The caller must not
+ * modify those bytes until they are sent.
  */
 export class Writer {
   #buffer: Buffer
@@ -19,7 +19,10 @@ export class Writer {
   #parts: MessagePart[] = []
   #hasRanges = false
   #partsBytes = 0
-  /** The nesting depth of size-prefixed sections. Inside such a section all bytes are copied, because `endSized` moves the section. */
+  /**
+   * The nesting depth of size-prefixed sections. Inside such a section all bytes are copied, because `endSized` moves
+   * the section.
+   */
   #sizedDepth = 0
 
   constructor(bytes: number = slabBytes) {
@@ -176,7 +179,10 @@ export class Writer {
     else this.compactString(value)
   }
 
-  /** Writes a bytes field from one buffer, or from a list of buffers that are concatenated, such as the record batches of a fetch. */
+  /**
+   * Writes a bytes field from one buffer, or from a list of buffers that are concatenated, such as the record batches
+   * of a fetch.
+   */
   classicBytes(value: Buffer | readonly MessagePart[]): void {
     this.int32(runsSize(value))
     this.#runs(value)

@@ -14,7 +14,10 @@ const OMITTED = -(2 ** 31)
 const CLUSTER = 'the cluster'
 type Acls = Readonly<Record<string, Operation | 'read'>>
 
-/** Runs the call as a caller with one operation on each of the named topics. Null stands for brokers without an authorizer. */
+/**
+ * Runs the call as a caller with one operation on each of the named topics. Null stands for brokers without an
+ * authorizer.
+ */
 async function outcomeOf(
   acls: Acls | null,
   call: (permissions: Permissions) => Promise<unknown>,
@@ -144,7 +147,10 @@ test('empty contexts are listed without an authorizer', async () => {
   assert.deepEqual(await outcomeOf(null, (caller) => caller.readableContexts(['.', '.c'], [])), ['.', '.c'])
 })
 
-/** Each step is the time since the previous one, the error with which the broker lists ACLs or null for none, and the expected result. */
+/**
+ * Each step is the time since the previous one, the error with which the broker lists ACLs or null for none, and the
+ * expected result.
+ */
 const PROBES: readonly (readonly [string, ...(readonly [number, ErrorName | null, boolean])[]])[] = [
   ['ACLs are enforced if the broker lists them', [0, 'NONE', true]],
   ['ACLs are enforced if the broker denies the listing', [0, 'CLUSTER_AUTHORIZATION_FAILED', true]],

@@ -1,8 +1,9 @@
 /**
- * Authorizes callers with Kafka ACLs. The subjects `T-key` and `T-value` use the ACLs of the topic `T`. Any other subject uses those of a
- * topic with its name, which need not exist. The brokers evaluate the ACLs: a Metadata request from the caller's own client returns the
- * operations that the caller may perform (KIP-430). This approach works with any Kafka and any authorizer. Ottla's brokers record each
- * topic that Metadata hides as a denial, so lists are filtered with ExplainAccess where it exists.
+ * Authorizes callers with Kafka ACLs. The subjects `T-key` and `T-value` use the ACLs of the topic `T`. Any other
+ * subject uses those of a topic with its name, which need not exist. The brokers evaluate the ACLs: a Metadata request
+ * from the caller's own client returns the operations that the caller may perform (KIP-430). This approach works with
+ * any Kafka and any authorizer. Ottla's brokers record each topic that Metadata hides as a denial, so lists are
+ * filtered with ExplainAccess where it exists.
  */
 import type { Client } from '@ottla/client'
 import { adminRequest, explainAccess, listAcls } from '@ottla/client/admin'
@@ -23,11 +24,17 @@ const TOPICS_PER_REQUEST_MAX = 1_000
 const OPERATIONS_VERSION_MIN = 8
 /** The Kafka protocol limits the length of a name. A subject whose name exceeds this length cannot be registered. */
 const RESOURCE_LENGTH_MAX = 8_000
-/** The probe result expires, because the brokers can be restarted with an authorizer while a standalone registry keeps running. */
+/**
+ * The probe result expires, because the brokers can be restarted with an authorizer while a standalone registry keeps
+ * running.
+ */
 const PROBE_AGE_MS_MAX = 5_000
 const PROBE_MS_MAX = 2_000
 
-/** Detects whether the brokers enforce ACLs. If they do not, a request needs neither a per-caller client nor a round trip. */
+/**
+ * Detects whether the brokers enforce ACLs. If they do not, a request needs neither a per-caller client nor a round
+ * trip.
+ */
 export class AuthorizerProbe {
   readonly #client: Client
   #last: { readonly atMs: number; readonly isEnforced: Promise<boolean> } | null = null
@@ -50,7 +57,8 @@ export class AuthorizerProbe {
       return true
     } catch (error) {
       if (error instanceof ProtocolError) return error.error !== 'SECURITY_DISABLED'
-      // While the brokers are unavailable, the previous probe result is used, so that cached schemas can still be served.
+      // While the brokers are unavailable, the previous probe result is used, so that cached schemas can still be
+      // served.
       return (await previous) ?? true
     }
   }
@@ -72,7 +80,10 @@ export class Permissions {
     this.#client = callerClient
   }
 
-  /** Rejects with FORBIDDEN. Every caller may read the settings of a context. Changing them needs AlterConfigs on the cluster. */
+  /**
+   * Rejects with FORBIDDEN. Every caller may read the settings of a context. Changing them needs AlterConfigs on the
+   * cluster.
+   */
   async require(operation: Operation, scope: string): Promise<void> {
     await this.#confine(operation)
     if (isContextScope(scope)) return operation === 'describe' ? undefined : await this.requireAdministrator()
@@ -92,7 +103,10 @@ export class Permissions {
     if (denied !== undefined) await this.require('describe', denied)
   }
 
-  /** A check result can reveal parts of any referenced schema, so the caller must be allowed to read all referenced schemas. */
+  /**
+   * A check result can reveal parts of any referenced schema, so the caller must be allowed to read all referenced
+   * schemas.
+   */
   guardChecks(run: RunCheck): RunCheck {
     return async (check, signal) => {
       const { source, writer }: { source: Source; writer?: Source } = check
@@ -111,7 +125,9 @@ export class Permissions {
       throw forbidden('the registry', 'Describe and AlterConfigs on the cluster')
   }
 
-  /** Returns the first of a schema's versions that the caller may read. Rejects with SCHEMA_FORBIDDEN if there is none. */
+  /**
+   * Returns the first of a schema's versions that the caller may read. Rejects with SCHEMA_FORBIDDEN if there is none.
+   */
   async requireAnyReadable<T extends { readonly subject: string }>(versions: readonly T[]): Promise<T> {
     // The subjects are checked in batches, because thousands of them can share a schema.
     for (let from = 0; from < versions.length; from += TOPICS_PER_REQUEST_MAX) {
@@ -134,7 +150,10 @@ export class Permissions {
     return await this.#permitted(items, describable)
   }
 
-  /** A caller of the inter-broker listener also needs the ACL on `_schemas` with which it could do the same over Kafka's protocol. */
+  /**
+   * A caller of the inter-broker listener also needs the ACL on `_schemas` with which it could do the same over Kafka's
+   * protocol.
+   */
   async #confine(wanted: Operation): Promise<void> {
     if (!this.#isConfined || !(await this.#probe.isEnforced())) return
     const operation = wanted === 'describe' ? 'read' : 'write'

@@ -1,4 +1,7 @@
-/** The schema registry as a service: binds the routes to HTTP, bounds the time of each request, and converts errors to the API's format. */
+/**
+ * The schema registry as a service: binds the routes to HTTP, bounds the time of each request, and converts errors to
+ * the API's format.
+ */
 import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
@@ -34,7 +37,10 @@ export const service: Service = (context) => {
   serveRegistry(context, { timers, runCheck })
 }
 
-/** Adds the routes. The registry connects to the brokers at its first request, and stops when the service's own client is disposed. */
+/**
+ * Adds the routes. The registry connects to the brokers at its first request, and stops when the service's own client
+ * is disposed.
+ */
 export function serveRegistry(context: ServiceContext, ports: RegistryPorts): void {
   const registry = new Registry(context, ports)
   const methodsByPath = new Map<string, string[]>()
@@ -133,7 +139,10 @@ class Registry {
     return await route.handle(new Call({ params, query, readBody, client, store, permissions, checking }))
   }
 
-  /** Kafka errors concern the registry's own client, not the caller, so their HTTP statuses are not propagated to the caller. */
+  /**
+   * Kafka errors concern the registry's own client, not the caller, so their HTTP statuses are not propagated to the
+   * caller.
+   */
   #registryErrorOf(error: unknown, caller: Caller): RegistryError {
     if (error instanceof RegistryError) return error
     if (error instanceof HttpError || caller.signal.aborted) throw error
@@ -155,7 +164,10 @@ function rejectBody(error: unknown): never {
   throw new RegistryError(error.status === 400 ? 'BAD_REQUEST' : 'TOO_LARGE', error.message)
 }
 
-/** As in Confluent's registry, the response has the media type that `Accept` prefers. If it names none of them, the first one applies. */
+/**
+ * As in Confluent's registry, the response has the media type that `Accept` prefers. If it names none of them, the
+ * first one applies.
+ */
 function headersFor(request: Request): Record<string, string> {
   const weights = MEDIA_TYPES.map(() => 0)
   for (const range of request.headers.get('accept')?.toLowerCase().split(',') ?? []) {

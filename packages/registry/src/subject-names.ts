@@ -1,7 +1,7 @@
 /**
- * The names of subjects and contexts. A subject is `name` in the default context, and `:.context:name` in any other. The rest of the
- * package uses only this canonical form. A *scope* is what a config or a mode applies to: a subject, or a context with an empty name. So
- * the scope of the default context, which the API calls global, is the empty string.
+ * The names of subjects and contexts. A subject is `name` in the default context, and `:.context:name` in any other.
+ * The rest of the package uses only this canonical form. A *scope* is what a config or a mode applies to: a subject, or
+ * a context with an empty name. So the scope of the default context, which the API calls global, is the empty string.
  */
 import { RegistryError } from './errors.ts'
 

@@ -1,4 +1,7 @@
-/** Work limits for validation and compatibility checks. They count steps instead of time, so that every server reaches the same result. */
+/**
+ * Work limits for validation and compatibility checks. They count steps instead of time, so that every server reaches
+ * the same result.
+ */
 import { type Finding, InvalidSchemaError, type ReferencedSchema } from './definition.ts'
 
 export const STEPS_MAX = 2_000_000

@@ -1,6 +1,6 @@
 /**
- * Reads numbers and strings from a record. The bytes are untrusted, so a reader never reads past their end, and never expands a few bytes
- * into a large value: it throws FormatError instead.
+ * Reads numbers and strings from a record. The bytes are untrusted, so a reader never reads past their end, and never
+ * expands a few bytes into a large value: it throws FormatError instead.
  */
 import { isUtf8 } from 'node:buffer'
 
@@ -9,7 +9,9 @@ export class FormatError extends Error {
 }
 
 const DEPTH_MAX = 500
-/** The maximum number of zero-length items, such as nulls, which would otherwise be limited only by the declared count. */
+/**
+ * The maximum number of zero-length items, such as nulls, which would otherwise be limited only by the declared count.
+ */
 const EMPTY_ITEMS_MAX = 1_000
 
 export class ByteReader {

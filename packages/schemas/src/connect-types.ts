@@ -1,6 +1,7 @@
 /**
- * The logical types of Kafka Connect and Debezium. Confluent's AvroConverter names them in the property `connect.name`, and adds one of
- * Avro's own logical types only for Connect's four. Debezium's are listed in its documentation, under "Data type mappings".
+ * The logical types of Kafka Connect and Debezium. Confluent's AvroConverter names them in the property `connect.name`,
+ * and adds one of Avro's own logical types only for Connect's four. Debezium's are listed in its documentation, under
+ * "Data type mappings".
  */
 import { FormatError } from './byte-reader.ts'
 import { decimalFromText, integerFromBytes } from './decimal-text.ts'
@@ -51,7 +52,10 @@ const CONNECT_TYPES = new Map<unknown, ConnectType>([
 export const DECIMAL = 'org.apache.kafka.connect.data.Decimal'
 /** A record of a `scale` and an unscaled `value`, for a column such as PostgreSQL's `numeric` without a precision. */
 export const VARIABLE_DECIMAL = 'io.debezium.data.VariableScaleDecimal'
-/** The fields in which Debezium writes nanoseconds since the Unix epoch as a plain long, also after its transformation that flattens events. */
+/**
+ * The fields in which Debezium writes nanoseconds since the Unix epoch as a plain long, also after its transformation
+ * that flattens events.
+ */
 export const NANOSECOND_FIELDS: readonly string[] = ['ts_ns', '__ts_ns', '__source_ts_ns']
 /** PostgreSQL's limit. */
 const SCALE_MAX = 16_383

@@ -1,4 +1,7 @@
-/** Confluent's wire format, and the code that all schema types share. Each type has its own entry point, because its parser is large. */
+/**
+ * Confluent's wire format, and the code that all schema types share. Each type has its own entry point, because its
+ * parser is large.
+ */
 export { ByteReader, FormatError } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
 export { decimalText } from './decimal-text.ts'

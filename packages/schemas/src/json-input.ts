@@ -1,10 +1,12 @@
-/** Converts the JSON that `ottla consume --decode` and the console show back to the values that JSON has no form for. */
+/**
+ * Converts the JSON that `ottla consume --decode` and the console show back to the values that JSON has no form for.
+ */
 import { HEX_BYTES } from './display/json-values.ts'
 import { utf8Text } from './exact-values.ts'
 
 /**
- * `values`: an encoder takes the JavaScript values that the decoder returns. `json`: it also takes bytes as text or as `0x01ff`, and a
- * floating-point number as `"NaN"`, `"Infinity"`, `"-Infinity"` or a bigint.
+ * `values`: an encoder takes the JavaScript values that the decoder returns. `json`: it also takes bytes as text or as
+ * `0x01ff`, and a floating-point number as `"NaN"`, `"Infinity"`, `"-Infinity"` or a bigint.
  */
 export type Input = 'values' | 'json'
 

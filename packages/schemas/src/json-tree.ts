@@ -1,6 +1,6 @@
 /**
- * Reads and prints the JSON of schemas. Unlike `JSON.parse`, it preserves the digits of numbers and the order of keys such as "1", which
- * the stored text and the GUID of a schema depend on. Strings are printed as Jackson prints them.
+ * Reads and prints the JSON of schemas. Unlike `JSON.parse`, it preserves the digits of numbers and the order of keys
+ * such as "1", which the stored text and the GUID of a schema depend on. Strings are printed as Jackson prints them.
  */
 import { readJsonAs } from '@ottla/base/json-reader'
 import { quoted, TooComplexError } from './bounded-work.ts'

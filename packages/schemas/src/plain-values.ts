@@ -1,4 +1,7 @@
-/** Builds the JavaScript values that applications receive for decoded records. docs/develop/schemas.md has the table of types. */
+/**
+ * Builds the JavaScript values that applications receive for decoded records. docs/develop/schemas.md has the table of
+ * types.
+ */
 import { dateOf } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import { NANOSECOND_FIELDS } from './connect-types.ts'
@@ -7,8 +10,8 @@ import { isInRange, timeText } from './time-text.ts'
 import type { StoredTime, ValueMaker } from './value-maker.ts'
 
 /**
- * The JavaScript type of 64-bit integers. With `number`, a value beyond 2^53 is an error, because it would lose precision. With `bigint`,
- * all values are bigints. A field thus has the same type in every record.
+ * The JavaScript type of 64-bit integers. With `number`, a value beyond 2^53 is an error, because it would lose
+ * precision. With `bigint`, all values are bigints. A field thus has the same type in every record.
  */
 export type Longs = 'number' | 'bigint'
 
@@ -41,7 +44,10 @@ export function plainValues(longs: Longs, bigints: readonly string[] = []): Valu
   }
 }
 
-/** Any integer can be represented as a timestamp string: a value outside the calendar range is printed as its raw digits. */
+/**
+ * Any integer can be represented as a timestamp string: a value outside the calendar range is printed as its raw
+ * digits.
+ */
 function timeOf(value: number | bigint, time: StoredTime): unknown {
   const isDate = time.of === 'instant' && time.digits === 3
   if ((isDate || time.of === 'date' || time.of === 'clock') && !isInRange(value, time)) {

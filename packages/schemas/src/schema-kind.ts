@@ -1,6 +1,6 @@
 /**
- * The interface that each schema type implements to encode and decode the part of a record after the schema id. Each type has its own
- * folder.
+ * The interface that each schema type implements to encode and decode the part of a record after the schema id. Each
+ * type has its own folder.
  */
 import type { ByteReader } from './byte-reader.ts'
 import type { Input } from './json-input.ts'
@@ -33,7 +33,10 @@ export interface KindOptions {
   readonly message: string | null
   /** The names of decoded Protobuf fields. Default: `legacy`. */
   readonly fieldNames?: 'json' | 'legacy' | undefined
-  /** Whether an Avro schema that is only a decimal has a length prefix, as in Ottla 0.2.0. See legacy/prefixed-decimal.ts. */
+  /**
+   * Whether an Avro schema that is only a decimal has a length prefix, as in Ottla 0.2.0. See
+   * legacy/prefixed-decimal.ts.
+   */
   readonly decimalPrefix?: boolean | undefined
   /** Default: `values`. */
   readonly input?: Input | undefined
@@ -45,7 +48,8 @@ export interface SchemaWriter {
   /** The bytes between the id and the value: the Protobuf message indexes. */
   readonly messageIndexes: Uint8Array
   /**
-   * Whether the message indexes can differ between equivalent texts of a schema. If so, they are computed from the text in the registry.
+   * Whether the message indexes can differ between equivalent texts of a schema. If so, they are computed from the text
+   * in the registry.
    */
   readonly indexesDependOnText?: boolean
   /** Throws an error that describes the mismatch. */
@@ -53,15 +57,17 @@ export interface SchemaWriter {
 }
 
 /**
- * `head` is positioned after the schema id, at the message indexes. It is the same as `body` unless the id is in a header. Throws for
- * invalid bytes.
+ * `head` is positioned after the schema id, at the message indexes. It is the same as `body` unless the id is in a
+ * header. Throws for invalid bytes.
  */
 export type Decode = (head: ByteReader, body: ByteReader) => unknown
 
 export interface SchemaKind {
   readonly type: SchemaType
   writer(schema: RegisteredSchema): SchemaWriter
-  /** The text to register instead of the schema's own, unless the subject already has that. Null if they are the same. */
+  /**
+   * The text to register instead of the schema's own, unless the subject already has that. Null if they are the same.
+   */
   textForNewSubject?(schema: RegisteredSchema): string | null
   /** Throws UnusableSchemaError, or FormatError if the schema is incompatible with the reader schema. */
   reader(written: RegisteredSchema): Decode

@@ -24,8 +24,8 @@ const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; reado
 }
 
 /**
- * Formats a time since the Unix epoch as `2026-03-01T12:00:00.123456Z`, at full precision. `digits` is the number of fractional digits. A
- * time outside the calendar range is printed as a number.
+ * Formats a time since the Unix epoch as `2026-03-01T12:00:00.123456Z`, at full precision. `digits` is the number of
+ * fractional digits. A time outside the calendar range is printed as a number.
  */
 export function instantText(time: number | bigint, digits: SecondDigits): string {
   // This fast path avoids bigint arithmetic for the common case of milliseconds.
@@ -38,7 +38,9 @@ export function instantText(time: number | bigint, digits: SecondDigits): string
   return digits === 0 ? text.replace('.000Z', 'Z') : text.replace('.000Z', `.${String(part).padStart(digits, '0')}Z`)
 }
 
-/** Formats a stored time. A value that is not a valid date or time of day is printed as a number, as in `instantText`. */
+/**
+ * Formats a stored time. A value that is not a valid date or time of day is printed as a number, as in `instantText`.
+ */
 export function timeText(value: number | bigint, time: StoredTime): string {
   const { of, digits } = time
   const special = specialText(value, time)
@@ -64,7 +66,8 @@ export function isInRange(value: number | bigint, time: StoredTime): boolean {
 }
 
 /**
- * Parses a string in the format of `timeText` into the stored integer. Throws FormatError if it is invalid, or more precise than the type.
+ * Parses a string in the format of `timeText` into the stored integer. Throws FormatError if it is invalid, or more
+ * precise than the type.
  */
 export function timeFromText(text: string, time: StoredTime): bigint {
   const { of, digits } = time
@@ -82,7 +85,10 @@ export function timeFromText(text: string, time: StoredTime): bigint {
   return BigInt(ms / MS_PER_SECOND) * 10n ** BigInt(digits) + BigInt(part.padEnd(digits, '0') || 0)
 }
 
-/** Also parses the years with a sign and six digits that `timeText` prints. The calendar repeats every 400 years, so the year is moved to the cycle that starts in 2000. */
+/**
+ * Also parses the years with a sign and six digits that `timeText` prints. The calendar repeats every 400 years, so the
+ * year is moved to the cycle that starts in 2000.
+ */
 function calendarMs(text: string): number | null {
   const [, year, rest] = /^([+-]\d{6})(.*)$/.exec(text) ?? []
   if (year === undefined) return parseIsoTime(text)

@@ -1,13 +1,16 @@
 /**
- * The interface that builds decoded values. The Avro and Protobuf decoders call these functions: plain-values.ts builds JavaScript values
- * for applications, and the console builds JSON text.
+ * The interface that builds decoded values. The Avro and Protobuf decoders call these functions: plain-values.ts builds
+ * JavaScript values for applications, and the console builds JSON text.
  */
 
 /** The number of fractional second digits of a stored time: 3 for milliseconds. */
 export type SecondDigits = 0 | 3 | 6 | 9
 
 export interface StoredTime {
-  /** `instant`: since the Unix epoch in UTC. `local`: the same without a time zone. `clock`: since midnight. `date`: days since the Unix epoch. */
+  /**
+   * `instant`: since the Unix epoch in UTC. `local`: the same without a time zone. `clock`: since midnight. `date`:
+   * days since the Unix epoch.
+   */
   readonly of: 'instant' | 'local' | 'clock' | 'date'
   readonly digits: SecondDigits
   /** The stored values from which on a time is `-infinity` and `infinity`. */
@@ -39,7 +42,10 @@ export interface ValueMaker<T> {
   map(names: readonly string[], values: readonly T[]): T
   /** Called once for each type. The values come in the order of the names. */
   record(names: readonly string[]): (values: readonly T[]) => T
-  /** Builds a value that is wrapped in its type name, because it could otherwise be mistaken for another branch of its union. */
+  /**
+   * Builds a value that is wrapped in its type name, because it could otherwise be mistaken for another branch of its
+   * union.
+   */
   named(type: string, value: T): T
   /** Returns another maker for the values in the fields of this name, or null. */
   forField?(name: string): ValueMaker<T> | null

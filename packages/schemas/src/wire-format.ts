@@ -1,5 +1,6 @@
 /**
- * How a record identifies its schema. Confluent's serializers put the schema id either before the value or into a header:
+ * How a record identifies its schema. Confluent's serializers put the schema id either before the value or into a
+ * header:
  *
  * | bytes | meaning |
  * | --- | --- |
@@ -43,7 +44,10 @@ export function splitSchemaId(bytes: Buffer, { part, headers }: RecordPart): Sch
   return { schema, head, body: header == null ? head : new ByteReader(bytes) }
 }
 
-/** Reads the schema id, and returns the suffix of its registry URL: `ids/17` or `guids/…`. Throws FormatError if there is no id. */
+/**
+ * Reads the schema id, and returns the suffix of its registry URL: `ids/17` or `guids/…`. Throws FormatError if there
+ * is no id.
+ */
 export function readSchema(head: ByteReader): string {
   const kind = head.left === 0 ? -1 : head.byte()
   const id = kind === ID && head.left >= PREFIX_BYTES - 1 ? head.take(PREFIX_BYTES - 1).readInt32BE() : 0

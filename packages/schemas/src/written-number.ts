@@ -1,6 +1,6 @@
 /**
- * A JSON number that retains its original digits. An Avro decimal stores it exactly, a float or double rounds it, and an integer type
- * rejects it.
+ * A JSON number that retains its original digits. An Avro decimal stores it exactly, a float or double rounds it, and
+ * an integer type rejects it.
  */
 export class WrittenNumber extends Number {
   readonly #text: string

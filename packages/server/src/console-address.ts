@@ -9,7 +9,8 @@ const CLOSED =
   'Browsers cannot log in to the web console: add SCRAM-SHA-512 to sasl.enabled.mechanisms, or use OAUTHBEARER with console.oidc.issuer'
 
 /**
- * Logs the console's address. With several broker processes, only the first process calls this. Disposing of the result closes the port.
+ * Logs the console's address. With several broker processes, only the first process calls this. Disposing of the result
+ * closes the port.
  */
 export async function announceConsole(
   options: StartOptions,
@@ -33,9 +34,9 @@ function localOnlyMessage(url: string | undefined): string {
 }
 
 /**
- * Returns the console's URL for a browser. `firstPort` is the bound port of the first listener. Returns null if every request to that URL
- * would be rejected. Without SASL, a client certificate or a token, the console serves only local callers at a loopback address, and the
- * server certificate does not cover that address.
+ * Returns the console's URL for a browser. `firstPort` is the bound port of the first listener. Returns null if every
+ * request to that URL would be rejected. Without SASL, a client certificate or a token, the console serves only local
+ * callers at a loopback address, and the server certificate does not cover that address.
  */
 export function consoleUrl(options: StartOptions, firstPort: number): string | null {
   const { config } = configFor(options)

@@ -1,4 +1,7 @@
-/** The brokers that applications embed. They extend the brokers of packages/broker by serving the schema registry and the HTTP gateway. */
+/**
+ * The brokers that applications embed. They extend the brokers of packages/broker by serving the schema registry and
+ * the HTTP gateway.
+ */
 import { checkNodeVersion } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { systemClock } from '@ottla/base/time'
@@ -37,7 +40,10 @@ const NAMES: Record<keyof StartOptions, boolean> = {
 }
 const HTTP_NAMES = { host: true, port: true, tls: true, console: false }
 
-/** A broker in this process. Its listeners also serve the schema registry and the HTTP gateway, which each start a thread on their first request. */
+/**
+ * A broker in this process. Its listeners also serve the schema registry and the HTTP gateway, which each start a
+ * thread on their first request.
+ */
 export class Broker extends BareBroker {
   /** @internal */
   static override async start(options: StartOptions = {}): Promise<Broker> {

@@ -1,4 +1,7 @@
-/** Hosts the services of an embedded broker: the schema registry and the HTTP gateway. All other code is loaded on the first request. */
+/**
+ * Hosts the services of an embedded broker: the schema registry and the HTTP gateway. All other code is loaded on the
+ * first request.
+ */
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Broker } from '@ottla/broker'
 import type { HttpServices, SchemaIds, StartOptions } from '@ottla/broker/options'

@@ -1,20 +1,31 @@
-/** The list of services. README.md shows how to add one. This file is loaded at every startup, so it imports each service lazily. */
+/**
+ * The list of services. README.md shows how to add one. This file is loaded at every startup, so it imports each
+ * service lazily.
+ */
 import type { OwnedResources } from '@ottla/broker/service-principal'
 import type { Service } from '@ottla/service'
 import type { AccessPolicy } from '@ottla/service/host'
 
 export interface ServiceEntry {
-  /** The service's name, a noun in lower case. It is the prefix of its settings and metrics, and the argument of `ottla serve`. */
+  /**
+   * The service's name, a noun in lower case. It is the prefix of its settings and metrics, and the argument of
+   * `ottla serve`.
+   */
   readonly name: string
-  /** The path at which `ottla start` serves the service, such as `/registry`. The service at `/` receives all unmatched requests. */
+  /**
+   * The path at which `ottla start` serves the service, such as `/registry`. The service at `/` receives all unmatched
+   * requests.
+   */
   readonly path: string
   /** Restricts the service to subpaths that match this pattern, so that it can share `path` with another service. */
   readonly only?: RegExp
-  /** Who may use the service, and which request bodies it accepts. The default is the console's rules, with JSON bodies. */
+  /**
+   * Who may use the service, and which request bodies it accepts. The default is the console's rules, with JSON bodies.
+   */
   readonly access?: AccessPolicy
   /**
-   * The names of the service's settings without the prefix. They are listed so that a misspelt setting fails startup. Every service also
-   * has `token` and `allow.anonymous`.
+   * The names of the service's settings without the prefix. They are listed so that a misspelt setting fails startup.
+   * Every service also has `token` and `allow.anonymous`.
    */
   readonly settings?: readonly string[]
   /** The resources that the service's own client may use in `ottla start`. If omitted, that client has no identity. */
@@ -22,8 +33,8 @@ export interface ServiceEntry {
   /** The settings of other services that this service also reads. The service receives them under their full names. */
   readonly sharedSettings?: readonly string[]
   /**
-   * Whether producers and consumers depend on the service. If so, every listener serves it, and its thread parses the connections that
-   * begin with a request to it. If not, its thread has a lower CPU priority than the broker.
+   * Whether producers and consumers depend on the service. If so, every listener serves it, and its thread parses the
+   * connections that begin with a request to it. If not, its thread has a lower CPU priority than the broker.
    */
   readonly isOnDataPath?: boolean
   readonly load: () => Promise<{ readonly service: Service }>
@@ -74,7 +85,8 @@ export const SERVICES: readonly ServiceEntry[] = [
     name: 'registry',
     path: '/registry',
     access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
-    // Other schema registry implementations use the group `schema-registry`. This service only checks whether that group has members.
+    // Other schema registry implementations use the group `schema-registry`. This service only checks whether that
+    // group has members.
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
     isOnDataPath: true,
     load: () => import('@ottla/registry'),
@@ -90,7 +102,10 @@ export const BALANCER: ServiceEntry = {
   load: () => import('./host/balancer-service.ts'),
 }
 
-/** Judges the health for the metrics. It has no path either, and host/health-monitor.ts drives it. It reads records for their timestamps. */
+/**
+ * Judges the health for the metrics. It has no path either, and host/health-monitor.ts drives it. It reads records for
+ * their timestamps.
+ */
 export const HEALTH: ServiceEntry = {
   name: 'health',
   path: '',
@@ -116,7 +131,10 @@ export function settingsOf(entry: ServiceEntry, lookUp: (name: string) => string
 /** The settings that close all services of a port to anonymous callers. */
 export const TOKEN_SETTINGS = SERVICES.flatMap(settingNames).filter((name) => /^\w+\.(?:token|jwt\.secret)$/.test(name))
 
-/** Returns the service for a URL, and the rest of the URL, which is not decoded. The longest path wins, and then a service with `only`. */
+/**
+ * Returns the service for a URL, and the rest of the URL, which is not decoded. The longest path wins, and then a
+ * service with `only`.
+ */
 export function serviceAt(
   services: readonly ServiceEntry[],
   url: string,

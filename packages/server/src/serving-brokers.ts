@@ -1,6 +1,6 @@
 /**
- * Presents the brokers of this process to its services. A broker on hold is presented like any other, because the services that open
- * during the hold outlive it.
+ * Presents the brokers of this process to its services. A broker on hold is presented like any other, because the
+ * services that open during the hold outlive it.
  */
 import type { HeldBroker } from '@ottla/broker/options'
 import type { ServingBrokers } from './host/hosted-services.ts'

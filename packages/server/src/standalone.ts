@@ -1,6 +1,6 @@
 /**
- * Runs one service without a broker, against any Kafka cluster: `ottla serve`. It has the same thread, guard and limits as in `ottla
- * start`, and is served at the root of its own port, alongside /live, /ready and /metrics.
+ * Runs one service without a broker, against any Kafka cluster: `ottla serve`. It has the same thread, guard and limits
+ * as in `ottla start`, and is served at the root of its own port, alongside /live, /ready and /metrics.
  */
 
 import { nearest } from '@ottla/base'
@@ -44,7 +44,10 @@ export class ServiceError extends Error {
   override readonly name = 'ServiceError'
 }
 
-/** Resolves when the service is loaded and listening. Rejects with ServiceError or NetworkError, leaving nothing running. */
+/**
+ * Resolves when the service is loaded and listening. Rejects with ServiceError or NetworkError, leaving nothing
+ * running.
+ */
 export async function serveStandalone(
   name: string,
   { host, port, cluster: given, sasl, settings, logger }: StandaloneOptions,

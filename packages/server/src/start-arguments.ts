@@ -1,4 +1,7 @@
-/** Defines the arguments of `ottla start` and their help text, and derives the start options from arguments, files and the environment. */
+/**
+ * Defines the arguments of `ottla start` and their help text, and derives the start options from arguments, files and
+ * the environment.
+ */
 // biome-ignore-all lint/style/noRestrictedGlobals: A program handles its arguments, signals and exit code.
 
 import { decodeText, nearest, util } from '@ottla/base'
@@ -123,7 +126,8 @@ export function parse(argv: readonly string[]) {
   try {
     return util.parseArgs({ args: [...argv], options: START_OPTIONS, allowPositionals: true, tokens: true })
   } catch (error) {
-    // Replace Node's message for an unknown option, because it includes a hint about file names that begin with a hyphen.
+    // Replace Node's message for an unknown option, because it includes a hint about file names that begin with a
+    // hyphen.
     const [, option] = /^Unknown option '(-[^']*)'/.exec((error as Error).message) ?? []
     const problem = option === undefined ? (error as Error).message : unknownOption(option)
     throw new UsageError(`${problem}\n(see ottla start --help)`)
@@ -206,7 +210,10 @@ export async function withNamedValues(options: StartOptions): Promise<StartOptio
   return withProvidedValues(options, { readFile, environment: process.env })
 }
 
-/** Returns the settings from `--set` and `--config`. If a setting occurs more than once in either option, the last value wins. */
+/**
+ * Returns the settings from `--set` and `--config`. If a setting occurs more than once in either option, the last value
+ * wins.
+ */
 function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger): StartOptions['settings'] & {} {
   const settings = tokens.flatMap((token) =>
     token.kind === 'option' && ['set', 'config'].includes(token.name) ? [setting(token.rawName, token.value!)] : [],
@@ -260,8 +267,8 @@ function readConfigFile(name: string, logger: NodeLogger): string {
 }
 
 /**
- * Reads SCRAM users from a file. Inline credentials, which Kafka's tool accepts, are rejected because other users of this machine can see
- * command-line arguments.
+ * Reads SCRAM users from a file. Inline credentials, which Kafka's tool accepts, are rejected because other users of
+ * this machine can see command-line arguments.
  */
 function usersIn(name: string, logger: NodeLogger): string {
   if (!/^SCRAM[^=]*=/.test(name)) return readConfigFile(name, logger)

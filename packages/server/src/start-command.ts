@@ -1,8 +1,8 @@
 /**
  * Runs `ottla start`: starts the brokers, and shuts them down on a signal.
  *
- * Prints the line `ready kafka://HOST:PORT` on standard output once the broker is serving. With `--http` the line `admin http://HOST:PORT`
- * precedes it. Everything else goes to standard error.
+ * Prints the line `ready kafka://HOST:PORT` on standard output once the broker is serving. With `--http` the line
+ * `admin http://HOST:PORT` precedes it. Everything else goes to standard error.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: A program handles its arguments, signals and exit code.
 // biome-ignore-all lint/nursery/noJsRestrictedProperties: A program handles its arguments, signals and exit code.
@@ -56,7 +56,10 @@ async function warm(): Promise<void> {
 }
 
 interface RunOptions {
-  /** Starts the brokers. The `stopping` signal aborts on a shutdown request, in which case this may reject with the abort reason. */
+  /**
+   * Starts the brokers. The `stopping` signal aborts on a shutdown request, in which case this may reject with the
+   * abort reason.
+   */
   readonly start: (options: StartOptions, context: Pick<StartContext, 'host' | 'stopping'>) => Promise<Started>
   readonly endsWithInput: boolean
   /** An additional line to print once the broker is serving. */
@@ -139,7 +142,10 @@ function brokersOf(started: Started): ServingBrokers {
   return 'brokers' in started ? { ...servingBrokers(started.brokers), port: null } : servingBrokers([started])
 }
 
-/** Serves the console while a starting broker waits for `ottla cluster recover`, and lets a shutdown request interrupt the startup. */
+/**
+ * Serves the console while a starting broker waits for `ottla cluster recover`, and lets a shutdown request interrupt
+ * the startup.
+ */
 function duringStartup({ host, stopping }: StartContext): StartOptions {
   return {
     signal: stopping,
@@ -148,7 +154,10 @@ function duringStartup({ host, stopping }: StartContext): StartOptions {
   }
 }
 
-/** Calls `end` when standard input closes, which happens when the last process that can write to the pipe exits for any reason. */
+/**
+ * Calls `end` when standard input closes, which happens when the last process that can write to the pipe exits for any
+ * reason.
+ */
 function onInputEnd(end: () => void): void {
   process.stdin.on('end', end).on('error', end).resume()
 }
@@ -181,7 +190,8 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
   }
   if (values['in-process'] === true || brokers === 1) {
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
-    // Use the listeners from the configuration files even for a single broker, so that the listeners do not depend on the number of cores.
+    // Use the listeners from the configuration files even for a single broker, so that the listeners do not depend on
+    // the number of cores.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers, ...duringStartup(context) })
   }
@@ -208,7 +218,9 @@ function checkMemoryStore(options: StartOptions): void {
     throw new UsageError('Cannot use --memory with etcd or PostgreSQL: remove --memory, or the setting metadata.store')
 }
 
-/** Returns the brokers of `brokers.per.host`, or null if there is only one. A standalone broker does not load that code. */
+/**
+ * Returns the brokers of `brokers.per.host`, or null if there is only one. A standalone broker does not load that code.
+ */
 async function hostBrokers(options: StartOptions): Promise<HostBroker[] | null> {
   const { config } = configFor(options)
   if (!config.isSet('metadata.store') && !config.isSet('brokers.per.host')) return null
@@ -246,7 +258,10 @@ function requestedBrokers(text: string, options: StartOptions): number {
   throw new UsageError(`Invalid --brokers "${text}": expected a number from 1 to ${BROKERS_MAX}, or "auto"`)
 }
 
-/** Runs `--check`. It checks the first of several brokers, because the others differ only in their ids, ports and directories. */
+/**
+ * Runs `--check`. It checks the first of several brokers, because the others differ only in their ids, ports and
+ * directories.
+ */
 async function check(parsed: StartArguments): Promise<void> {
   const { values } = parsed
   let options = await resolvedOptions(parsed)
@@ -265,8 +280,9 @@ async function check(parsed: StartArguments): Promise<void> {
 }
 
 /**
- * Returns the exit code: 0 if stopped by a signal, 1 if unable to start or continue, 2 for invalid arguments or configuration. A single
- * broker uses `storeThread` for its metadata store; if `storeThread` is absent, the broker starts its own thread.
+ * Returns the exit code: 0 if stopped by a signal, 1 if unable to start or continue, 2 for invalid arguments or
+ * configuration. A single broker uses `storeThread` for its metadata store; if `storeThread` is absent, the broker
+ * starts its own thread.
  */
 export async function startCommand(argv: readonly string[], storeThread: StoreThread | null): Promise<number> {
   try {

@@ -1,4 +1,7 @@
-/** The broker settings that make tests fast, for `ottla start --memory` and `ottla/testing`. The user's own settings override them. */
+/**
+ * The broker settings that make tests fast, for `ottla start --memory` and `ottla/testing`. The user's own settings
+ * override them.
+ */
 
 const REPLICAS_MAX = 3
 
@@ -8,7 +11,8 @@ export function testSettings(brokers: number): Record<string, string> {
     'offsets.topic.num.partitions': '3',
     'transaction.state.log.num.partitions': '3',
     'share.coordinator.state.topic.num.partitions': '3',
-    // The minimum ISR is 1, as for other topics. With 2, transactions and share groups would stall when one of two brokers is stopped.
+    // The minimum ISR is 1, as for other topics. With 2, transactions and share groups would stall when one of two
+    // brokers is stopped.
     'transaction.state.log.min.isr': '1',
     'share.coordinator.state.topic.min.isr': '1',
     'group.initial.rebalance.delay.ms': '0',

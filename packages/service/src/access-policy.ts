@@ -1,13 +1,15 @@
 /**
- * The access policy of an address, for all its services. It turns the operator's settings into the rules that guard.ts enforces:
+ * The access policy of an address, for all its services. It turns the operator's settings into the rules that guard.ts
+ * enforces:
  *
  * - A listener with SASL or client certificates authenticates the callers of every service.
- * - Otherwise, once any service has a token, no service is anonymous unless `NAME.allow.anonymous` opens it. A proxy makes remote callers
- *   look local, and a token that closed only one service of a port would protect nothing.
+ * - Otherwise, once any service has a token, no service is anonymous unless `NAME.allow.anonymous` opens it. A proxy
+ *   makes remote callers look local, and a token that closed only one service of a port would protect nothing.
  * - Without any token, a service admits the callers that its entry names.
  * - On a loopback address, anonymous callers must use a host name that another site cannot rebind to this machine.
  * - With OpenID Connect, browsers sign in on the listeners that accept the provider's tokens.
- * - On a separate inter-broker listener, every caller acts with its own address and credentials, even the holder of a signed token.
+ * - On a separate inter-broker listener, every caller acts with its own address and credentials, even the holder of a
+ *   signed token.
  * - A plaintext `--http` address serves no service if all listeners use TLS.
  */
 import { parseRequiredClaims, type RequiredClaims } from '@ottla/base'
@@ -18,7 +20,9 @@ import { originsIn } from './web-apps.ts'
 export interface AccessRules extends AccessPolicy {
   /** The name of the service. */
   readonly name: string
-  /** The token that callers must present, unless the cluster has SASL. If it is null, the `anonymous` policy applies. */
+  /**
+   * The token that callers must present, unless the cluster has SASL. If it is null, the `anonymous` policy applies.
+   */
   readonly token: string | null
   /** The secret of signed tokens, and the SASL credentials (USER:PASSWORD) with which their holders act. */
   readonly jwt?: { readonly secret: string; readonly userInfo: string | null }
@@ -78,13 +82,17 @@ function isOpenedBy(settings: ServiceConfig['settings']): boolean {
   return settings['allow.anonymous']?.toLowerCase() === 'true'
 }
 
-/** Returns the rules for callers on the given Kafka client listener or, if no listener is given, for callers on any other address. */
+/**
+ * Returns the rules for callers on the given Kafka client listener or, if no listener is given, for callers on any
+ * other address.
+ */
 export function rulesAt(
   { name, settings, access, cluster, listeners, policy = {} }: ServiceConfig,
   listener: string | undefined,
 ): AccessRules {
   const own = listener === undefined ? undefined : listeners?.[listener]
-  // Treat the `--http` address separately, because it may be reachable from networks that cannot reach any client listener.
+  // Treat the `--http` address separately, because it may be reachable from networks that cannot reach any client
+  // listener.
   const isForClients = own !== undefined || listeners === undefined
   const isOpened = isOpenedBy(settings)
   const secret = settings['jwt.secret']

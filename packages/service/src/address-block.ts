@@ -1,6 +1,9 @@
 /** Determines which addresses are treated as one caller for rate limiting. */
 
-/** The number of 16-bit groups in the network prefix. A host with one IPv6 address can use all 2^64 addresses of its network. */
+/**
+ * The number of 16-bit groups in the network prefix. A host with one IPv6 address can use all 2^64 addresses of its
+ * network.
+ */
 const GROUPS_OF_NETWORK = 4
 const GROUPS = 8
 

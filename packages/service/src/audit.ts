@@ -1,6 +1,6 @@
 /**
- * The port through which a service reaches the audit trail of its broker. The brokers record what a caller's own client does. A service adds
- * the changes that it makes with its own client, and the requests that it rejects itself.
+ * The port through which a service reaches the audit trail of its broker. The brokers record what a caller's own client
+ * does. A service adds the changes that it makes with its own client, and the requests that it rejects itself.
  */
 import type { ServiceRequest } from './service-config.ts'
 
@@ -29,8 +29,9 @@ export interface ChangeResult {
 }
 
 /**
- * Announces changes before they are attempted, and resolves with the function that reports their result. If the thread ends first, they are
- * recorded with an unknown outcome. Rejects with HttpError if they cannot be recorded, and must then not be made.
+ * Announces changes before they are attempted, and resolves with the function that reports their result. If the thread
+ * ends first, they are recorded with an unknown outcome. Rejects with HttpError if they cannot be recorded, and must
+ * then not be made.
  */
 export type BeginChanges = (changes: readonly AuditedChange[]) => Promise<(result: ChangeResult) => void>
 
@@ -54,7 +55,10 @@ export function auditedCaller(
   return { user, address: caller?.address ?? remoteAddress ?? '127.0.0.1', listener }
 }
 
-/** Returns null unless the status is a denial or a failed login. A browser's first request, which has no credentials, is neither. */
+/**
+ * Returns null unless the status is a denial or a failed login. A browser's first request, which has no credentials, is
+ * neither.
+ */
 export function rejectionOf(
   request: ServiceRequest,
   { status, user }: { readonly status: number; readonly user: string | null },

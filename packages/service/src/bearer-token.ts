@@ -1,13 +1,16 @@
 /**
- * Reads an identity provider's access token, without verifying it: only the brokers do that. Until they have accepted the token, its claims
- * may be used only to reject it.
+ * Reads an identity provider's access token, without verifying it: only the brokers do that. Until they have accepted
+ * the token, its claims may be used only to reject it.
  */
 import { createHash } from 'node:crypto'
 import { HttpError, INVALID_TOKEN } from './http-error.ts'
 
 export interface BearerToken {
   readonly token: string
-  /** The user that the token names. A token that is no JWT, which some Kafka clusters accept, gets a name that is derived from it. */
+  /**
+   * The user that the token names. A token that is no JWT, which some Kafka clusters accept, gets a name that is
+   * derived from it.
+   */
   readonly user: string
   /** The wall-clock time at which the token expires. Infinity if the token does not reveal it. */
   readonly expiresMs: number
@@ -33,7 +36,10 @@ export function tokenExpired(): HttpError {
   return new HttpError(401, 'The token has expired', { code: INVALID_TOKEN })
 }
 
-/** Whether the JWT claims to be signed with a shared secret, as the gateway's own tokens are. Providers sign with a private key. */
+/**
+ * Whether the JWT claims to be signed with a shared secret, as the gateway's own tokens are. Providers sign with a
+ * private key.
+ */
 export function hasSharedSecret(token: string): boolean {
   return jwtPart(token, 0)['alg'] === 'HS256'
 }

@@ -1,6 +1,6 @@
 /**
- * Callers with right and wrong passwords, at two addresses, compete for three clients. Their requests overlap, and their users are removed
- * and added again. The broker is scripted, on an in-memory network, and has outages.
+ * Callers with right and wrong passwords, at two addresses, compete for three clients. Their requests overlap, and
+ * their users are removed and added again. The broker is scripted, on an in-memory network, and has outages.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * Owns a service's connections to the cluster: one client for each caller, because each caller has its own ACLs. The brokers verify each
- * caller's password or token. Idle clients are closed. Each token has a client of its own, because a renewed token may have other groups.
+ * Owns a service's connections to the cluster: one client for each caller, because each caller has its own ACLs. The
+ * brokers verify each caller's password or token. Idle clients are closed. Each token has a client of its own, because
+ * a renewed token may have other groups.
  */
 import { createHash } from 'node:crypto'
 import type { LimitUse } from '@ottla/base'
@@ -18,12 +19,20 @@ import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-c
 const IDLE_MS_MAX = 10 * 60_000
 /** Credentials are verified again after this time: the user may have been removed, or the password changed. */
 const AUTH_AGE_MS_MAX = 60_000
-/** The maximum number of users with a client. The limit is needed because each client has connections to all brokers. */
+/**
+ * The maximum number of users with a client. The limit is needed because each client has connections to all brokers.
+ */
 export const USERS_MAX = 200
-/** The limit for pending authentications from one address, so that password guessing cannot exhaust the client slots for all users. */
+/**
+ * The limit for pending authentications from one address, so that password guessing cannot exhaust the client slots for
+ * all users.
+ */
 export const PENDING_AUTHS_MAX = USERS_MAX / 4
 const CONNECT_TIMEOUT_MS = 5_000
-/** A broker closes the connection if it cannot load the key of a token, and tries again. The caller waits this long for that. */
+/**
+ * A broker closes the connection if it cannot load the key of a token, and tries again. The caller waits this long for
+ * that.
+ */
 const KEYS_WAIT_MS_MAX = 2_000
 const KEYS_BACKOFF_MS = 250
 
@@ -45,7 +54,9 @@ interface Entry {
   /** Until this monotonic time, the client is not evicted for a new caller. */
   retainedUntilMs: number
   idle: Timer | null
-  /** The timer that periodically verifies the credentials again while the entry exists. Null on a cluster without SASL. */
+  /**
+   * The timer that periodically verifies the credentials again while the entry exists. Null on a cluster without SASL.
+   */
   age: Timer | null
   /** Whether the next request must wait until the brokers have accepted the credentials again. */
   needsReauth: boolean
@@ -80,11 +91,13 @@ export class CallerClients implements AsyncDisposable {
   }
 
   /**
-   * Returns the user's client, which stays in use until `gone` aborts at the end of the response. A streaming response may last for hours.
-   * Rejects with AuthenticationError if the brokers reject the credentials, or with BrokersUnreachableError.
+   * Returns the user's client, which stays in use until `gone` aborts at the end of the response. A streaming response
+   * may last for hours. Rejects with AuthenticationError if the brokers reject the credentials, or with
+   * BrokersUnreachableError.
    */
   async of(user: User, gone: AbortSignal): Promise<Client> {
-    // Fail early if the signal has already aborted, because the abort listener that releases this request would never fire.
+    // Fail early if the signal has already aborted, because the abort listener that releases this request would never
+    // fire.
     gone.throwIfAborted()
     const key = keyOf(user)
     const entry = this.#entries.get(key) ?? this.#begin(key, user)
@@ -155,7 +168,10 @@ export class CallerClients implements AsyncDisposable {
     this.#end(...left)
   }
 
-  /** Re-authenticates in the background instead of on the next request, because a streaming request may stay open for hours. */
+  /**
+   * Re-authenticates in the background instead of on the next request, because a streaming request may stay open for
+   * hours.
+   */
   #age(key: string, entry: Entry): void {
     entry.age = this.#timers.after(AUTH_AGE_MS_MAX, () => {
       this.#age(key, entry)
@@ -190,7 +206,10 @@ export class CallerClients implements AsyncDisposable {
     entry.idle = this.#timers.after(this.#idleMs(entry), () => this.#end(key, entry))
   }
 
-  /** No request can use the client of an expired token. It stays open only while it is retained, so that its jobs stay locked. */
+  /**
+   * No request can use the client of an expired token. It stays open only while it is retained, so that its jobs stay
+   * locked.
+   */
   #idleMs({ user: { login }, retainedUntilMs }: Entry): number {
     if (login === null || !('token' in login)) return IDLE_MS_MAX
     const usefulMs = Math.max(0, login.expiresMs - this.#clock.wallMs(), retainedUntilMs - this.#clock.monotonicMs())
@@ -284,7 +303,10 @@ async function closed({ client, idle, age }: Entry): Promise<void> {
   await client?.then((opened) => opened[Symbol.asyncDispose]()).catch(() => {})
 }
 
-/** Wraps the network so that connections to brokers in this process use their listen addresses instead of their advertised addresses. */
+/**
+ * Wraps the network so that connections to brokers in this process use their listen addresses instead of their
+ * advertised addresses.
+ */
 export function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
   const byAdvertised = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
   const connect = (options: ConnectOptions): ReturnType<Network['connect']> => {

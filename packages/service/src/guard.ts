@@ -3,14 +3,15 @@
  *
  * - Cross-site requests are rejected, unless the operator has allowed their origin.
  * - A body must have a media type that the service has declared.
- * - A caller identified by a certificate that a listener has accepted needs no further credentials. If the brokers require client
- *   certificates, callers that did not connect to a client listener are rejected.
+ * - A caller identified by a certificate that a listener has accepted needs no further credentials. If the brokers
+ *   require client certificates, callers that did not connect to a client listener are rejected.
  * - The holder of a signed token is admitted with the token's grant, which the routes check.
- * - On a cluster with SASL the caller presents a password or an identity provider's token, which the brokers verify. Otherwise the caller
- *   presents the service's token.
+ * - On a cluster with SASL the caller presents a password or an identity provider's token, which the brokers verify.
+ *   Otherwise the caller presents the service's token.
  * - An anonymous caller of a service for local callers must not come through a proxy, where that can be detected.
- * - An anonymous caller must not use a host name that another site could rebind to this machine. A service that admits all clients of a
- *   listener that is not on loopback cannot know its names, and applies this rule only to requests that reveal a web page.
+ * - An anonymous caller must not use a host name that another site could rebind to this machine. A service that admits
+ *   all clients of a listener that is not on loopback cannot know its names, and applies this rule only to requests
+ *   that reveal a web page.
  *
  * The brokers authorize an authenticated user, as they do for every client.
  */
@@ -63,8 +64,8 @@ export function guard(request: ServiceRequest, rules: AccessRules): Admission {
 }
 
 /**
- * Whether the request belongs to the sign-in of browsers, which then supplies the credentials for `guard`. Throws HttpError if such a
- * request is denied whatever its cookies are.
+ * Whether the request belongs to the sign-in of browsers, which then supplies the credentials for `guard`. Throws
+ * HttpError if such a request is denied whatever its cookies are.
  */
 export function admitsToSignIn(request: ServiceRequest, rules: AccessRules): boolean {
   const hasCredentials = request.headers['authorization'] !== undefined || request.caller?.principal != null
@@ -86,7 +87,10 @@ function guardDelivery(request: ServiceRequest, rules: AccessRules): { isAllowed
   return { isAllowedOrigin }
 }
 
-/** Whether the request may be an attempt to guess the service's token. A signed token cannot be guessed, and expires in ordinary use. */
+/**
+ * Whether the request may be an attempt to guess the service's token. A signed token cannot be guessed, and expires in
+ * ordinary use.
+ */
 export function isGuess(request: ServiceRequest, rules: AccessRules): boolean {
   if (rules.token === null || hasSasl(rules.cluster) || request.isFromService === true) return false
   const isGiven = (request.headers['authorization'] ?? tokenInUrl(request, rules)) !== undefined
@@ -118,7 +122,10 @@ function grantOf(request: ServiceRequest, rules: AccessRules): GatewayGrant | nu
   return grant
 }
 
-/** A provider's token is never taken from the URL, because proxies log URLs, and the token has all permissions of its user (RFC 9700). */
+/**
+ * A provider's token is never taken from the URL, because proxies log URLs, and the token has all permissions of its
+ * user (RFC 9700).
+ */
 function loginOf(request: ServiceRequest, rules: AccessRules): Login {
   const { oauth, lacksPasswords } = rules.cluster
   const header = request.headers['authorization']
@@ -191,7 +198,10 @@ function rejectCrossSite({ headers, method }: ServiceRequest, { name, isForWebAp
   }
 }
 
-/** Rejects undeclared media types. This also defends against CSRF, because browsers skip the preflight only for forms and plain text. */
+/**
+ * Rejects undeclared media types. This also defends against CSRF, because browsers skip the preflight only for forms
+ * and plain text.
+ */
 function rejectMediaType({ headers, body }: ServiceRequest, { bodies = ['application/json'] }: AccessRules): void {
   if ((body instanceof Uint8Array && body.length === 0) || bodies === 'any') return
   const type = (headers['content-type'] ?? '').split(/[;,]/, 1)[0]!.trim().toLowerCase()
@@ -207,12 +217,18 @@ function rejectRemote(request: ServiceRequest, service: string): void {
   rejectHiddenProxy(request, service)
 }
 
-/** Browsers send Origin with every method except GET and HEAD, even to the page's own origin. Other HTTP clients do not send it. */
+/**
+ * Browsers send Origin with every method except GET and HEAD, even to the page's own origin. Other HTTP clients do not
+ * send it.
+ */
 function isFromPage({ headers }: ServiceRequest): boolean {
   return headers['origin'] !== undefined || headers['sec-fetch-site'] === 'same-origin'
 }
 
-/** Rejects callers without a client certificate if the listener requires one, so that a password alone does not grant access. */
+/**
+ * Rejects callers without a client certificate if the listener requires one, so that a password alone does not grant
+ * access.
+ */
 function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const httpsUrl = `https://${bootstrap.split(',')[0]}`
@@ -238,9 +254,9 @@ function rejectForwarded(headers: ServiceRequest['headers'], service: string): v
 }
 
 /**
- * Detects proxies that put the broker's address into the Host header and add no forwarding header. A browser reveals such a proxy by
- * reporting the origin of its page. Other clients behind the proxy send no origin, so this check is only an early warning to the operator
- * that a token is required behind a proxy.
+ * Detects proxies that put the broker's address into the Host header and add no forwarding header. A browser reveals
+ * such a proxy by reporting the origin of its page. Other clients behind the proxy send no origin, so this check is
+ * only an early warning to the operator that a token is required behind a proxy.
  */
 function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']
@@ -276,7 +292,10 @@ function credentialsIn(text: string): Credentials | null {
   return at < 0 ? null : { user: text.slice(0, at), password: text.slice(at + 1) }
 }
 
-/** Compares in constant time, so that timing does not reveal how much of the text matches. An empty text matches nothing. */
+/**
+ * Compares in constant time, so that timing does not reveal how much of the text matches. An empty text matches
+ * nothing.
+ */
 function isSame(given: string, wanted: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
   return given !== '' && timingSafeEqual(digest(given), digest(wanted))

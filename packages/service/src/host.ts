@@ -1,5 +1,6 @@
 /**
- * The entry point for a host of services. It exports what the host needs to reject a request before starting a thread, and loads no router.
+ * The entry point for a host of services. It exports what the host needs to reject a request before starting a thread,
+ * and loads no router.
  */
 export { rulesAt } from './access-policy.ts'
 export {

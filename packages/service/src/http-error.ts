@@ -62,7 +62,10 @@ const STATUS: Readonly<Record<string, number>> = {
   REQUEST_TIMED_OUT: 504,
 }
 
-/** The HTTP statuses for errors that did not come from a broker. Any other non-broker error indicates a bug in the service. */
+/**
+ * The HTTP statuses for errors that did not come from a broker. Any other non-broker error indicates a bug in the
+ * service.
+ */
 const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error, status: number])[] = [
   [RangeError, 400],
   // An EncodeError means that a number from the caller is too large for Kafka's protocol.

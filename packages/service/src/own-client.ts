@@ -1,4 +1,7 @@
-/** Manages the Kafka client that a service uses for its own requests. It connects on first use, and stays open until the service stops. */
+/**
+ * Manages the Kafka client that a service uses for its own requests. It connects on first use, and stays open until the
+ * service stops.
+ */
 import { NodeNetwork } from '@ottla/base/network'
 import { securedNetwork } from '@ottla/base/tls'
 import { type Client, openClient, type SaslOptions, type SaslTokenOptions } from '@ottla/client'

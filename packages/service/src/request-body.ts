@@ -1,6 +1,6 @@
 /**
- * The body of a request. Nothing is read from the connection until a route asks for the body, which it does after it has authorized the
- * caller, with its own limit. Disposing of the body releases its memory.
+ * The body of a request. Nothing is read from the connection until a route asks for the body, which it does after it
+ * has authorized the caller, with its own limit. Disposing of the body releases its memory.
  */
 import { gunzipSync } from 'node:zlib'
 import { decodeText, freeBuffer, jsonShape, textEncoding } from '@ottla/base'
@@ -11,7 +11,10 @@ import type { ServiceRequest } from './service-config.ts'
 /** The limits of one JSON text. Parsers and encoders recurse, and a value takes far more memory than its text. */
 export const JSON_DEPTH_MAX = 1_000
 export const JSON_VALUES_MAX = 250_000
-/** The heap that a parsed value takes. An empty object, the most expensive value for its length, takes about half of this. */
+/**
+ * The heap that a parsed value takes. An empty object, the most expensive value for its length, takes about half of
+ * this.
+ */
 const VALUE_BYTES = 128
 
 export interface BodyLimit {
@@ -30,8 +33,8 @@ export class RequestBody implements Disposable {
   }
 
   /**
-   * Reads the body, and decompresses gzip. The buffer is freed when the route returns. Rejects with HttpError: 413 above the limit, or 503
-   * while other requests use the memory.
+   * Reads the body, and decompresses gzip. The buffer is freed when the route returns. Rejects with HttpError: 413
+   * above the limit, or 503 while other requests use the memory.
    */
   async bytes({ bytesMax }: BodyLimit): Promise<Buffer> {
     const coding = (this.#request.headers['content-encoding'] ?? 'identity').toLowerCase()
@@ -46,7 +49,10 @@ export class RequestBody implements Disposable {
     return this.#bytes
   }
 
-  /** Reads the body as JSON, in any Unicode encoding. Resolves with undefined if it is empty. Rejects as `bytes` does, or with status 400. */
+  /**
+   * Reads the body as JSON, in any Unicode encoding. Resolves with undefined if it is empty. Rejects as `bytes` does,
+   * or with status 400.
+   */
   async json(limit: BodyLimit): Promise<unknown> {
     const bytes = await this.bytes(limit)
     if (bytes.length === 0) return undefined
@@ -59,7 +65,10 @@ export class RequestBody implements Disposable {
     }
   }
 
-  /** Waits until this much memory is free for what the route builds from the bytes. Call it at most once, and not after `json`. */
+  /**
+   * Waits until this much memory is free for what the route builds from the bytes. Call it at most once, and not after
+   * `json`.
+   */
   reserve(bytes: number): Promise<void> {
     return this.#share.reserveValues(bytes)
   }
@@ -78,7 +87,8 @@ export class RequestBody implements Disposable {
     for await (const chunk of body instanceof Uint8Array ? [body] : body) {
       if (length + chunk.length > bytesMax) throw tooLarge(bytesMax)
       if (length + chunk.length > whole.length) {
-        // A chunked body grows by doubling. Retaining its chunks would cost far more than their bytes if they were tiny.
+        // A chunked body grows by doubling. Retaining its chunks would cost far more than their bytes if they were
+        // tiny.
         const capacity = Math.min(bytesMax, Math.max(length + chunk.length, 2 * whole.length))
         this.#share.addBody(capacity - whole.length)
         whole = grown(whole, capacity)
@@ -96,7 +106,10 @@ export class RequestBody implements Disposable {
   }
 }
 
-/** Returns the memory that parsing this JSON needs. Throws the result of `tooComplex` if it is too deep or has too many values. */
+/**
+ * Returns the memory that parsing this JSON needs. Throws the result of `tooComplex` if it is too deep or has too many
+ * values.
+ */
 export function jsonCost(
   bytes: Uint8Array,
   { valuesMax, tooComplex }: { readonly valuesMax: number; readonly tooComplex: (reason: string) => Error },
@@ -116,7 +129,10 @@ function grown(buffer: Buffer, capacity: number): Buffer<ArrayBuffer> {
   return larger
 }
 
-/** Decompresses in this thread, because the asynchronous functions would occupy the thread pool that the broker's fsyncs use. */
+/**
+ * Decompresses in this thread, because the asynchronous functions would occupy the thread pool that the broker's fsyncs
+ * use.
+ */
 function gunzipped(bytes: Buffer, bytesMax: number): Buffer {
   try {
     return gunzipSync(bytes, { maxOutputLength: bytesMax })

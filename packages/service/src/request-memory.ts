@@ -2,9 +2,10 @@
  * Bounds the memory that the requests of one service use. There are three budgets:
  *
  * - **Bodies**: the bytes that were received or decompressed. A request that does not fit is rejected at once.
- * - **Values**: what the bodies become, such as parsed JSON and records. A route estimates this from the bytes, before it builds anything.
- *   A request waits in a queue, and reserves only once, so waiting requests cannot deadlock. Small requests never wait for large ones,
- *   and the requests of one caller take at most half, so a caller whose writes are slow delays only itself.
+ * - **Values**: what the bodies become, such as parsed JSON and records. A route estimates this from the bytes, before
+ *   it builds anything. A request waits in a queue, and reserves only once, so waiting requests cannot deadlock. Small
+ *   requests never wait for large ones, and the requests of one caller take at most half, so a caller whose writes are
+ *   slow delays only itself.
  * - **Responses** that callers have not read yet.
  */
 import { ByteBudget, deferred, getOrInsert, type LimitUse } from '@ottla/base'
@@ -20,8 +21,8 @@ const SMALL_BODIES_BYTES_MAX = 4 * MEBIBYTE
 /** Limits each caller to a fraction of the budget, so that a slow upload cannot exhaust it. */
 const CALLER_DIVISOR = 2
 /**
- * The memory that large bodies become is a third of the heap, within these bounds. A request that needs more runs alone, and the limits of
- * its route bound it.
+ * The memory that large bodies become is a third of the heap, within these bounds. A request that needs more runs
+ * alone, and the limits of its route bound it.
  */
 export const VALUES_BYTES_MIN = 64 * MEBIBYTE
 const VALUES_BYTES_MAX = 256 * MEBIBYTE

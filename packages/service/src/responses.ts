@@ -3,8 +3,9 @@ import type { HttpResponse } from '@ottla/base/http'
 import { httpErrorOf, INVALID_TOKEN, SIGN_IN_REQUIRED } from './http-error.ts'
 
 /**
- * Set on every response. Forbids scripts, styles and images that are inline or come from other hosts. Strict-Transport-Security is omitted,
- * because browsers apply it to all ports of the host, including those of applications without TLS.
+ * Set on every response. Forbids scripts, styles and images that are inline or come from other hosts.
+ * Strict-Transport-Security is omitted, because browsers apply it to all ports of the host, including those of
+ * applications without TLS.
  */
 const HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':

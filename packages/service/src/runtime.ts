@@ -1,6 +1,6 @@
 /**
- * Runs one service: checks each request (guard.ts), authenticates its caller, passes it to the service's routes, and bounds its memory. It
- * owns no socket and no thread.
+ * Runs one service: checks each request (guard.ts), authenticates its caller, passes it to the service's routes, and
+ * bounds its memory. It owns no socket and no thread.
  */
 import { getOrInsert, type LimitUse } from '@ottla/base'
 import type { HttpClient, HttpResponse } from '@ottla/base/http'
@@ -85,12 +85,18 @@ export class ServiceRuntime implements AsyncDisposable {
   readonly #keepThread: RuntimePorts['keepThread']
   readonly #clock: Clock
   readonly #timers: Timers
-  /** The router. It matches undecoded paths and decodes only the parameters, so that it sees the same path as the access check. */
+  /**
+   * The router. It matches undecoded paths and decodes only the parameters, so that it sees the same path as the access
+   * check.
+   */
   readonly #routes = new Hono<{ Bindings: Caller }>({
     getPath: ({ url }) => url.slice(ORIGIN.length).split('?', 1)[0]!,
   })
   readonly #audit: AuditPort | undefined
-  /** The users of the admitted requests, for the audit trail. The key is a request's signal, because the request may be copied. */
+  /**
+   * The users of the admitted requests, for the audit trail. The key is a request's signal, because the request may be
+   * copied.
+   */
   readonly #users = new WeakMap<AbortSignal, string | null>()
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
@@ -154,15 +160,16 @@ export class ServiceRuntime implements AsyncDisposable {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
     this.#routes.onError((error) => {
-      // Hono's own middleware throws HTTPException. All other errors are rethrown, and `handle` converts them to responses.
+      // Hono's own middleware throws HTTPException. All other errors are rethrown, and `handle` converts them to
+      // responses.
       if (error instanceof HTTPException) return error.getResponse()
       throw error
     })
   }
 
   /**
-   * Handles a request, and never rejects. `gone` must abort when the caller has disconnected or has received the whole response, because
-   * the caller's client is in use until then.
+   * Handles a request, and never rejects. `gone` must abort when the caller has disconnected or has received the whole
+   * response, because the caller's client is in use until then.
    */
   async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
     const response = await this.#respond(request, gone)
@@ -216,7 +223,10 @@ export class ServiceRuntime implements AsyncDisposable {
     return await this.#asCaller(request, { port, signal, act: (identity) => this.#run(request, { identity, signal }) })
   }
 
-  /** A session's token is treated like one that the caller has sent itself. Routes see neither the token nor the cookies. */
+  /**
+   * A session's token is treated like one that the caller has sent itself. Routes see neither the token nor the
+   * cookies.
+   */
   async #routeBrowser(
     request: ServiceRequest,
     { port, signal }: { port: Port; signal: AbortSignal },
@@ -251,7 +261,8 @@ export class ServiceRuntime implements AsyncDisposable {
     }: { port: Port; signal: AbortSignal; act: (identity: Identity) => Promise<T> },
   ): Promise<T> {
     const { login, grant } = await this.#admit(request, { rules, signal })
-    // The holders of signed tokens share one client, so that a thousand browsers need no thousand connections to each broker.
+    // The holders of signed tokens share one client, so that a thousand browsers need no thousand connections to each
+    // broker.
     const sharesClient = grant !== null && request.caller?.principal == null && rules.cluster.isInterBroker !== true
     const caller = sharesClient ? null : (request.caller ?? null)
     const user = { login, caller }
@@ -281,7 +292,8 @@ export class ServiceRuntime implements AsyncDisposable {
       grant,
     }
     try {
-      // Only the brokers can verify credentials. No route may run before that verification, even if the route does not use the client.
+      // Only the brokers can verify credentials. No route may run before that verification, even if the route does not
+      // use the client.
       if (login !== null) await identity.client().catch((error) => Promise.reject(explained(error, login)))
       return await act(identity)
     } catch (error) {
@@ -368,7 +380,10 @@ function explained(error: unknown, login: Login): unknown {
   return new HttpError(503, `Cannot verify the token: ${why}. ${error.message}`, { cause: error })
 }
 
-/** Asks the brokers, because only they read a token's groups. If they do not respond, the change is recorded without its groups. */
+/**
+ * Asks the brokers, because only they read a token's groups. If they do not respond, the change is recorded without its
+ * groups.
+ */
 async function groupsOf({ user, client }: Identity): Promise<string[]> {
   if (user === null) return []
   try {
@@ -414,14 +429,18 @@ function clientForCaller(
   }
 }
 
-/** Converts the request to a Fetch API Request. A body and a signal are the expensive parts to construct: routes use those of their Caller. */
+/**
+ * Converts the request to a Fetch API Request. A body and a signal are the expensive parts to construct: routes use
+ * those of their Caller.
+ */
 function fetchRequestOf({ method, url, headers }: ServiceRequest): Request {
   // The Fetch API cannot represent a TRACE request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
   // Prefix paths with the origin, so that a leading `//` is not parsed as a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
-  // Handle HEAD as GET: the HTTP server drops the response body, but needs the body to compute the content-length header.
+  // Handle HEAD as GET: the HTTP server drops the response body, but needs the body to compute the content-length
+  // header.
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, {
     method: method === 'HEAD' ? 'GET' : method,
     headers,
@@ -444,7 +463,8 @@ async function fromFetchResponse(response: Response, gone: AbortSignal): Promise
 }
 
 /**
- * Cancels the body as soon as `gone` aborts. The stream's own iterator would wait for a pending read, which an idle source never completes.
+ * Cancels the body as soon as `gone` aborts. The stream's own iterator would wait for a pending read, which an idle
+ * source never completes.
  */
 function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIterable<Uint8Array> {
   const reader = body.getReader()
@@ -461,8 +481,8 @@ function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIter
 }
 
 /**
- * Concatenates the parts. `Buffer.concat` is avoided because a small result would be a view of a pooled buffer, and the whole pooled buffer
- * would be copied to the host.
+ * Concatenates the parts. `Buffer.concat` is avoided because a small result would be a view of a pooled buffer, and the
+ * whole pooled buffer would be copied to the host.
  */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))

@@ -1,4 +1,7 @@
-/** The configuration that a host passes to a service runtime. It must be plain data, because it is copied to the service's thread. */
+/**
+ * The configuration that a host passes to a service runtime. It must be plain data, because it is copied to the
+ * service's thread.
+ */
 import type { ClientTls, TlsIdentity } from '@ottla/base/tls'
 import type { ClientOptions, SaslOptions, SaslTokenOptions } from '@ottla/client'
 
@@ -11,8 +14,8 @@ export interface ServiceConfig {
   /** The cluster address to use for callers that connect to an address other than a Kafka client listener. */
   readonly cluster: ClusterAddress
   /**
-   * The cluster address to use for callers on each Kafka client listener, by listener name. A caller's client connects to that listener
-   * with the caller's identity.
+   * The cluster address to use for callers on each Kafka client listener, by listener name. A caller's client connects
+   * to that listener with the caller's identity.
    */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
   /** The identity of the service's own client. By default it connects to `cluster` without credentials. */
@@ -23,7 +26,10 @@ export interface ServiceConfig {
 export interface PortPolicy {
   /** The name of a token setting that is set, for any service. */
   readonly tokenSetting?: string
-  /** The names of the listeners that are bound to a loopback address. The empty name stands for the address that is not a Kafka listener. */
+  /**
+   * The names of the listeners that are bound to a loopback address. The empty name stands for the address that is not
+   * a Kafka listener.
+   */
   readonly loopback?: readonly string[]
   /** The host names that anonymous callers may use, in lower case. */
   readonly allowedHosts?: readonly string[]
@@ -50,15 +56,17 @@ export interface OwnIdentity {
 /** A service's access policy, enforced by guard.ts. All fields default to the most restrictive value. */
 export interface AccessPolicy {
   /**
-   * Who is admitted if the listener has no authentication and no service has a token. `local`, the default, admits callers on this
-   * machine. `clients` admits every caller that can reach a Kafka client listener, or the port of a standalone service.
+   * Who is admitted if the listener has no authentication and no service has a token. `local`, the default, admits
+   * callers on this machine. `clients` admits every caller that can reach a Kafka client listener, or the port of a
+   * standalone service.
    */
   readonly anonymous?: 'local' | 'clients'
   /** The accepted media types of request bodies, in lower case. Default: `application/json`. */
   readonly bodies?: readonly string[] | 'any'
   /**
-   * Whether the operator can open the service to web applications, with its setting `allowed.origins`. Such a service also accepts a
-   * token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
+   * Whether the operator can open the service to web applications, with its setting `allowed.origins`. Such a service
+   * also accepts a token in the query parameter `access_token`, because an EventSource cannot send headers. See
+   * web-apps.ts.
    */
   readonly isForWebApps?: boolean
   /** The maximum number of per-caller clients on each listener. Default: 200. */
@@ -69,30 +77,40 @@ export interface ClusterAddress {
   /** The bootstrap servers, as comma-separated HOST:PORT. */
   readonly bootstrap: string
   readonly clientOptions?: Pick<ClientOptions, 'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs'>
-  /** The mechanisms that the listener accepts, the preferred one first. Empty if it has no SASL, or no password-based mechanism. */
+  /**
+   * The mechanisms that the listener accepts, the preferred one first. Empty if it has no SASL, or no password-based
+   * mechanism.
+   */
   readonly mechanisms: readonly SaslMechanism[]
   /**
-   * The users with a PLAIN password. No other mechanism is tried for them, because the broker would log a failed authentication.
+   * The users with a PLAIN password. No other mechanism is tried for them, because the broker would log a failed
+   * authentication.
    */
   readonly plainUsers?: readonly string[]
   /** Whether the listener requires SASL, but has no password-based mechanism. */
   readonly lacksPasswords?: boolean
-  /** Present if the listener accepts OAUTHBEARER. `userClaim` is the claim from which the brokers take the user's name. */
+  /**
+   * Present if the listener accepts OAUTHBEARER. `userClaim` is the claim from which the brokers take the user's name.
+   */
   readonly oauth?: { readonly userClaim: string } | undefined
-  /** Whether this is the inter-broker listener, and there are others. No caller borrows a user or the broker's address there. */
+  /**
+   * Whether this is the inter-broker listener, and there are others. No caller borrows a user or the broker's address
+   * there.
+   */
   readonly isInterBroker?: boolean
   /** Null if the listener has no TLS. */
   readonly tls: ClientTls | null
   /**
-   * The client certificate for a listener that requires one. It is used only for callers who have presented a certificate themselves. On a
-   * listener without SASL this certificate has the permissions of a broker, so the caller's identity is forwarded to the brokers.
+   * The client certificate for a listener that requires one. It is used only for callers who have presented a
+   * certificate themselves. On a listener without SASL this certificate has the permissions of a broker, so the
+   * caller's identity is forwarded to the brokers.
    */
   readonly identity?: TlsIdentity | null
   /** Whether the listener requires client certificates, although callers at this address have presented none. */
   readonly lacksCertificate?: boolean
   /**
-   * Maps the advertised addresses of the brokers in this process to their listen addresses. An advertised address may be reachable only
-   * from outside, as with a container's mapped port.
+   * Maps the advertised addresses of the brokers in this process to their listen addresses. An advertised address may
+   * be reachable only from outside, as with a container's mapped port.
    */
   readonly shortcuts: readonly { readonly advertised: string; readonly host: string; readonly port: number }[]
 }
@@ -122,13 +140,18 @@ export interface ServiceRequest {
 /** A caller on whose behalf a client connects, so that the brokers see the caller's address and certificate. */
 export interface ForwardedCaller {
   readonly address: string
-  /** The principal of the caller's certificate, for example `User:CN=ann`. Null if the caller authenticates with SASL, or not at all. */
+  /**
+   * The principal of the caller's certificate, for example `User:CN=ann`. Null if the caller authenticates with SASL,
+   * or not at all.
+   */
   readonly principal: string | null
   /** The address and the principal, signed by the broker that hosts the service. */
   readonly signed: Uint8Array
 }
 
-/** The bytes that brokers have received and sent since they started. The Kafka protocol does not expose these counts. */
+/**
+ * The bytes that brokers have received and sent since they started. The Kafka protocol does not expose these counts.
+ */
 export interface Traffic {
   /** The number of brokers included in the totals. */
   readonly brokers: number

@@ -1,4 +1,7 @@
-/** The settings of one service, keyed by name without the service's prefix. For example, `read.only` stands for `console.read.only`. */
+/**
+ * The settings of one service, keyed by name without the service's prefix. For example, `read.only` stands for
+ * `console.read.only`.
+ */
 export class ServiceSettings {
   readonly #service: string
   readonly #values: ReadonlyMap<string, string>

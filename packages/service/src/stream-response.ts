@@ -1,11 +1,14 @@
 /** A streamed response. The next chunk is computed when the caller has read the previous one. */
 
-/** Marks a response as a stream, as hono's `streamSSE` and `streamText` do. The runtime buffers every other body, and sends its length. */
+/**
+ * Marks a response as a stream, as hono's `streamSSE` and `streamText` do. The runtime buffers every other body, and
+ * sends its length.
+ */
 const CHUNKED = { 'transfer-encoding': 'chunked' }
 
 /**
- * Waits for the first chunk, so that an error before that chunk can still set the HTTP status. `parts` is closed when the caller
- * disconnects.
+ * Waits for the first chunk, so that an error before that chunk can still set the HTTP status. `parts` is closed when
+ * the caller disconnects.
  */
 export async function streamResponse(parts: AsyncIterable<string>, contentType: string): Promise<Response> {
   const iterator = parts[Symbol.asyncIterator]()

@@ -1,6 +1,6 @@
 /**
- * A response whose whole body is known in advance. The runtime uses the text directly, which is much cheaper than passing it through a web
- * stream.
+ * A response whose whole body is known in advance. The runtime uses the text directly, which is much cheaper than
+ * passing it through a web stream.
  */
 export class TextResponse extends Response {
   /** The text of the response. The inherited `body` is null. */

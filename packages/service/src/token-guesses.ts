@@ -1,6 +1,7 @@
 /**
- * Rate-limits attempts to guess the token of a service, and logs the source address. The response to an invalid token is delayed, and each
- * address may have only a few such responses pending. Callers with the valid token are unaffected, unless an attacker shares their address.
+ * Rate-limits attempts to guess the token of a service, and logs the source address. The response to an invalid token
+ * is delayed, and each address may have only a few such responses pending. Callers with the valid token are unaffected,
+ * unless an attacker shares their address.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
@@ -25,7 +26,9 @@ export class TokenGuesses {
     this.#options = options
   }
 
-  /** Whether this address has reached the limit of failed attempts. If so, tokens from this address must not be checked. */
+  /**
+   * Whether this address has reached the limit of failed attempts. If so, tokens from this address must not be checked.
+   */
   areTooMany(address: string): boolean {
     return (this.#waiting.get(blockOf(address)) ?? 0) >= GUESSES_MAX
   }

@@ -9,8 +9,9 @@ const TIMEOUT_MS = 1_000
 const VERSION_MIN = 8
 
 /**
- * Rejects with ProtocolError if the brokers deny the operation. Resolves with the topic's id, with null if the topic does not exist, or
- * with undefined if no broker has answered in time. The request then continues, because the partition's leader authorizes it anyway.
+ * Rejects with ProtocolError if the brokers deny the operation. Resolves with the topic's id, with null if the topic
+ * does not exist, or with undefined if no broker has answered in time. The request then continues, because the
+ * partition's leader authorizes it anyway.
  */
 export async function authorizeTopic(
   client: Client,

@@ -1,7 +1,7 @@
 /**
- * Adapts the responses of a service to web applications, if its policy has `isForWebApps`: CORS for the origins that the operator has
- * allowed, and errors in a form that makes an EventSource reconnect. The host applies this adapter to every response, including its own
- * errors.
+ * Adapts the responses of a service to web applications, if its policy has `isForWebApps`: CORS for the origins that
+ * the operator has allowed, and errors in a form that makes an EventSource reconnect. The host applies this adapter to
+ * every response, including its own errors.
  */
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import { HttpError } from './http-error.ts'
@@ -35,7 +35,10 @@ export function failureEvent(json: string): string {
   return `event: failure\ndata: ${json.trim()}\n\n`
 }
 
-/** Adds CORS handling to a response, and never rejects. `respond` is not called for a preflight request, which has no credentials. */
+/**
+ * Adds CORS handling to a response, and never rejects. `respond` is not called for a preflight request, which has no
+ * credentials.
+ */
 export async function respondToWebApp(
   { method, headers }: Pick<HttpRequest, 'method' | 'headers'>,
   { origins, respond }: { readonly origins: readonly string[]; readonly respond: () => Promise<HttpResponse> },
@@ -67,8 +70,8 @@ function corsHeaders(origin: string): Record<string, string> {
 }
 
 /**
- * Converts a transient error into an event stream that ends immediately. An EventSource stops permanently after any status except 200, but
- * reconnects when a stream ends.
+ * Converts a transient error into an event stream that ends immediately. An EventSource stops permanently after any
+ * status except 200, but reconnects when a stream ends.
  */
 function reconnecting(response: HttpResponse): HttpResponse {
   const { status, body } = response

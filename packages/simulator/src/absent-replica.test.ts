@@ -1,4 +1,7 @@
-/** Tests replicas of compacted partitions that miss tombstones during an outage that is shorter or longer than the tombstone retention. */
+/**
+ * Tests replicas of compacted partitions that miss tombstones during an outage that is shorter or longer than the
+ * tombstone retention.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'

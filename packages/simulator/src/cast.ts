@@ -1,6 +1,6 @@
 /**
- * Chooses the cluster and the workloads of a run. Each run has only a few workloads: an omitted workload costs no time and cannot mask a
- * bug that another workload would expose (swarm testing: Groce et al., ISSTA 2012). Pure.
+ * Chooses the cluster and the workloads of a run. Each run has only a few workloads: an omitted workload costs no time
+ * and cannot mask a bug that another workload would expose (swarm testing: Groce et al., ISSTA 2012). Pure.
  */
 import type { JournalLimits } from '@ottla/storage/journal'
 import { LOADS, type LoadName } from './loads.ts'
@@ -15,21 +15,27 @@ export interface Repertoire {
   readonly loadCounts: readonly number[]
   /** The number of brokers. Default: 3, sometimes 4. */
   readonly brokers?: 1 | 4
-  /** Whether the journal is always enabled. By default, only some brokers enable it, and only in some of their incarnations. */
+  /**
+   * Whether the journal is always enabled. By default, only some brokers enable it, and only in some of their
+   * incarnations.
+   */
   readonly hasJournal?: true
 }
 
 export interface Cast {
   readonly brokers: number
   readonly loads: ReadonlySet<LoadName>
-  /** The value of `min.insync.replicas`. With Kafka's default of 1, the loss of a disk can lose acknowledged records. */
+  /**
+   * The value of `min.insync.replicas`. With Kafka's default of 1, the loss of a disk can lose acknowledged records.
+   */
   readonly minInSyncReplicas: 1 | 2
   /** Whether the run must tolerate the loss of one broker's data. */
   readonly losesDisks: boolean
   /** The id of the broker in a remote region, or null if there is none. */
   readonly farBroker: number | null
   /**
-   * Whether the partitions that transactions write to have one replica each, so that one partition can be offline while others are online.
+   * Whether the partitions that transactions write to have one replica each, so that one partition can be offline while
+   * others are online.
    */
   readonly hasLonePartitions: boolean
   /** Whether one broker initially leads all partitions, as after a rolling restart. */
@@ -71,12 +77,15 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   const minInSyncReplicas = brokers === 1 ? 1 : trial.pick('min-isr-1', [2, 2, 1])
   const hasLonePartitions =
     (loads.has('transactions') || loads.has('transaction-stream')) && trial.has('lone-partitions', LONE_ONE_IN)
-  // Always pair the busy workload with a remote broker, whose fetch interval is longer than the interval between writes.
+  // Always pair the busy workload with a remote broker, whose fetch interval is longer than the interval between
+  // writes.
   const hasFarBroker = brokers > 1 && trial.has('far-broker', loads.has('busy') ? 1 : FAR_ONE_IN)
-  // With write.caching, a power failure can lose records too, so disk loss is disabled to protect the last intact replica.
+  // With write.caching, a power failure can lose records too, so disk loss is disabled to protect the last intact
+  // replica.
   const needsAllDisks = [...loads].some((name) => LOADS[name].needsAllDisks)
   const losesDisks = minInSyncReplicas > 1 && !hasLonePartitions && !needsAllDisks
-  // If no replica can lose acknowledged records, an election after the unclean recovery timeout must not lose records either.
+  // If no replica can lose acknowledged records, an election after the unclean recovery timeout must not lose records
+  // either.
   const hasShortRecovery = !losesDisks && !needsAllDisks && trial.has('short-unclean-recovery', 2)
   return {
     brokers,

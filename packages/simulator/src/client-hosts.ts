@@ -1,4 +1,7 @@
-/** The client applications of a simulated cluster. Each runs on its own host with its own clock, and can be killed like a broker. */
+/**
+ * The client applications of a simulated cluster. Each runs on its own host with its own clock, and can be killed like
+ * a broker.
+ */
 
 import { seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -38,9 +41,9 @@ export class ClientHosts {
   }
 
   /**
-   * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. With
-   * `isSteady`, no faults are injected into the client. With `brokerId`, it bootstraps from that broker only, and with `address`, from
-   * that address.
+   * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host
+   * `client-1`. With `isSteady`, no faults are injected into the client. With `brokerId`, it bootstraps from that
+   * broker only, and with `address`, from that address.
    */
   open(options: { signal?: AbortSignal; isSteady?: boolean; brokerId?: number; address?: string } = {}): {
     readonly host: string

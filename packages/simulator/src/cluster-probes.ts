@@ -1,6 +1,6 @@
 /**
- * The simulator's implementation of the brokers' probes (packages/base/src/probes/). It counts states and pairs of states, and decides
- * which rare branches and constants a run uses.
+ * The simulator's implementation of the brokers' probes (packages/base/src/probes/). It counts states and pairs of
+ * states, and decides which rare branches and constants a run uses.
  */
 import type { Random } from '@ottla/base'
 import type { BranchName, KnobName, Probes, ProbeTable, StateName } from '@ottla/base/probes'
@@ -15,11 +15,14 @@ export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, 
 const PAIR_MS = 250
 /** Each rare branch is enabled in one in this many runs. */
 const BRANCH_ONE_IN = 3
-/** The limits and budgets are lowered in one in this many runs, so that most runs batch and pipeline as production does. */
+/**
+ * The limits and budgets are lowered in one in this many runs, so that most runs batch and pipeline as production does.
+ */
 const LOW_LIMITS_ONE_IN = 3
 /**
- * The simulated network has no send buffer, so a response gets one piece through in each network delay. With smaller pieces than these, a
- * follower cannot keep up with the 500 KB/s of the stopped readers' topic, nor a far follower with a busy producer.
+ * The simulated network has no send buffer, so a response gets one piece through in each network delay. With smaller
+ * pieces than these, a follower cannot keep up with the 500 KB/s of the stopped readers' topic, nor a far follower with
+ * a busy producer.
  */
 const LARGE_PIECE_BYTES = [30_000, 70_000]
 const LARGE_PIECE_FEATURES = ['load:stopped-readers', 'far-broker']
@@ -27,9 +30,15 @@ const LARGE_PIECE_FEATURES = ['load:stopped-readers', 'far-broker']
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
 export class ClusterProbes {
-  /** Whether rare branches may be taken. This is true only during fault injection, so that the cluster can quiesce afterwards. */
+  /**
+   * Whether rare branches may be taken. This is true only during fault injection, so that the cluster can quiesce
+   * afterwards.
+   */
   isBuggifying = false
-  /** Called when a broker reaches a probed state. The call happens inside the broker's code, so the callback must only schedule work. */
+  /**
+   * Called when a broker reaches a probed state. The call happens inside the broker's code, so the callback must only
+   * schedule work.
+   */
   onReached: ((state: StateName, brokerId: number) => void) | null = null
   readonly #trial: Trial
   readonly #clock: Clock
@@ -42,8 +51,8 @@ export class ClusterProbes {
   }
 
   /**
-   * Returns the probes for one broker process. Probe calls are ignored after the process is killed, because its promise callbacks still
-   * run.
+   * Returns the probes for one broker process. Probe calls are ignored after the process is killed, because its promise
+   * callbacks still run.
    */
   of(brokerId: number, isAlive: () => boolean): Probes {
     const reachedMs = new Map<StateName, number>()

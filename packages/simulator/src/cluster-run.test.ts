@@ -17,7 +17,9 @@ test('the checkers detect followers that acknowledge records they have not synce
   await assertFinds(/lost|moved|not in sync/, { ...REPLICATION, topicConfigs })
 })
 
-/** Runs seeds until one has the anomaly. Others may come first: a lost directory can also keep its partition offline. */
+/**
+ * Runs seeds until one has the anomaly. Others may come first: a lost directory can also keep its partition offline.
+ */
 async function assertFinds(anomaly: RegExp, options: ClusterRunOptions): Promise<void> {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const anomalies = await clusterRun(new Trial({ seed, faultsMs: 2_000 }), options)

@@ -1,6 +1,6 @@
 /**
- * One simulation of a cluster. A few workloads run with faults, and then without faults until the cluster quiesces. Then the brokers stop,
- * and the checkers compare the on-disk logs with what the clients observed.
+ * One simulation of a cluster. A few workloads run with faults, and then without faults until the cluster quiesces.
+ * Then the brokers stop, and the checkers compare the on-disk logs with what the clients observed.
  */
 
 import { createTopics } from '@ottla/client/admin'
@@ -52,7 +52,10 @@ export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions
 
 /** The time allowed for coordinators to resend the last markers and to persist the completion of their transactions. */
 const STORED_MS = 2_500
-/** The deadline for quiescence. It leaves ample time for sessions to expire, producers to time out and followers to catch up. */
+/**
+ * The deadline for quiescence. It leaves ample time for sessions to expire, producers to time out and followers to
+ * catch up.
+ */
 const REST_MS_MAX = 60_000
 const STEP_MS = 20
 /** The time allowed for stopped brokers to start serving again after fault injection ends. */
@@ -60,7 +63,10 @@ const RESTART_MS_MAX = 8_000
 /** The longest pause between two bursts of a producer. */
 const PAUSES_MS_MAX = [400, 200, 100] as const
 const FETCH_WAITS_MS = [2_000, 500, 5_000] as const
-/** The maximum pause between faults in a single-broker cluster. It is short because such a broker restarts within milliseconds. */
+/**
+ * The maximum pause between faults in a single-broker cluster. It is short because such a broker restarts within
+ * milliseconds.
+ */
 const ALONE_FAULT_PAUSE_MS_MAX = 300
 
 /** Runs one simulation and returns the anomalies that the checkers found. */
@@ -178,7 +184,8 @@ class ClusterRun {
     if (this.#watch.anomalies.length > 0) return
     faults.heal()
     for (const workload of this.#workloads) workload.calmDown()
-    // Producers keep writing during the recovery. This exposes a follower that can rejoin the ISR only while the partition is idle.
+    // Producers keep writing during the recovery. This exposes a follower that can rejoin the ISR only while the
+    // partition is idle.
     const recoveredMs = time.monotonicMs() + RECOVERY_MS_MAX + RESTART_MS_MAX
     do await this.#step()
     while (!this.#watch.isWhole && time.monotonicMs() < recoveredMs)
@@ -200,8 +207,8 @@ class ClusterRun {
     const isWaiting = (): boolean => this.#unrest() !== null && time.monotonicMs() < endMs
     do {
       while (isWaiting()) await this.#step()
-      // Let the coordinators persist the completion of the last transactions. Otherwise the next coordinator would write the markers
-      // again.
+      // Let the coordinators persist the completion of the last transactions. Otherwise the next coordinator would
+      // write the markers again.
       await time.run(STORED_MS)
     } while (isWaiting())
     const unrest = this.#unrest()

@@ -1,4 +1,6 @@
-/** The scenarios based on cluster-run.ts. Each covers one area of the product with the relevant workloads and faults. */
+/**
+ * The scenarios based on cluster-run.ts. Each covers one area of the product with the relevant workloads and faults.
+ */
 import { CORE_PROBES } from '@ottla/base/testing/internals.ts'
 import { EVENTS } from './checkers/events.ts'
 import { type ClusterRunOptions, clusterRun } from './cluster-run.ts'

@@ -17,7 +17,9 @@ interface Fixture extends AsyncDisposable {
   contents(): Promise<string[]>
 }
 
-/** Starts three brokers and creates a topic with one partition, which is replicated to all of them and led by broker 1. */
+/**
+ * Starts three brokers and creates a topic with one partition, which is replicated to all of them and led by broker 1.
+ */
 async function fixture(options: { seed: string; configs?: { [key: string]: string } }): Promise<Fixture> {
   const cluster = await SimulatedCluster.start({ seed: options.seed })
   const client = await cluster.client()

@@ -1,7 +1,7 @@
 /**
- * A whole cluster in one process, driven by one seed. The brokers run the production code. Each broker has its own machine with a disk and
- * a clock, and all share one network and one metadata store. Machines can crash, restart and be partitioned. The code of a killed process
- * has no further effect.
+ * A whole cluster in one process, driven by one seed. The brokers run the production code. Each broker has its own
+ * machine with a disk and a clock, and all share one network and one metadata store. Machines can crash, restart and be
+ * partitioned. The code of a killed process has no further effect.
  */
 
 import { assert, seededRandom } from '@ottla/base'
@@ -56,11 +56,15 @@ export interface ClusterOptions {
   readonly hasSendfile?: boolean
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
-  /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect the missing fsyncs. */
+  /**
+   * Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect the missing fsyncs.
+   */
   readonly lie?: IgnoredSync
   /** The initial version of all brokers. Default: the current version. */
   readonly version?: Version
-  /** Whether brokers doubt a clock that jumps, as in production. Default: false, so that `time.jumpWall` lets time pass. */
+  /**
+   * Whether brokers doubt a clock that jumps, as in production. Default: false, so that `time.jumpWall` lets time pass.
+   */
   readonly checksClocks?: boolean
   /** The baseline latencies. Default: no latency. */
   readonly pace?: Pace
@@ -213,7 +217,9 @@ export class SimulatedCluster implements AsyncDisposable {
     await this.time.until(this.launchBroker(id))
   }
 
-  /** Resolves when the broker is serving, and rejects if it cannot start. Never settles if the process is killed first. */
+  /**
+   * Resolves when the broker is serving, and rejects if it cannot start. Never settles if the process is killed first.
+   */
   async launchBroker(id: number): Promise<void> {
     const machine = this.#machineOf(id)
     assert(machine.incarnation === null, `Broker ${id} must not be running`)
@@ -356,8 +362,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Schedules a power failure at the nth disk operation from now. That operation may or may not take effect. `lost` is called when the
-   * machine can be restarted.
+   * Schedules a power failure at the nth disk operation from now. That operation may or may not take effect. `lost` is
+   * called when the machine can be restarted.
    */
   losePowerAt(id: number, operation: number, lost: () => void): void {
     const machine = this.#machineOf(id)
@@ -437,8 +443,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Fills the broker's disk except for `spareBytes`, as another process might. Returns a function that frees the space, or null if the disk
-   * is already full.
+   * Fills the broker's disk except for `spareBytes`, as another process might. Returns a function that frees the space,
+   * or null if the disk is already full.
    */
   fillDisk(id: number, spareBytes = 0): (() => void) | null {
     const disk = this.disk(id)
@@ -471,7 +477,10 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#overrides.set(id, overrides)
   }
 
-  /** Reverses `log.dirs` of a stopped broker. The store of a standalone broker stays in the directory in which it was created. */
+  /**
+   * Reverses `log.dirs` of a stopped broker. The store of a standalone broker stays in the directory in which it was
+   * created.
+   */
   reverseDirectories(id: number): void {
     const machine = this.#still(id)
     if (this.ids.length === 1) machine.disk.replaceFile(STORE_FILE, Buffer.alloc(0))
@@ -487,8 +496,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Moves the id and the address of a serving broker to a new, empty machine. The old process keeps running, but can reach only its disk
-   * and the object store. Returns a function that kills the old process.
+   * Moves the id and the address of a serving broker to a new, empty machine. The old process keeps running, but can
+   * reach only its disk and the object store. Returns a function that kills the old process.
    */
   replaceMachine(id: number): () => void {
     const machine = this.#machineOf(id)
@@ -506,8 +515,9 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Takes a snapshot of the metadata store, and returns the function that restores it. By default the restore works like
-   * `etcdutl snapshot restore --bump-revision --mark-compacted`. A leased key returns only if its lease is still in use.
+   * Takes a snapshot of the metadata store, and returns the function that restores it. By default the restore works
+   * like `etcdutl snapshot restore --bump-revision --mark-compacted`. A leased key returns only if its lease is still
+   * in use.
    */
   snapshotMetadata(): (options?: { isBumped: boolean }) => void {
     const content = this.#content
@@ -541,8 +551,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Clones the cluster onto a separate network, with a snapshot of all disks and of the metadata, and with the same object store. The
-   * clone's brokers are not started.
+   * Clones the cluster onto a separate network, with a snapshot of all disks and of the metadata, and with the same
+   * object store. The clone's brokers are not started.
    */
   copy(name: string): SimulatedCluster {
     const seed = `${name} of ${this.#options.seed}`
@@ -555,7 +565,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Starts a snapshot of one broker's disk on another host of this network, with the cluster's object store and an empty metadata store.
+   * Starts a snapshot of one broker's disk on another host of this network, with the cluster's object store and an
+   * empty metadata store.
    */
   launchClone(id: number): { readonly address: string; readonly logger: MemoryLogger; readonly kill: () => void } {
     const machine = this.#copyMachine(id, { seed: `clone of ${this.#options.seed}`, host: CLONE_HOST })
@@ -585,14 +596,18 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#deaths.push({ id, power: true })
   }
 
-  /** Flips one bit in a file of a stopped broker. Returns a function that reverts the flip unless the data has been overwritten. */
+  /**
+   * Flips one bit in a file of a stopped broker. Returns a function that reverts the flip unless the data has been
+   * overwritten.
+   */
   flipBit(id: number, path: string, bit: number): () => void {
     const machine = this.#still(id)
     const { disk } = machine
     machine.flipBit(path, bit)
     machine.damaged()
     this.#deaths.push({ id, power: true })
-    // Compare only the bytes just before the bit, because another bit of the file may have been flipped or restored in the meantime.
+    // Compare only the bytes just before the bit, because another bit of the file may have been flipped or restored in
+    // the meantime.
     const around = (): Buffer => disk.readFile(path).subarray(Math.max(0, (bit >> 3) - 64), (bit >> 3) + 1)
     const damaged = around()
     return () => {

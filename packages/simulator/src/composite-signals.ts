@@ -1,7 +1,7 @@
 /**
- * Replaces `AbortSignal.any` in a process that kills many brokers. Node keeps a composite signal with listeners in memory
- * until it aborts. The signals of a killed broker never abort, so each run would leak about 5 MB. In this implementation, only the
- * source signals refer to the composite signal.
+ * Replaces `AbortSignal.any` in a process that kills many brokers. Node keeps a composite signal with listeners in
+ * memory until it aborts. The signals of a killed broker never abort, so each run would leak about 5 MB. In this
+ * implementation, only the source signals refer to the composite signal.
  */
 export function letCompositeSignalsGo(): void {
   AbortSignal.any = (signals) => {

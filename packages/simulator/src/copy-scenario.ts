@@ -1,7 +1,7 @@
 /**
- * A new replica copies a compacted partition with transactions and tombstones. Replication is interrupted at a random offset for longer
- * than the leader retains tombstones, while keys are updated and deleted and the other replicas restart. Finally, all replicas must have
- * the same keys and no open transaction.
+ * A new replica copies a compacted partition with transactions and tombstones. Replication is interrupted at a random
+ * offset for longer than the leader retains tombstones, while keys are updated and deleted and the other replicas
+ * restart. Finally, all replicas must have the same keys and no open transaction.
  */
 import type { Random } from '@ottla/base'
 import { DAY_MS } from '@ottla/base/time'
@@ -165,7 +165,9 @@ class CopyRun {
     else this.#values.set(key, value)
   }
 
-  /** Triggers compactions by producing records, each of which rolls a segment and makes the log eligible for cleaning. */
+  /**
+   * Triggers compactions by producing records, each of which rolls a segment and makes the log eligible for cleaning.
+   */
   async #compact(times: number): Promise<void> {
     const { time } = this.#cluster
     for (let count = 0; count < times; count++) {

@@ -1,4 +1,7 @@
-/** Compares the on-disk logs with the acknowledgements and records that clients received. Runs after all brokers have stopped. */
+/**
+ * Compares the on-disk logs with the acknowledgements and records that clients received. Runs after all brokers have
+ * stopped.
+ */
 import { type CommittedLog, committedIn } from './checkers/committed-records.ts'
 import { checkCompacted, type Known } from './checkers/compacted.ts'
 import { checkConsumed, checkProduced, checkSeen, checkWritten } from './checkers/history.ts'
@@ -38,8 +41,8 @@ export function finalChecks(cluster: SimulatedCluster, observed: Observed): stri
     ...[...TRANSACTED_PARTITIONS, ...STREAMED_PARTITIONS, ...COPIED_PARTITIONS, REMAINS_PARTITION].flatMap(
       (topicPartition) => differences(cluster, topicPartition),
     ),
-    // Allow different log end offsets, because the last broker to shut down may still append batches from requests that the client
-    // abandoned.
+    // Allow different log end offsets, because the last broker to shut down may still append batches from requests that
+    // the client abandoned.
     ...differences(cluster, PIPELINED_PARTITION, { mayEndEarlier: true }),
     ...cachedLog(cluster, observed),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, observed), ...directories(cluster)] : []),

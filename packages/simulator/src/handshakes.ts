@@ -1,4 +1,7 @@
-/** The simulated network has no TLS. This stands in for its handshakes: on a busy broker, a new connection is not read until its step. */
+/**
+ * The simulated network has no TLS. This stands in for its handshakes: on a busy broker, a new connection is not read
+ * until its step.
+ */
 import type { Connection, ListenOptions } from '@ottla/base/network'
 import type { Scheduler } from '@ottla/base/time'
 

@@ -41,7 +41,9 @@ class Fixture implements AsyncDisposable {
     return this.cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
   }
 
-  /** Adds latency between all brokers. Call it again after a restart, because a process exit resets its network links. */
+  /**
+   * Adds latency between all brokers. Call it again after a restart, because a process exit resets its network links.
+   */
   slow(): void {
     const { ids, network } = this.cluster
     for (const id of ids) {

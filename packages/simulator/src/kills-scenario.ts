@@ -1,7 +1,7 @@
 /**
- * A broker is killed during its fsyncs, restarts, acknowledges more records, and then loses power. The killed process leaves files and
- * directory entries that the next one can read, but that are not durable. Only the power failure shows whether that process has fsynced them.
- * Each partition has one replica, so that no other can hide a loss.
+ * A broker is killed during its fsyncs, restarts, acknowledges more records, and then loses power. The killed process
+ * leaves files and directory entries that the next one can read, but that are not durable. Only the power failure shows
+ * whether that process has fsynced them. Each partition has one replica, so that no other can hide a loss.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getOrInsert } from '@ottla/base'

@@ -78,7 +78,10 @@ class Transfer implements AsyncDisposable {
     return time.monotonicMs() - startMs
   }
 
-  /** Starts a producer that pipelines its requests to the first leader, until a batch is rejected or the connection ends. */
+  /**
+   * Starts a producer that pipelines its requests to the first leader, until a batch is rejected or the connection
+   * ends.
+   */
   produce(acks: -1 | 0 | 1, { intervalMs = SEND_INTERVAL_MS } = {}): void {
     this.#loads.push(this.#produce(acks, intervalMs))
   }

@@ -1,6 +1,6 @@
 /**
- * The workloads available to a cluster run, with their requirements and start functions. docs/internals/fault-testing.md lists the
- * invariants.
+ * The workloads available to a cluster run, with their requirements and start functions.
+ * docs/internals/fault-testing.md lists the invariants.
  */
 
 import type { MemoryDisk } from '@ottla/base/disk'
@@ -109,8 +109,8 @@ export interface Load {
   /** The workloads that this one depends on, directly or transitively. They must precede it in the table. */
   readonly needs?: readonly LoadName[]
   /**
-   * The fault kinds that are most relevant to this workload. Half of the runs that include the workload prefer these kinds to the
-   * scenario's faults.
+   * The fault kinds that are most relevant to this workload. Half of the runs that include the workload prefer these
+   * kinds to the scenario's faults.
    */
   readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
@@ -127,7 +127,10 @@ const BUSY_MS = 12
 /** The time allowed for retention to delete a few segments one by one, even with slow fsyncs. */
 const DELETION_MS_MAX = 2_500
 const COPIED_RECORDS = 5
-/** The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches through elections during a run. */
+/**
+ * The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches through elections during a
+ * run.
+ */
 const COPIED_EPOCH_MAX = 200
 /** The number of keys in the compacted topic. */
 const KEYS = 5
@@ -328,7 +331,9 @@ function readCommitted({ trial, traffic, second }: Stage, topicPartitions: reado
     traffic.read(second, { name: 'near committed reader', topicPartitions, isolation, rack: RACKS[2] })
 }
 
-/** Starts the readers of the output partitions, and returns the options shared by all consume-transform-produce groups. */
+/**
+ * Starts the readers of the output partitions, and returns the options shared by all consume-transform-produce groups.
+ */
 function copying(stage: Stage, copies: readonly TopicPartition[]) {
   readCommitted(stage, copies)
   const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)
@@ -392,8 +397,8 @@ interface CopiedRecord {
 }
 
 /**
- * Imports logs from another cluster into stopped brokers, like an operator who copies partition directories from Apache Kafka. Replaces the
- * files of an empty replica.
+ * Imports logs from another cluster into stopped brokers, like an operator who copies partition directories from Apache
+ * Kafka. Replaces the files of an empty replica.
  */
 export function copyIn(disk: MemoryDisk, topicPartition: TopicPartition, records: readonly CopiedRecord[]): void {
   const directory = partitionDirectory(disk, topicPartition)!

@@ -1,4 +1,6 @@
-/** Wraps the model-based crash test of a broker's logs (packages/broker/src/testing/log-crash/) as a fuzzer scenario. */
+/**
+ * Wraps the model-based crash test of a broker's logs (packages/broker/src/testing/log-crash/) as a fuzzer scenario.
+ */
 import { EVENTS } from '@ottla/broker/testing/log-crash/events.ts'
 import { runSeed } from '@ottla/broker/testing/log-crash/seed-run.ts'
 import type { Scenario } from './search/scenario.ts'

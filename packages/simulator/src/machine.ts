@@ -38,7 +38,10 @@ const TAIL_BYTES_MAX = 4 * 1024 * 1024
 /** The allowed excess over the cache limit, which covers the newest chunk and data that is not written to disk yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
 
-/** The Ottla version that a broker runs. `previous` supports one metadata level less than `current`; a number is the highest level. */
+/**
+ * The Ottla version that a broker runs. `previous` supports one metadata level less than `current`; a number is the
+ * highest level.
+ */
 export type Version = 'previous' | 'current' | number
 
 export function featuresOf(version: Version): readonly SupportedFeature[] {
@@ -49,7 +52,10 @@ export function featuresOf(version: Version): readonly SupportedFeature[] {
   })
 }
 
-/** The state of the second log directory. `replaced` means that the disk is unmounted and the broker writes to the empty mount point. */
+/**
+ * The state of the second log directory. `replaced` means that the disk is unmounted and the broker writes to the empty
+ * mount point.
+ */
 export type SecondDirectory = 'none' | 'there' | 'away' | 'replaced'
 
 /** One incarnation of the broker process. The process's code has no effect after the incarnation ends. */
@@ -248,7 +254,9 @@ export class Machine {
     this.#lostAfter = this.incarnations
   }
 
-  /** Whether the cluster is aware of any data loss on this machine, that is, the broker has served since the last loss. */
+  /**
+   * Whether the cluster is aware of any data loss on this machine, that is, the broker has served since the last loss.
+   */
   get isWhole(): boolean {
     return this.lastServing > this.#lostAfter && ['none', 'there'].includes(this.secondDirectory)
   }
@@ -261,7 +269,8 @@ export class Machine {
   }
 
   /**
-   * Whether a backup exists and is stale. It becomes stale only when a later incarnation has served requests, not when it merely starts.
+   * Whether a backup exists and is stale. It becomes stale only when a later incarnation has served requests, not when
+   * it merely starts.
    */
   get hasOldCopy(): boolean {
     return this.#earlier !== null && this.#earlier.incarnation < this.lastServing
@@ -279,7 +288,10 @@ export class Machine {
     return this.logDirectories.includes(SECOND_DIRECTORY) ? 'replaced' : 'away'
   }
 
-  /** Unmounts the disk of the second log directory. `log.dirs` either still lists the directory, which is then empty, or omits it. */
+  /**
+   * Unmounts the disk of the second log directory. `log.dirs` either still lists the directory, which is then empty, or
+   * omits it.
+   */
   takeDirectory({ isNamed }: { isNamed: boolean }): void {
     this.disk.rename(SECOND_DIRECTORY, UNMOUNTED)
     this.disk.syncAll()
@@ -318,8 +330,8 @@ export class Machine {
 }
 
 /**
- * One process's view of the object store. After the process ends, no call settles, so its code makes no further progress. Requests already
- * sent may still take effect.
+ * One process's view of the object store. After the process ends, no call settles, so its code makes no further
+ * progress. Requests already sent may still take effect.
  */
 class ProcessObjects implements ObjectStore {
   readonly #store: ObjectStore

@@ -1,4 +1,7 @@
-/** `npm run fuzz`. Exits with 1 if a run fails or a bug named by `--plant` or `--known` is not found, and with 2 for invalid arguments. */
+/**
+ * `npm run fuzz`. Exits with 1 if a run fails or a bug named by `--plant` or `--known` is not found, and with 2 for
+ * invalid arguments.
+ */
 // biome-ignore-all lint/style/noRestrictedGlobals: The search for seeds runs outside the simulation.
 // biome-ignore-all lint/style/noRestrictedImports: The search for seeds runs outside the simulation.
 import { availableParallelism } from 'node:os'
@@ -14,7 +17,10 @@ import { modelFiles } from './search/model-files.ts'
 import { SCENARIOS } from './search/scenarios.ts'
 import { Worker } from './search/worker.ts'
 
-/** The maximum first seed. It leaves headroom below fast-check's 32-bit limit, because a search increments the seed for each run. */
+/**
+ * The maximum first seed. It leaves headroom below fast-check's 32-bit limit, because a search increments the seed for
+ * each run.
+ */
 const FIRST_SEED_MAX = 2 ** 30
 /** The scenario that `--seed` runs by default. */
 const MIXED = 'mixed'

@@ -1,4 +1,6 @@
-/** Moves a leader's replica between log directories while producers without idempotence send each batch exactly once. */
+/**
+ * Moves a leader's replica between log directories while producers without idempotence send each batch exactly once.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchOf } from '@ottla/broker/testing/broker-fixture.ts'
@@ -88,7 +90,9 @@ class MovedLeader {
     await this.cluster.time.until(Promise.all(this.#loads))
   }
 
-  /** Checks that no producer has seen an error, and that the partition has each producer's records once and in order. */
+  /**
+   * Checks that no producer has seen an error, and that the partition has each producer's records once and in order.
+   */
   async assertExact(): Promise<void> {
     const { time } = this.cluster
     await this.stopProducers()

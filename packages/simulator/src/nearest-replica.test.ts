@@ -9,7 +9,10 @@ const TOPIC = 't'
 const SELECTOR = { 'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector' }
 const RACKS = ['a', 'b', 'c']
 
-/** Starts three brokers in three racks, a topic led by the first broker, and a consumer on its own host in the third broker's rack. */
+/**
+ * Starts three brokers in three racks, a topic led by the first broker, and a consumer on its own host in the third
+ * broker's rack.
+ */
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({
     seed,

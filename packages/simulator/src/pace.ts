@@ -1,6 +1,6 @@
 /**
- * The baseline latencies of a run, derived from its seed: network latency, fsync duration and event loop delay. Faults add further latency.
- * Pure.
+ * The baseline latencies of a run, derived from its seed: network latency, fsync duration and event loop delay. Faults
+ * add further latency. Pure.
  */
 import { seededRandom } from '@ottla/base'
 

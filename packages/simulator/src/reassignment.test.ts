@@ -44,7 +44,10 @@ class Fixture implements AsyncDisposable {
     })
   }
 
-  /** Starts four brokers, creates two partitions on the first three, and continuously produces to and consumes from both partitions. */
+  /**
+   * Starts four brokers, creates two partitions on the first three, and continuously produces to and consumes from both
+   * partitions.
+   */
   static async start(seed: string): Promise<Fixture> {
     const w = new Fixture(await SimulatedCluster.start({ seed, brokers: 4, settings: SETTINGS }), seed)
     const assignments = [
@@ -103,7 +106,8 @@ class Fixture implements AsyncDisposable {
   }
 
   /**
-   * Asserts that every acknowledged record is on all replicas exactly once and in order, was consumed, and is on no other broker's disk.
+   * Asserts that every acknowledged record is on all replicas exactly once and in order, was consumed, and is on no
+   * other broker's disk.
    */
   async check(): Promise<void> {
     await this.cluster.time.run(LOAD_MS)

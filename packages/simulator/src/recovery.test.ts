@@ -1,4 +1,7 @@
-/** Tests the cases of `ottla cluster recover` in which it refuses, or the operator chooses. `restore-scenario.ts` covers the usual ones. */
+/**
+ * Tests the cases of `ottla cluster recover` in which it refuses, or the operator chooses. `restore-scenario.ts` covers
+ * the usual ones.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

@@ -13,7 +13,8 @@ const IDS = [1, 2, 3]
 const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 
 /**
- * Starts three brokers with a topic replicated to all of them, and an admin client. Clients stay connected while the topic is recreated.
+ * Starts three brokers with a topic replicated to all of them, and an admin client. Clients stay connected while the
+ * topic is recreated.
  */
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })

@@ -1,4 +1,6 @@
-/** Decides when a cluster is quiescent: all brokers serve, every replica has all records, and readers have read them. */
+/**
+ * Decides when a cluster is quiescent: all brokers serve, every replica has all records, and readers have read them.
+ */
 import type { Partition } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'

@@ -1,7 +1,8 @@
 /**
- * The metadata store is restored from a snapshot, or replaced by an empty one, after topics, settings, partitions and replicas have changed.
- * The disks stay intact, and one producer keeps writing throughout. After `ottla cluster recover`, every acknowledged change and record must
- * exist, and no leader epoch or revision may be used again.
+ * The metadata store is restored from a snapshot, or replaced by an empty one, after topics, settings, partitions and
+ * replicas have changed. The disks stay intact, and one producer keeps writing throughout. After
+ * `ottla cluster recover`, every acknowledged change and record must exist, and no leader epoch or revision may be used
+ * again.
  */
 
 import type { Random } from '@ottla/base'
@@ -151,7 +152,9 @@ class RestoreRun {
     return this.#down !== null && trial.has('absent-broker') ? [this.#down] : []
   }
 
-  /** Starts the brokers at random times, and runs the command at a random time. The brokers that it gives up start last. */
+  /**
+   * Starts the brokers at random times, and runs the command at a random time. The brokers that it gives up start last.
+   */
   async #recover(without: readonly number[]): Promise<void> {
     const cluster = this.#cluster
     const { time } = this.#cluster
@@ -178,8 +181,8 @@ class RestoreRun {
     const summary = await time.until(recover(options).catch(String), { withinMs: 2 * WAIT_MS })
     this.#trial.log(`recover: ${JSON.stringify(summary)}`)
     if (summary === null) this.#anomalies.push('no hold: the cluster has continued with the restored metadata')
-    // A broker that was down since the snapshot cannot detect the restore. If it serves alone before the others start, the command stops,
-    // and the operator must give up its disk.
+    // A broker that was down since the snapshot cannot detect the restore. If it serves alone before the others start,
+    // the command stops, and the operator must give up its disk.
     this.#isForked = String(summary).endsWith(` or --without ${this.#down}`)
     if (this.#isForked) return
     if (typeof summary === 'string') this.#anomalies.push(`not recovered: ${summary}`)
@@ -202,7 +205,10 @@ class RestoreRun {
     }
   }
 
-  /** Runs a recovery that dies in the middle of a commit. Only some of that commit's writes are applied, as if it had been split. */
+  /**
+   * Runs a recovery that dies in the middle of a commit. Only some of that commit's writes are applied, as if it had
+   * been split.
+   */
   async #interrupted(options: RecoveryOptions): Promise<void> {
     const { store } = options
     let commitsLeft = this.#random.below(2)
@@ -264,7 +270,8 @@ class RestoreRun {
     this.#trial.log(`${MOVED} gets partition ${count - 1}`)
     await this.#accepted(createPartitions(this.#client, [{ name: MOVED, total: count }]))
     this.#topics.set(MOVED, count)
-    // Each broker stores the change before it reports the partition, and a producer asks only one broker before it rejects a record.
+    // Each broker stores the change before it reports the partition, and a producer asks only one broker before it
+    // rejects a record.
     await this.#cluster.time.run(500)
   }
 

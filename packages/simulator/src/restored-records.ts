@@ -1,6 +1,6 @@
 /**
- * Materializes the records of diskless topics in the logs of stopped brokers, so that the checkers can read them like ordinary records.
- * Resolves the references in each log, and prepends the records that exist only in tiered storage.
+ * Materializes the records of diskless topics in the logs of stopped brokers, so that the checkers can read them like
+ * ordinary records. Resolves the references in each log, and prepends the records that exist only in tiered storage.
  */
 import { assert } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
@@ -57,7 +57,10 @@ async function restoreLog(
     : [`lost: ${nameOf(topicPartition)} on ${id}: no object has the records at ${lost.join(', ')}`]
 }
 
-/** Returns the batches that the reference points to, or null if the object was deleted because the records are in tiered storage. */
+/**
+ * Returns the batches that the reference points to, or null if the object was deleted because the records are in tiered
+ * storage.
+ */
 async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<Buffer | null> {
   const { object, position, size } = locationOf(reference, 0)
   const content = await contentOf(cluster.objects, objectKey(cluster.image.clusterId, object))
@@ -97,7 +100,9 @@ async function contentOf(objects: ObjectStore, key: string): Promise<Buffer | nu
   }
 }
 
-/** Returns the base offset from the first segment's file name, because an empty log has no batch that could provide it. */
+/**
+ * Returns the base offset from the first segment's file name, because an empty log has no batch that could provide it.
+ */
 function firstOffset(disk: MemoryDisk, topicPartition: TopicPartition): number {
   const [name = '0'] = logNames(disk, topicPartition)
   return Number(name.replace(LOG_SUFFIX, ''))

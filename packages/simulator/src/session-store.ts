@@ -1,10 +1,10 @@
 /**
- * One process's view of the metadata store. Latency and outages affect all processes alike. Once the process has exited, its calls have
- * no effect.
+ * One process's view of the metadata store. Latency and outages affect all processes alike. Once the process has
+ * exited, its calls have no effect.
  *
- * Leases behave as in etcd (packages/metadata/src/store/leases/leases.ts). A lease that is not renewed expires locally first, and expires in
- * the store after its full TTL. While the store is down, leases expire in all processes, but their keys remain, because the store grants
- * each lease another TTL when it recovers.
+ * Leases behave as in etcd (packages/metadata/src/store/leases/leases.ts). A lease that is not renewed expires locally
+ * first, and expires in the store after its full TTL. While the store is down, leases expire in all processes, but
+ * their keys remain, because the store grants each lease another TTL when it recovers.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -56,7 +56,10 @@ export class StoreFaultState {
 
 /** How long a partitioned process waits for a response. */
 const REQUEST_TIMEOUT_MS = 500
-/** The fraction of the TTL after which a lease expires locally, because a process measures the TTL from before its last renewal. */
+/**
+ * The fraction of the TTL after which a lease expires locally, because a process measures the TTL from before its last
+ * renewal.
+ */
 const LOCAL_TTL_SHARE = 0.8
 
 interface HeldLease {
@@ -69,8 +72,8 @@ interface HeldLease {
 }
 
 /**
- * The reason why a process cannot reach the store: it is suspended (`still`) or partitioned (`cut`). A suspended process resumes its
- * requests later.
+ * The reason why a process cannot reach the store: it is suspended (`still`) or partitioned (`cut`). A suspended
+ * process resumes its requests later.
  */
 export type Absence = 'still' | 'cut'
 
@@ -119,7 +122,10 @@ export class SessionStore implements MetadataStore {
     if (this.#isRolledBack && !this.#isOver) throw new StoreRolledBack('The metadata store was rolled back')
   }
 
-  /** Called when the process dies. Its leases expire after their TTL, and a store that is not shared stops with the process. */
+  /**
+   * Called when the process dies. Its leases expire after their TTL, and a store that is not shared stops with the
+   * process.
+   */
   end(): void {
     this.#isOver = true
     this.#disposed.abort()
@@ -229,7 +235,10 @@ export class SessionStore implements MetadataStore {
     return !this.#isOver && this.#absent === null && !this.#faults.isDown
   }
 
-  /** Starts the expiry timers of leases that are no longer renewed, and stops the timers of leases that are renewed again. */
+  /**
+   * Starts the expiry timers of leases that are no longer renewed, and stops the timers of leases that are renewed
+   * again.
+   */
   readonly #updateExpiries = (): void => {
     const keep = (timer: Timer | null, isRunning: boolean, start: () => Timer): Timer | null => {
       if (!isRunning) timer?.cancel()

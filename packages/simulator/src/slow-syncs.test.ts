@@ -6,8 +6,8 @@ import { SimulatedCluster } from './cluster.ts'
 import { NO_PACE } from './pace.ts'
 
 /**
- * This value is deliberately not a multiple of 5 ms, which is the delay after which a follower that cannot extend its fetch sends a new
- * fetch request.
+ * This value is deliberately not a multiple of 5 ms, which is the delay after which a follower that cannot extend its
+ * fetch sends a new fetch request.
  */
 const SYNC_MS = 53
 

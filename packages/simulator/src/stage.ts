@@ -1,4 +1,6 @@
-/** The state that the workloads of a run share: the cluster, its clients, and the functions that observe and control it. */
+/**
+ * The state that the workloads of a run share: the cluster, its clients, and the functions that observe and control it.
+ */
 import type { Client } from '@ottla/client'
 import { savedRecords } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'

@@ -1,10 +1,12 @@
 /**
- * Counts the requests to the object store per hour, in simulated time, so that tasks with long periods are included. Three brokers with default
- * settings have one topic with three partitions of three replicas. Usage: `scripts/node26 packages/simulator/src/store-requests.ts`.
+ * Counts the requests to the object store per hour, in simulated time, so that tasks with long periods are included.
+ * Three brokers with default settings have one topic with three partitions of three replicas. Usage:
+ * `scripts/node26 packages/simulator/src/store-requests.ts`.
  *
- * The load models 1,000 records of 1 KB per second with fewer bytes: each partition gets small batches at a rate that gives the same
- * request count.
- * For the tiered topic, `segment.bytes` shrinks in proportion. A segment's upload is counted as the multipart upload of its full size.
+ * The load models 1,000 records of 1 KB per second with fewer bytes: each partition gets small batches at a rate that
+ * gives the same request count.
+ * For the tiered topic, `segment.bytes` shrinks in proportion. A segment's upload is counted as the multipart upload of
+ * its full size.
  */
 import type { ObjectStore } from '@ottla/base/objects'
 import { processStdio } from '@ottla/base/terminal'

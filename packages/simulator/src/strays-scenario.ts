@@ -1,6 +1,7 @@
 /**
- * Topics are deleted, recreated and moved while broker 3 is down. When it returns, it must end up with the directories of a broker that was
- * up. But if the metadata or its files were restored, or an election was unclean, its copies may be the only ones, and it must preserve them.
+ * Topics are deleted, recreated and moved while broker 3 is down. When it returns, it must end up with the directories
+ * of a broker that was up. But if the metadata or its files were restored, or an election was unclean, its copies may
+ * be the only ones, and it must preserve them.
  */
 
 import type { Random } from '@ottla/base'
@@ -66,7 +67,10 @@ class StraysRun {
     return this.#anomalies
   }
 
-  /** The metadata goes back to before broker 3 received its records, and the recovery gives up the brokers that know better. */
+  /**
+   * The metadata goes back to before broker 3 received its records, and the recovery gives up the brokers that know
+   * better.
+   */
   async #restore(): Promise<void> {
     const cluster = this.#cluster
     const { time } = cluster

@@ -100,7 +100,8 @@ test('a follower replicates at the follower throttle rate, within 10%, and is no
     entries: { 'follower.replication.throttled.rate': String(RATE) },
     topic: { 'follower.replication.throttled.replicas': '0:2,1:2,2:2' },
   })
-  // Allow a margin of one response, because the follower joins the ISR before its last response is fully charged to the quota.
+  // Allow a margin of one response, because the follower joins the ISR before its last response is fully charged to the
+  // quota.
   assertHeld(await untilInSync(w), LAST_RESPONSE_BYTES)
   // Send a burst of many times the throttle rate, which both replicas must acknowledge.
   const startMs = w.cluster.time.monotonicMs()

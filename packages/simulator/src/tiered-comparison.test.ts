@@ -13,7 +13,10 @@ type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 const REPLICAS = { replicas: [2, 3], settings: { 'replica.lag.time.max.ms': '2000' } }
 const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
 
-/** Broker 2 crashes with an uncommitted record at offset 2. Broker 3 uploads the records below offset 9, and stops. Broker 2 is elected. */
+/**
+ * Broker 2 crashes with an uncommitted record at offset 2. Broker 3 uploads the records below offset 9, and stops.
+ * Broker 2 is elected.
+ */
 async function electWithUncommittedTail({ cluster, client, put, held, state }: Fixture): Promise<void> {
   const { time } = cluster
   await put(2)

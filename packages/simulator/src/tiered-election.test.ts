@@ -1,6 +1,6 @@
 /**
- * Tests the first batches that a new leader of a tiered partition receives. The leader must never reject one batch and accept the next one
- * in flight.
+ * Tests the first batches that a new leader of a tiered partition receives. The leader must never reject one batch and
+ * accept the next one in flight.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +19,8 @@ import { numbers, TIERED, TOPIC, TOPIC_PARTITION, tieredFixture } from './testin
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 /**
- * Connects to the broker. The returned function sends a batch without retries, and resolves with its offset, or −1 if it is rejected.
+ * Connects to the broker. The returned function sends a batch without retries, and resolves with its offset, or −1 if
+ * it is rejected.
  */
 async function sender({ cluster, client }: Fixture, brokerId: number): Promise<(name?: string) => Promise<number>> {
   const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
@@ -115,7 +116,10 @@ test('a new leader retries a failed manifest read without waiting for a producer
   assert.deepEqual(await time.until(Promise.all([first, send()])), [0, 1])
 })
 
-/** Like `sender`, but for an idempotent producer that is unknown to the log. The returned function resolves with the error. */
+/**
+ * Like `sender`, but for an idempotent producer that is unknown to the log. The returned function resolves with the
+ * error.
+ */
 async function idempotentSender(
   { cluster, client }: Fixture,
   brokerId: number,
@@ -141,7 +145,10 @@ async function idempotentSender(
   }
 }
 
-/** The last rejection of the first batch comes so shortly before broker 2 recovers that the second batch can still be in flight. */
+/**
+ * The last rejection of the first batch comes so shortly before broker 2 recovers that the second batch can still be in
+ * flight.
+ */
 async function retryUntilRecovered(w: Fixture, send: (sequence: number) => Promise<string>): Promise<void> {
   while (w.held(2).appendError !== null) {
     assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')

@@ -18,8 +18,8 @@ async function configure({ cluster, client }: Fixture, configs: Record<string, s
   await cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
 }
 
-// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
-// between.
+// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping
+// the images in between.
 test('a deposed leader commits no unreplicated records when a config change enables tiering and lowers min.insync.replicas', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: { ...UNTIERED, 'min.insync.replicas': '2' } })
   const { cluster, client } = w

@@ -1,4 +1,7 @@
-/** Tests where a new replica of a tiered partition starts, with and without `follower.fetch.last.tiered.offset.enable` (KIP-1023). */
+/**
+ * Tests where a new replica of a tiered partition starts, with and without `follower.fetch.last.tiered.offset.enable`
+ * (KIP-1023).
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readCluster, TieredSizes } from '@ottla/balance'

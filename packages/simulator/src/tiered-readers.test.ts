@@ -1,6 +1,6 @@
 /**
- * Tests consumers when the leader's log is behind the object store and the leader has not read the manifest yet. No consumer may
- * lose its position.
+ * Tests consumers when the leader's log is behind the object store and the leader has not read the manifest yet. No
+ * consumer may lose its position.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,8 @@ import { TIERED, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 /**
- * Broker 2 has the first `localCount` of ten records, and the object store has nine. `atSeven` runs after the seventh record is written.
+ * Broker 2 has the first `localCount` of ten records, and the object store has nine. `atSeven` runs after the seventh
+ * record is written.
  */
 async function withStaleReplica(localCount: number, atSeven?: (w: Fixture) => Promise<void>): Promise<Fixture> {
   const w = await tieredFixture({ replicas: [1, 2] })

@@ -1,6 +1,6 @@
 /**
- * Two restores from one backup use the same leader epochs for different records. The uploads after the first restore must never replace the
- * records written after the second restore.
+ * Two restores from one backup use the same leader epochs for different records. The uploads after the first restore
+ * must never replace the records written after the second restore.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -70,7 +70,8 @@ for (const replicas of [[2], [2, 3]]) {
   }
 }
 
-// A topic that was created with tiering has no `tierId`, like one for which it was enabled below level 5 of `ottla.metadata`.
+// A topic that was created with tiering has no `tierId`, like one for which it was enabled below level 5 of
+// `ottla.metadata`.
 for (const count of [3, 8]) {
   test(`without a tier id, a leader stops if it has appended ${count} records in an epoch that the manifest also has`, async () => {
     await using w = await tieredFixture({ replicas: [2] })

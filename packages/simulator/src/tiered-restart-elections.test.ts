@@ -1,4 +1,7 @@
-/** Tests a leader change at each directory fsync while a lagging tiered follower restarts its log after the uploaded segments. */
+/**
+ * Tests a leader change at each directory fsync while a lagging tiered follower restarts its log after the uploaded
+ * segments.
+ */
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { deferred } from '@ottla/base'

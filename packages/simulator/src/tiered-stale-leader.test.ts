@@ -1,6 +1,6 @@
 /**
- * Tests the ways in which a replica that lacks uploaded records can become leader. In each case it must take over the manifest
- * before it serves clients.
+ * Tests the ways in which a replica that lacks uploaded records can become leader. In each case it must take over the
+ * manifest before it serves clients.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -36,8 +36,8 @@ async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>)
   await time.run(5000)
 }
 
-// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
-// between.
+// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping
+// the images in between.
 for (const hasRead of [false, true]) {
   test(`a re-elected leader serves the records uploaded during a leader epoch that it missed${hasRead ? ' (after rereading the manifest)' : ''}`, async (t) => {
     await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
@@ -290,7 +290,8 @@ test('a new replica refetches the log start offset after its log is reopened, ev
   await time.untilTrue(() => w.held(2)?.logEndOffset === 7)
   await time.untilTrue(() => w.state().isr.length === 2)
   await w.put(1)
-  // The follower sends no fetch while its only partition is offline, so the partition stays in the leader's fetch session.
+  // The follower sends no fetch while its only partition is offline, so the partition stays in the leader's fetch
+  // session.
   const failed = w.held(2)
   cluster.disk(2).failNext({ operation: 'open', code: 'EMFILE' })
   assert.throws(() => failed.log.roll())

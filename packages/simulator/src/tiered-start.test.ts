@@ -1,4 +1,7 @@
-/** Tests the log start offset of a tiered partition after restarts: no data in the object store may be hidden or deleted. */
+/**
+ * Tests the log start offset of a tiered partition after restarts: no data in the object store may be hidden or
+ * deleted.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -336,7 +339,10 @@ for (const isTiered of [true, false]) {
   }
 }
 
-/** Broker 1 deletes offsets 0 to 7 and keeps `kept` more. Broker 2 is then elected uncleanly, and writes offsets 2 to 11. */
+/**
+ * Broker 1 deletes offsets 0 to 7 and keeps `kept` more. Broker 2 is then elected uncleanly, and writes offsets 2
+ * to 11.
+ */
 async function reusedOffsets({ kept, segmentBytes }: { readonly kept: number; readonly segmentBytes: number }) {
   const configs = { 'internal.segment.bytes': String(segmentBytes), 'unclean.leader.election.enable': 'true' }
   const w = await tieredFixture({ replicas: [1, 2], configs })

@@ -1,4 +1,7 @@
-/** Tests how clients and replicas read transactions that span lost objects, or that span the parts of a merged diskless segment. */
+/**
+ * Tests how clients and replicas read transactions that span lost objects, or that span the parts of a merged diskless
+ * segment.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments } from '@ottla/client/admin'

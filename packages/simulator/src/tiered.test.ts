@@ -1,4 +1,6 @@
-/** Tiered topics on several brokers: new replicas whose older records are only in the object store, and leader changes. */
+/**
+ * Tiered topics on several brokers: new replicas whose older records are only in the object store, and leader changes.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, deleteRecords, deleteTopics, electLeaders } from '@ottla/client/admin'
@@ -48,7 +50,10 @@ test('each record is uploaded only once across leader changes', async () => {
   for (const id of [1, 2, 3]) assert.equal(w.held(id).log.logStartOffset, 29)
 })
 
-/** Elects broker 2, which has 4 of the 10 records; the object store has 9. Broker 1 has deleted the records below `beforeOffset`. */
+/**
+ * Elects broker 2, which has 4 of the 10 records; the object store has 9. Broker 1 has deleted the records below
+ * `beforeOffset`.
+ */
 async function electUncleanly(
   w: Awaited<ReturnType<typeof tieredFixture>>,
   { isStoreDown, beforeOffset = 0 }: { isStoreDown: boolean; beforeOffset?: number },

@@ -12,7 +12,9 @@ export const STRICT = 'strict'
 export const MIXED = 'mixed'
 /** A compacted topic whose records all use acks=all and have a key. The latest record of each key must survive. */
 export const COMPACTED = 'compacted'
-/** A topic whose records all use acks=all. The oldest records are deleted by size-based retention and by DeleteRecords. */
+/**
+ * A topic whose records all use acks=all. The oldest records are deleted by size-based retention and by DeleteRecords.
+ */
 export const BOUNDED = 'bounded'
 /** A topic that is compacted often, and whose tombstones are removed quickly. */
 export const NEWEST = 'newest'
@@ -132,8 +134,8 @@ export function disklessSettings(mergeIntervalMs: number): { readonly [name: str
 }
 
 /**
- * Returns the definitions of the named topics, each replicated to the first three brokers. With `areAlone`, the partitions that
- * transactions write to have one replica each.
+ * Returns the definitions of the named topics, each replicated to the first three brokers. With `areAlone`, the
+ * partitions that transactions write to have one replica each.
  */
 export function newTopics(
   configs: { readonly [name: string]: string },
@@ -164,7 +166,10 @@ export function newTopics(
   }))
 }
 
-/** Returns the same topics plus the transaction state topic, with broker 1 as the leader of every partition that it hosts. */
+/**
+ * Returns the same topics plus the transaction state topic, with broker 1 as the leader of every partition that it
+ * hosts.
+ */
 export function ledByFirst(topics: readonly NewTopic[]): NewTopic[] {
   const coordinator = { name: TRANSACTION_TOPIC, assignments: [[1, 2, 3]], configs: { 'cleanup.policy': 'compact' } }
   return [...topics, coordinator].map((topic) => ({

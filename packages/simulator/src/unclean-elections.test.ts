@@ -178,7 +178,9 @@ for (const [promise, isDead, leader, end] of [
   })
 }
 
-/** Backs up broker 1 with two records, adds three, and restores the backup. Returns the data that the backup replaced. */
+/**
+ * Backs up broker 1 with two records, adds three, and restores the backup. Returns the data that the backup replaced.
+ */
 async function restoreOne(w: Awaited<ReturnType<typeof fixture>>): Promise<DiskCopy> {
   const { cluster } = w
   await w.put(2)

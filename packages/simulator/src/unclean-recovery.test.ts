@@ -19,8 +19,8 @@ const SETTINGS = {
 }
 
 /**
- * Starts three brokers that all have every record and then lose power together. Broker 3 also loses a segment, which by default is its only
- * segment.
+ * Starts three brokers that all have every record and then lose power together. Broker 3 also loses a segment, which by
+ * default is its only segment.
  */
 async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {}) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean recovery', settings: SETTINGS })

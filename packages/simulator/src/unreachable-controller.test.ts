@@ -5,7 +5,9 @@ import { errorName } from '@ottla/protocol'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { SimulatedCluster } from './cluster.ts'
 
-/** A cluster without partitions, whose controller still reaches the store, but not the given number of other brokers. */
+/**
+ * A cluster without partitions, whose controller still reaches the store, but not the given number of other brokers.
+ */
 async function cutOff(seed: string, count: number, brokerCount = 3) {
   const cluster = await SimulatedCluster.start({ seed, brokers: brokerCount })
   const { time, network } = cluster

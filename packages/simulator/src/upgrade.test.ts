@@ -39,7 +39,9 @@ class Fixture implements AsyncDisposable {
     this.#producer = new Producer(client)
   }
 
-  /** Restarts the broker cleanly, as an operator would, with acknowledged writes before, during and after the restart. */
+  /**
+   * Restarts the broker cleanly, as an operator would, with acknowledged writes before, during and after the restart.
+   */
   async restart(id: number, version: Version): Promise<void> {
     await this.produce()
     await this.cluster.stopBroker(id)

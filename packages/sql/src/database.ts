@@ -1,4 +1,7 @@
-/** Manages the embedded DuckDB: loads the optional package, disables extension downloads, and runs interruptible statements. */
+/**
+ * Manages the embedded DuckDB: loads the optional package, disables extension downloads, and runs interruptible
+ * statements.
+ */
 import { join } from 'node:path'
 import type * as duckdb from '@duckdb/node-api'
 import { LazyModule, MissingModuleError } from '@ottla/base'
@@ -14,13 +17,13 @@ For the Debian package, install npm, and add "--prefix /usr/local" to the first 
 /** Earlier versions of DuckDB have a different format for the syntax tree that `query/` reads. */
 const MAJOR_VERSION_MIN = 2
 /**
- * The thread limit. Per-thread buffers cannot spill to disk, so one thread per core would exceed the default memory limit on a large
- * machine.
+ * The thread limit. Per-thread buffers cannot spill to disk, so one thread per core would exceed the default memory
+ * limit on a large machine.
  */
 const THREADS_MAX = 8
 /**
- * The settings that `SET` may change. All other settings are locked: some enable downloads, and a result is staged in a table, which
- * preserves the ORDER BY order only with `preserve_insertion_order`.
+ * The settings that `SET` may change. All other settings are locked: some enable downloads, and a result is staged in a
+ * table, which preserves the ORDER BY order only with `preserve_insertion_order`.
  */
 const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads']
 
@@ -50,7 +53,8 @@ export class Database implements Disposable {
   }
 
   static async open({ directory, memory }: DatabaseOptions): Promise<Database> {
-    // Block extension downloads by putting a file at the path of the extension directory. INSTALL then fails, even inside IMPORT DATABASE.
+    // Block extension downloads by putting a file at the path of the extension directory. INSTALL then fails, even
+    // inside IMPORT DATABASE.
     const extensions = join(directory, 'extensions-are-disabled')
     appendTo(extensions, '')
     const instance = await Database.load().DuckDBInstance.create(':memory:', {
@@ -121,7 +125,10 @@ export class Database implements Disposable {
   }
 }
 
-/** Returns the SQL for a type. DuckDB's own string form omits type aliases at every depth, which would turn JSON into VARCHAR. */
+/**
+ * Returns the SQL for a type. DuckDB's own string form omits type aliases at every depth, which would turn JSON into
+ * VARCHAR.
+ */
 function typeText(type: duckdb.DuckDBType): string {
   const { DuckDBTypeId: Id } = Database.load()
   const members = (names: readonly string[], types: readonly duckdb.DuckDBType[]): string =>

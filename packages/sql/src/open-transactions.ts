@@ -1,6 +1,7 @@
 /**
- * Finds the records that an open transaction holds back. A `read_committed` consumer stops at the last stable offset (LSO), so it does not
- * see the records that other producers have committed behind the first open transaction of a partition.
+ * Finds the records that an open transaction holds back. A `read_committed` consumer stops at the last stable offset
+ * (LSO), so it does not see the records that other producers have committed behind the first open transaction of a
+ * partition.
  */
 import { describeProducers } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
@@ -13,7 +14,10 @@ const POLL_MS = 100
 export interface Extent {
   /** The offsets that can be read in each partition. */
   readonly ranges: readonly OffsetRange[]
-  /** The offsets from the LSO on, in the partitions in which they have records that were complete when the statement started. */
+  /**
+   * The offsets from the LSO on, in the partitions in which they have records that were complete when the statement
+   * started.
+   */
   readonly heldBack: readonly OffsetRange[]
 }
 
@@ -42,7 +46,10 @@ export async function stableExtentOf(
   return { ranges, heldBack: await withCompleteRecords(source, unstableOf(ranges).filter(isAwaited)) }
 }
 
-/** Returns the ranges that have a batch outside any open transaction. It may have been aborted, which cannot be told before the LSO passes it. */
+/**
+ * Returns the ranges that have a batch outside any open transaction. It may have been aborted, which cannot be told
+ * before the LSO passes it.
+ */
 async function withCompleteRecords(source: Source, ranges: readonly OffsetRange[]): Promise<OffsetRange[]> {
   if (ranges.length === 0) return []
   const { client, topic, signal } = source

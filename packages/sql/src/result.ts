@@ -1,6 +1,6 @@
 /**
- * Holds a query result. The result is materialized in a temporary table, which spills to disk, before any row is read. So a query that
- * fails prints nothing.
+ * Holds a query result. The result is materialized in a temporary table, which spills to disk, before any row is read.
+ * So a query that fails prints nothing.
  */
 import { assert } from '@ottla/base'
 import type { Database } from './database.ts'
@@ -20,7 +20,10 @@ const ROW_GROUP_ROWS_MIN = 2_048
 const ROW_GROUP_ROWS_MAX = 122_880
 
 const NUMERIC = /^(U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|BIGNUM|DECIMAL\(\d+, ?\d+\))$/
-/** Matches the 128-bit integer types in a type name. It also matches quoted field names, so that the caller can skip them. */
+/**
+ * Matches the 128-bit integer types in a type name. It also matches quoted field names, so that the caller can skip
+ * them.
+ */
 const HUGE_INTEGER = /"[^"]*"|\bU?HUGEINT\b(?! [A-Z])/g
 
 /** The result of a query. It is valid until the session runs its next statement. */
@@ -71,8 +74,8 @@ export class QueryResult {
   }
 
   /**
-   * DuckDB would write 128-bit integers, such as the sum of a BIGINT column, as doubles. They are cast to DECIMAL, or to text if a value has
-   * 39 digits, as a hash may.
+   * DuckDB would write 128-bit integers, such as the sum of a BIGINT column, as doubles. They are cast to DECIMAL, or
+   * to text if a value has 39 digits, as a hash may.
    */
   async #parquetCell({ name, type }: ResultColumn): Promise<string> {
     const column = identifier(name)
@@ -86,8 +89,8 @@ export class QueryResult {
   }
 
   /**
-   * Estimates how many rows fit in a Parquet row group. Row groups are held in memory, and DuckDB can limit them only by row count when it
-   * preserves row order.
+   * Estimates how many rows fit in a Parquet row group. Row groups are held in memory, and DuckDB can limit them only
+   * by row count when it preserves row order.
    */
   async #rowGroupRows(): Promise<number> {
     const sample = `select strlen(columns(*)::varchar) from ${RESULT_TABLE} limit ${ROW_GROUP_ROWS_MIN}`

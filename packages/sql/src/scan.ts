@@ -12,7 +12,10 @@ export interface OffsetRange {
 }
 
 export interface ScanRange extends OffsetRange {
-  /** Records with a later timestamp are not needed as rows. They must still be fetched, because timestamps may be out of order. */
+  /**
+   * Records with a later timestamp are not needed as rows. They must still be fetched, because timestamps may be out of
+   * order.
+   */
   readonly timestampMsMax: number
 }
 
@@ -20,13 +23,18 @@ export interface ScanPlan {
   /** The records that become rows, until there are `rowsMax` of them. */
   readonly ranges: readonly ScanRange[]
   readonly rowsMax: number
-  /** The offsets to fetch, which include `ranges`. The records that do not become rows only add their types to the columns. */
+  /**
+   * The offsets to fetch, which include `ranges`. The records that do not become rows only add their types to the
+   * columns.
+   */
   readonly fetched: readonly OffsetRange[]
   /** The number of records from which the columns are inferred, even if fewer become rows. */
   readonly inspectedMin: number
 }
 
-/** From which records the columns are inferred: from the rows, from at least a sample as well, or from the whole topic. */
+/**
+ * From which records the columns are inferred: from the rows, from at least a sample as well, or from the whole topic.
+ */
 export type Inference = 'rows' | 'sample' | 'topic'
 
 export interface ScanProgress {
@@ -92,7 +100,8 @@ export async function narrowedPlan(
   })
   const timed = bounded.filter(({ timestampMsMin }) => timestampMsMin > 0)
   const queries = timed.map(({ partition, timestampMsMin }) => ({ partition, at: { timestampMs: timestampMsMin } }))
-  // A broker returns the first offset at or after the timestamp, or −1 if there is none. No earlier record can satisfy the condition.
+  // A broker returns the first offset at or after the timestamp, or −1 if there is none. No earlier record can satisfy
+  // the condition.
   const firsts = new Map((await offsetsOf(source, queries)).map((offset, i) => [timed[i]!.partition, offset]))
   const ranges = bounded
     .filter(({ partition }) => firsts.get(partition) !== -1)
@@ -143,7 +152,10 @@ export class Scan {
     this.#offsetCount = offsetCountOf(options.plan.fetched)
   }
 
-  /** Runs the scan. Resolves with the ranges of rows that were deleted (for example by retention) before they could be read. */
+  /**
+   * Runs the scan. Resolves with the ranges of rows that were deleted (for example by retention) before they could be
+   * read.
+   */
   async run(): Promise<OffsetRange[]> {
     const deleted: OffsetRange[] = []
     for (;;) {

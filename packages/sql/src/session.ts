@@ -1,6 +1,6 @@
 /**
- * Runs SQL statements in which topics are tables. For each statement it captures the end offsets of the topics, scans them, and creates
- * their views, which exist only while the statement runs.
+ * Runs SQL statements in which topics are tables. For each statement it captures the end offsets of the topics, scans
+ * them, and creates their views, which exist only while the statement runs.
  */
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -226,7 +226,8 @@ export class SqlSession implements Disposable {
     const result = await this.#database.run(sql, { signal })
     if (result.returnType !== Database.load().ResultReturnType.QUERY_RESULT) return ''
     if (outline.startsWith('explain')) return (await result.getRows()).map((row) => `${row.at(-1)}\n`).join('')
-    // Copy the result into a table, because EXECUTE, CALL, PRAGMA and RETURNING produce rows but cannot be used as subqueries.
+    // Copy the result into a table, because EXECUTE, CALL, PRAGMA and RETURNING produce rows but cannot be used as
+    // subqueries.
     await this.#database.store(result, RESULT_NAME)
     return null
   }
@@ -251,7 +252,9 @@ function listingOf(topics: readonly string[]): string {
   return `select unnest([${names.join(', ')}]::varchar[]) as name union select table_name from information_schema.tables order by 1`
 }
 
-/** Thrown if a name is neither a topic nor a user-defined table. The command line maps this error name to an exit code. */
+/**
+ * Thrown if a name is neither a topic nor a user-defined table. The command line maps this error name to an exit code.
+ */
 class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
 }

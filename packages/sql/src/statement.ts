@@ -1,4 +1,7 @@
-/** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
+/**
+ * Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which
+ * conditions.
+ */
 import type { Database } from './database.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
 import { operandsOf, type Projection, projectionOf } from './query/projection.ts'

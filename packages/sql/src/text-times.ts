@@ -22,7 +22,10 @@ export interface Querying {
 
 const DATE = String.raw`\d{4}-\d\d?-\d\d?`
 const TIME = String.raw`\d\d?:\d\d(:\d\d(\.\d+)?)?`
-/** DuckDB's JSON reader types a field if all its strings have one of these ISO 8601 forms. Without a zone, it accepts few variations. */
+/**
+ * DuckDB's JSON reader types a field if all its strings have one of these ISO 8601 forms. Without a zone, it accepts
+ * few variations.
+ */
 const FORMS: readonly (readonly [type: string, form: string])[] = [
   ['DATE', DATE],
   ['TIME', TIME],

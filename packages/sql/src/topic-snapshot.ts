@@ -1,4 +1,7 @@
-/** The local snapshot of a topic that a scan produces: its spool file, the SQL of its views, and the notices for the user. */
+/**
+ * The local snapshot of a topic that a scan produces: its spool file, the SQL of its views, and the notices for the
+ * user.
+ */
 
 import type { Caveat } from './columns/column-type.ts'
 import { EMPTY_VALUE } from './columns/json-copier.ts'
@@ -14,7 +17,10 @@ import { type Column, RECORD_COLUMNS, sqlTypeOf, timeTextsIn } from './rows/sql-
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
 import type { TimeField, TimeTypes } from './text-times.ts'
 
-/** The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search path. */
+/**
+ * The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search
+ * path.
+ */
 export const VIEWS = ['topics', 'latest', 'raw', 'rejected'] as const
 export type View = (typeof VIEWS)[number]
 
@@ -57,7 +63,10 @@ const RECORD_CELLS: readonly Cell[] = [
   ['_offset', MEMBER.offset],
   ['_headers', `ifnull(${MEMBER.headers}, [])`],
 ]
-/** The value of a column that the scan skipped. If the analysis of a statement missed a column, it fails instead of reading NULL. */
+/**
+ * The value of a column that the scan skipped. If the analysis of a statement missed a column, it fails instead of
+ * reading NULL.
+ */
 const SKIPPED = `error('The query reads a column that the scan skipped. This is a bug in ottla sql; --full-scan avoids it')`
 const CAVEAT_TEXTS: Readonly<Record<Caveat, (column: Column) => string>> = {
   mixed: ({ name, type }) =>
@@ -121,7 +130,10 @@ export class TopicSnapshot implements Disposable {
     return this.#writer.keyForms.forms.length > 0
   }
 
-  /** Whether the snapshot can stand in for a scan of these columns. A scan of more columns may have rejected more records. */
+  /**
+   * Whether the snapshot can stand in for a scan of these columns. A scan of more columns may have rejected more
+   * records.
+   */
   serves(projection: Projection): boolean {
     return covers(this.#projection, projection) && (!this.hasRejections || covers(projection, this.#projection))
   }
@@ -174,8 +186,9 @@ export class TopicSnapshot implements Disposable {
   }
 
   /**
-   * DuckDB estimates the rows of a file only if it samples the file, and otherwise plans for 42. With given types, it does so only for a
-   * single column. So each line is read as one struct, and `maximum_depth` keeps the sample from splitting it.
+   * DuckDB estimates the rows of a file only if it samples the file, and otherwise plans for 42. With given types, it
+   * does so only for a single column. So each line is read as one struct, and `maximum_depth` keeps the sample from
+   * splitting it.
    */
   #file(): string {
     const spooled = this.#columns.flatMap(({ field, spooled }) => (field.isRead ? [[`${field.index}`, spooled]] : []))
@@ -187,8 +200,9 @@ export class TopicSnapshot implements Disposable {
   }
 
   /**
-   * As in compaction, keys are scoped to their partition. But a new schema gives a key other bytes, and so may move it: then the bytes
-   * with the latest timestamp count. A tombstone or a rejected record hides the earlier values of its key.
+   * As in compaction, keys are scoped to their partition. But a new schema gives a key other bytes, and so may move it:
+   * then the bytes with the latest timestamp count. A tombstone or a rejected record hides the earlier values of its
+   * key.
    */
   #isLatest(): string {
     const { key, keyBytes, keyValue, timestampMs, partition, offset } = MEMBER
@@ -232,7 +246,10 @@ export class TopicSnapshot implements Disposable {
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]
   }
 
-  /** Like DuckDB's reader of files, a table skips empty values. The `latest` view does not lack a record that a later one supersedes. */
+  /**
+   * Like DuckDB's reader of files, a table skips empty values. The `latest` view does not lack a record that a later
+   * one supersedes.
+   */
   async #lacksRejected(view: View, database: Database): Promise<boolean> {
     const hasInvalid = this.#writer.rejectedCount > this.#writer.emptyCount
     if (!hasInvalid || view !== 'latest') return hasInvalid && view === 'topics'

@@ -1,4 +1,7 @@
-/** Resolves the table names of a statement to topics, and provides a snapshot of each. A snapshot is reused while its topic is unchanged. */
+/**
+ * Resolves the table names of a statement to topics, and provides a snapshot of each. A snapshot is reused while its
+ * topic is unchanged.
+ */
 import { join } from 'node:path'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
@@ -29,7 +32,9 @@ export interface TopicState {
   readonly extent: Extent
 }
 
-/** A snapshot and the table references that use it. The references name the same topic, and are all raw or all decoded. */
+/**
+ * A snapshot and the table references that use it. The references name the same topic, and are all raw or all decoded.
+ */
 export interface Binding {
   readonly references: readonly TopicReference[]
   readonly snapshot: TopicSnapshot
@@ -95,7 +100,10 @@ export function resolveTopic(path: Path, topics: readonly string[]): TopicRefere
   return dotted === undefined ? null : { path, topic: dotted, view: 'topics', schema, name }
 }
 
-/** Returns a notice if a name such as `raw.orders` resolved to a view of the topic `orders`, although a topic named `raw.orders` exists. */
+/**
+ * Returns a notice if a name such as `raw.orders` resolved to a view of the topic `orders`, although a topic named
+ * `raw.orders` exists.
+ */
 export function hiddenTopicNotices({ path, topic }: TopicReference, topics: readonly string[]): Notice[] {
   const written = path.join('.')
   const hidden = topics.find((other) => other.toLowerCase() === written.toLowerCase())
@@ -146,7 +154,9 @@ export class TopicTables {
     return bindings
   }
 
-  /** A time that the statement only prints keeps its text, so that an export has the zones and digits of the records. */
+  /**
+   * A time that the statement only prints keeps its text, so that an export has the zones and digits of the records.
+   */
   async timesOf(binding: Binding, reading: TimeReading): Promise<Times> {
     const { references, snapshot } = binding
     const { operands, projection, typesTimes } = reading
@@ -164,7 +174,10 @@ export class TopicTables {
     return { types, notices }
   }
 
-  /** Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the fields in question. */
+  /**
+   * Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the
+   * fields in question.
+   */
   async #typesOf(fields: readonly TimeField[], reading: TimeReading & { binding: Binding }): Promise<TimeTypes> {
     const { binding, states, signal } = reading
     if (fields.length === 0 || binding.isFull || binding.isPartial) return await timeTypesOf(fields, reading)

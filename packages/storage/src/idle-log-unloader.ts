@@ -1,6 +1,7 @@
 /**
- * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between two consecutive
- * ticks, the deleted files that slow readers keep open, and excess idle producers. There is one timer for all logs of a broker.
+ * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between
+ * two consecutive ticks, the deleted files that slow readers keep open, and excess idle producers. There is one timer
+ * for all logs of a broker.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 import type { ProducerBudget } from './producers/producer-budget.ts'

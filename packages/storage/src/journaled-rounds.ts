@@ -1,9 +1,10 @@
 /**
  * Owns a log's journal state (journal/journal.ts): its incarnation, and the entry that a sync round adds to a group.
  *
- * A round uses the journal if the round covers only new batches at the end of the active segment, totalling at most `rangeBytesMax`.
- * Everything else, such as the name of a new segment or an index, is fsynced directly, bypassing the journal. The first batches of a
- * segment are always fsynced directly too, so each entry can refer to the batch before it.
+ * A round uses the journal if the round covers only new batches at the end of the active segment, totalling at most
+ * `rangeBytesMax`. Everything else, such as the name of a new segment or an index, is fsynced directly, bypassing the
+ * journal. The first batches of a segment are always fsynced directly too, so each entry can refer to the batch before
+ * it.
  */
 import { basename } from 'node:path'
 import { type Disk, DiskError, type Writeback } from '@ottla/base/disk'
@@ -16,7 +17,10 @@ import type { JournalSummary } from './recovery/log-summary.ts'
 import type { Segment } from './segment/segment.ts'
 import type { Tail } from './tail/tail.ts'
 
-/** A writeback ends at a multiple of this, which is the largest common page size, so that it spares the page that the next append changes. */
+/**
+ * A writeback ends at a multiple of this, which is the largest common page size, so that it spares the page that the
+ * next append changes.
+ */
 const PAGE_BYTES_MAX = 64 * 1024
 
 interface JournaledRoundsOptions extends JournalSummary {
@@ -54,7 +58,10 @@ export class JournaledRounds {
   /** The last batch that was appended. */
   #last: { readonly segment: Segment; bytes: number; crc: number } | null = null
   #incarnation: Incarnation | null
-  /** The position in the segment up to which a writeback or an fsync has been started. Valid while the segment `isInJournal`. */
+  /**
+   * The position in the segment up to which a writeback or an fsync has been started. Valid while the segment
+   * `isInJournal`.
+   */
   #dirtyFrom = 0
 
   constructor({ journal, disk, directory, tail, segment, lastBatch, incarnation }: JournaledRoundsOptions) {
@@ -81,7 +88,9 @@ export class JournaledRounds {
     } else this.#last = { segment, bytes, crc }
   }
 
-  /** Returns the position up to which a round that starts now makes the log durable. All batches must have been written. */
+  /**
+   * Returns the position up to which a round that starts now makes the log durable. All batches must have been written.
+   */
   end(): RoundEnd | null {
     if (this.#last === null) return null
     const { segment, bytes, crc } = this.#last
@@ -89,8 +98,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Called after a truncation. Discards the cached last batch, which may have been removed, so that no sync round refers to it before the
-   * next append.
+   * Called after a truncation. Discards the cached last batch, which may have been removed, so that no sync round
+   * refers to it before the next append.
    */
   truncated(): void {
     this.#last = null
@@ -98,8 +107,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Whether the round can use the journal; if not, increments the fallback counter. `unsynced` is the segment that the round has to make
-   * durable, or null if other files need an fsync too.
+   * Whether the round can use the journal; if not, increments the fallback counter. `unsynced` is the segment that the
+   * round has to make durable, or null if other files need an fsync too.
    */
   takes(unsynced: Segment | null): boolean {
     const { lastRound: last, journal } = this
@@ -109,7 +118,9 @@ export class JournaledRounds {
     return false
   }
 
-  /** Adds the new batches to the group, and returns the log key. Call only if `takes` returned true. Throws DiskError. */
+  /**
+   * Adds the new batches to the group, and returns the log key. Call only if `takes` returned true. Throws DiskError.
+   */
   addTo(group: GroupBuffer): string {
     const incarnation = this.#incarnation!
     if (incarnation.key === null) {
@@ -121,7 +132,8 @@ export class JournaledRounds {
     const range = { segment: segment.baseOffset, position, previousBytes, previousCrc, bytes }
     group.add(incarnation.key.bytes, range, (into, at) => {
       if (this.#tail.copyNewest(bytes, { into, at })) return
-      // The bytes were evicted from the tail, so read them from the file. They were just written, so they are in the page cache.
+      // The bytes were evicted from the tail, so read them from the file. They were just written, so they are in the
+      // page cache.
       if (segment.open().readSync(into.subarray(at, at + bytes), position) === bytes) return
       throw new DiskError(`Cannot read "${segment.file.path}": it was truncated by another process`, 'EIO')
     })
@@ -145,8 +157,9 @@ export class JournaledRounds {
   }
 
   /**
-   * Called at the start of a round that fsyncs the segment files directly. Returns whether it created an incarnation file, whose directory
-   * entry the round must make durable. If the file cannot be created, the next such round retries.
+   * Called at the start of a round that fsyncs the segment files directly. Returns whether it created an incarnation
+   * file, whose directory entry the round must make durable. If the file cannot be created, the next such round
+   * retries.
    */
   beginIncarnation(): boolean {
     if (this.#incarnation !== null) return false
@@ -167,8 +180,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Retires the incarnation id and returns the path of its file. If no journal entry has used the id yet, returns null and keeps
-   * the id in use.
+   * Retires the incarnation id and returns the path of its file. If no journal entry has used the id yet, returns null
+   * and keeps the id in use.
    */
   endIncarnation(): string | null {
     if (this.#incarnation?.key == null) return null

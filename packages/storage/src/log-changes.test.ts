@@ -16,7 +16,10 @@ import { JournalFixture, segmentOf } from './testing/journal-fixture.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from './testing/log-fixture.ts'
 import { ProcessDisk } from './testing/process-disk.ts'
 
-/** Segments 0, 4 and 8 with two batches of two records each. The batch at offset n has leader epoch n + 1, and its own producer. */
+/**
+ * Segments 0, 4 and 8 with two batches of two records each. The batch at offset n has leader epoch n + 1, and its own
+ * producer.
+ */
 async function threeSegments(options: Partial<LogOptions> = {}, syncMs = (_path: string) => 1) {
   const fixture = new LogFixture({ syncMs })
   const log = await fixture.finished(fixture.open(options))

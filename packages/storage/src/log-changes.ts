@@ -1,11 +1,13 @@
 /**
- * Owns all changes to one log except appends: advancing the start offset, deleting the oldest segments, swapping in compacted segments, and
- * truncation. Retention, the log cleaner and followers request them through `Log.changes`.
+ * Owns all changes to one log except appends: advancing the start offset, deleting the oldest segments, swapping in
+ * compacted segments, and truncation. Retention, the log cleaner and followers request them through `Log.changes`.
  *
- * Deletions and replacements are serialized, and truncation and close wait for them. Reads and appends continue meanwhile, except that
- * nothing is appended during a truncation. A read that races with a change is retried (segment-reads.ts).
+ * Deletions and replacements are serialized, and truncation and close wait for them. Reads and appends continue
+ * meanwhile, except that nothing is appended during a truncation. A read that races with a change is retried
+ * (segment-reads.ts).
  *
- * If a change fails halfway, the content of the directory is unknown. The log is then offline until it has been recovered.
+ * If a change fails halfway, the content of the directory is unknown. The log is then offline until it has been
+ * recovered.
  */
 import { dirname } from 'node:path'
 import { assert, type Deferred, deferred } from '@ottla/base'
@@ -56,8 +58,8 @@ export class LogChanges {
     return this.#parts.state.stage === 'truncating'
   }
   /**
-   * Whether a truncation has failed. `logStartOffset` and `syncedOffset` then have their old values, and only the checkpointed offsets are
-   * correct.
+   * Whether a truncation has failed. `logStartOffset` and `syncedOffset` then have their old values, and only the
+   * checkpointed offsets are correct.
    */
   get isPartlyTruncated(): boolean {
     return this.#failedTruncation !== null
@@ -65,7 +67,10 @@ export class LogChanges {
   get failedTruncation(): number | null {
     return this.#failedTruncation
   }
-  /** Whether `removeOldest` may be called. True even after an append failed on a full disk, because deleting segments frees space. */
+  /**
+   * Whether `removeOldest` may be called. True even after an append failed on a full disk, because deleting segments
+   * frees space.
+   */
   get canShrink(): boolean {
     const { state, writer, segments } = this.#parts
     if (state.stage !== 'open') return false
@@ -74,8 +79,8 @@ export class LogChanges {
   }
 
   /**
-   * Non-null while the oldest segment is already gone, but the log start offset has not advanced past it yet. Resolves when the deletion
-   * has ended, even if it failed.
+   * Non-null while the oldest segment is already gone, but the log start offset has not advanced past it yet. Resolves
+   * when the deletion has ended, even if it failed.
    */
   get removal(): Promise<void> | null {
     return this.#removal
@@ -88,8 +93,8 @@ export class LogChanges {
   }
 
   /**
-   * Advances the log start offset to `offset`. The owner must first make the new offset durable: see LogDirectoryCheckpoints.
-   * `removeOldest` deletes the segments below it.
+   * Advances the log start offset to `offset`. The owner must first make the new offset durable: see
+   * LogDirectoryCheckpoints. `removeOldest` deletes the segments below it.
    */
   advanceLogStartOffset(offset: number): void {
     this.#parts.state.assertUsable()
@@ -104,12 +109,13 @@ export class LogChanges {
   }
 
   /**
-   * Deletes the oldest segment if it ends at or below `offset`, and then advances the log start offset past it. Never deletes the active
-   * segment. Resolves to null if there is nothing to delete, or if the log is closed meanwhile.
+   * Deletes the oldest segment if it ends at or below `offset`, and then advances the log start offset past it. Never
+   * deletes the active segment. Resolves to null if there is nothing to delete, or if the log is closed meanwhile.
    *
-   * The deletion needs no free disk space. The deletion is durable before the start offset advances, and before the next deletion begins.
-   * So a crash leaves no hole, and the log starts at its first remaining segment. Rejects with DiskError if the disk operation fails, which
-   * leaves the log unchanged. Rejects with LogOfflineError if the log has failed.
+   * The deletion needs no free disk space. The deletion is durable before the start offset advances, and before the
+   * next deletion begins. So a crash leaves no hole, and the log starts at its first remaining segment. Rejects with
+   * DiskError if the disk operation fails, which leaves the log unchanged. Rejects with LogOfflineError if the log has
+   * failed.
    */
   async removeOldest(offset: number): Promise<RetainedSegment | null> {
     const { state } = this.#parts
@@ -125,8 +131,8 @@ export class LogChanges {
   }
 
   /**
-   * Whether the oldest segment can be deleted. The next segment must be durable, including its directory entry and its producer snapshot,
-   * because that snapshot will then be the only copy of the producer state.
+   * Whether the oldest segment can be deleted. The next segment must be durable, including its directory entry and its
+   * producer snapshot, because that snapshot will then be the only copy of the producer state.
    */
   async #canDeleteOldest(offset: number): Promise<boolean> {
     const { state, writer, segments } = this.#parts
@@ -166,8 +172,8 @@ export class LogChanges {
   }
 
   /**
-   * Durably replaces the source segments with the cleaned segment. Resolves to false if the sources have changed since `compactableBelow`,
-   * or if the log cannot be used any more. Rejects with LogOfflineError.
+   * Durably replaces the source segments with the cleaned segment. Resolves to false if the sources have changed since
+   * `compactableBelow`, or if the log cannot be used any more. Rejects with LogOfflineError.
    */
   replaceCompacted(cleaned: CleanedSegment, sources: CompactionSources): Promise<boolean> {
     const { state, writer, segments, producers, tail } = this.#parts
@@ -191,8 +197,8 @@ export class LogChanges {
   }
 
   /**
-   * Removes the files of earlier compactions that await their deletion under the names that the sources are about to get. Otherwise the
-   * rename would free them, at once and on the event loop.
+   * Removes the files of earlier compactions that await their deletion under the names that the sources are about to
+   * get. Otherwise the rename would free them, at once and on the event loop.
    */
   async removeNamesakes({ sources }: CleanedSegment): Promise<void> {
     const { state, segments } = this.#parts
@@ -206,15 +212,15 @@ export class LogChanges {
   }
 
   /**
-   * Durably removes all batches that end at or after `offset`. Rejects with DiskError if the checkpoints cannot be lowered, which leaves
-   * the log unchanged. Rejects with LogOfflineError if the log was partially truncated.
+   * Durably removes all batches that end at or after `offset`. Rejects with DiskError if the checkpoints cannot be
+   * lowered, which leaves the log unchanged. Rejects with LogOfflineError if the log was partially truncated.
    */
   async truncateTo(offset: number): Promise<void> {
     const { state } = this.#parts
     assert(offset >= state.logStartOffset, 'A log must not be truncated below its start offset')
     if (offset >= state.logEndOffset) return
-    // A segment deletion may have advanced the start offset meanwhile. The log still continues at `offset`, because a follower would
-    // otherwise never fetch the leader's records between the two offsets.
+    // A segment deletion may have advanced the start offset meanwhile. The log still continues at `offset`, because a
+    // follower would otherwise never fetch the leader's records between the two offsets.
     await this.#truncate(offset, () =>
       offset < state.logStartOffset
         ? restartLog(this.#parts, offset)
@@ -325,8 +331,8 @@ async function truncateLog(parts: ChangedParts, offset: number, logStartOffset: 
 }
 
 /**
- * Removes the recovery checkpoint before a truncation. A crash may undo any individual unlink, and recovery must not trust a checkpoint in
- * a segment that follows a missing segment.
+ * Removes the recovery checkpoint before a truncation. A crash may undo any individual unlink, and recovery must not
+ * trust a checkpoint in a segment that follows a missing segment.
  */
 async function dropRecoveryCheckpoint(logFiles: LogFiles): Promise<void> {
   if (removeRecoveryCheckpoint(logFiles)) await logFiles.syncNames()
@@ -350,7 +356,8 @@ async function restartLog(
     leaderEpochs.clear()
     for (const { epoch, startOffset } of history?.epochs ?? []) leaderEpochs.assign(epoch, startOffset)
   }
-  // The history is replaced while the directory has no segments, so that a crash leaves neither log with a missing or foreign history.
+  // The history is replaced while the directory has no segments, so that a crash leaves neither log with a missing or
+  // foreign history.
   const replaceHistory = async (): Promise<void> => {
     producers.clear()
     const file = history?.producers ? producers.begin(history.producers, offset) : null
@@ -361,7 +368,8 @@ async function restartLog(
   }
   await segments.replaceAll(offset, clock.wallMs(), { beforeCreate: replaceHistory })
   await logFiles.syncNames()
-  // A leader change in the meantime has added or removed epochs at the old log end offset. A new leader assigns its epoch again.
+  // A leader change in the meantime has added or removed epochs at the old log end offset. A new leader assigns its
+  // epoch again.
   resetEpochs()
   return { logStartOffset: offset, logEndOffset: offset }
 }

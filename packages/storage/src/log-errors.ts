@@ -18,7 +18,9 @@ export class CorruptLogError extends Error {
 
 const SHORTAGES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
-/** Whether an error shows a fault of the disk or of its files, rather than a lack of space, file descriptors or memory. */
+/**
+ * Whether an error shows a fault of the disk or of its files, rather than a lack of space, file descriptors or memory.
+ */
 export function isDiskFault(error: unknown): error is Error {
   return error instanceof CorruptLogError || (error instanceof DiskError && !SHORTAGES.has(error.code))
 }

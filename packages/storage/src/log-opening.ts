@@ -1,6 +1,6 @@
 /**
- * The options of a log, and the three ways to open it: from the summary of a clean close, without reading any file; as a new log in a new
- * directory; and from its files, by recovery.
+ * The options of a log, and the three ways to open it: from the summary of a clean close, without reading any file; as
+ * a new log in a new directory; and from its files, by recovery.
  */
 import { dirname } from 'node:path'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
@@ -42,7 +42,10 @@ export interface LogOptions {
   readonly removals: DelayedRemovals
   readonly logger: Logger
   readonly settings: LogSettings
-  /** The summary of the log's clean close, if its files have not changed since. The log is then opened without reading them. */
+  /**
+   * The summary of the log's clean close, if its files have not changed since. The log is then opened without reading
+   * them.
+   */
   readonly remembered?: LogSummary | null
   /** Called with the number of bytes that recovery has checked. */
   readonly onChecked?: (bytes: number) => void
@@ -55,15 +58,25 @@ export interface LogOptions {
   readonly logStartOffset: number
   /** The log is compacted below this offset, so offset gaps there do not indicate corruption. Default: 0. */
   readonly compactedOffset?: number
-  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again from that offset. */
+  /**
+   * The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again
+   * from that offset.
+   */
   readonly lostSegment?: number | null
-  /** Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch. Default: false. */
+  /**
+   * Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch.
+   * Default: false.
+   */
   readonly isReplicated?: boolean
-  /** Lets recovery detect corrupt headers that no checksum covers yet. Default: null, for a log whose batches may have any epochs. */
+  /**
+   * Lets recovery detect corrupt headers that no checksum covers yet. Default: null, for a log whose batches may have
+   * any epochs.
+   */
   readonly expected?: ExpectedBatches | null
   /**
-   * The synced offset at the time of a failed write or fsync, if such a failure occurred when this process last had the log open. A file in
-   * the directory normally records the same offset, unless that file could not be written; see files/failed-sync-file.ts.
+   * The synced offset at the time of a failed write or fsync, if such a failure occurred when this process last had the
+   * log open. A file in the directory normally records the same offset, unless that file could not be written; see
+   * files/failed-sync-file.ts.
    */
   readonly rewriteFrom?: number | null
   /** The log directory's journal. Without one, the log fsyncs its segment files directly. */
@@ -79,8 +92,8 @@ export interface LogOptions {
 }
 
 /**
- * A producer snapshot up to this size is loaded on first use, and a larger one when its log is opened. One request may be the first to use
- * thousands of logs, and it cannot wait.
+ * A producer snapshot up to this size is loaded on first use, and a larger one when its log is opened. One request may
+ * be the first to use thousands of logs, and it cannot wait.
  */
 const LAZY_SNAPSHOT_BYTES_MAX = 2048
 const REWRITE_BYTES_MAX = 1024 * 1024
@@ -155,8 +168,8 @@ async function loadProducers(
 }
 
 /**
- * Creates an empty log. The log may be used before its first segment's directory entry is durable, because thousands of these fsyncs take
- * seconds. The log's other files become durable together with its first record.
+ * Creates an empty log. The log may be used before its first segment's directory entry is durable, because thousands of
+ * these fsyncs take seconds. The log's other files become durable together with its first record.
  */
 async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog> {
   const { disk, directory, logStartOffset, clock, syncs } = options
@@ -164,7 +177,8 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
   const segment = Segment.create(logFiles, { baseOffset: logStartOffset, nowMs: clock.wallMs() })
   segment.unload()
   const firstSegmentEntrySynced = syncs.syncNamesLater(directory, () => !logFiles.isClosed)
-  // The log normally handles a rejection of this promise. The empty handler is needed if the other fsync also fails and no log is created.
+  // The log normally handles a rejection of this promise. The empty handler is needed if the other fsync also fails and
+  // no log is created.
   firstSegmentEntrySynced.catch(() => {})
   await syncParent(options)
   return {
@@ -213,11 +227,13 @@ async function recover(
   )
   const rewriteOffset = Math.min(failedSyncOffset(names) ?? Infinity, options.rewriteFrom ?? Infinity)
   if (rewriteOffset !== Infinity) await rewriteFrom(recovered.segments, { ...options, names, offset: rewriteOffset })
-  // Remove the incarnation files, because recovery may have truncated the log. The first sync round makes the removal durable.
+  // Remove the incarnation files, because recovery may have truncated the log. The first sync round makes the removal
+  // durable.
   for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
   removeExpiredProducers(producers, clock)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
-  // A nonzero recovery point implies that `partition.metadata` is durable, because it is fsynced before the first record.
+  // A nonzero recovery point implies that `partition.metadata` is durable, because it is fsynced before the first
+  // record.
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)
   const rest = { isRecovered: true, firstSegmentEntrySynced: null, isOwnerDurable }
   return { logFiles, ...recovered, ...known, leaderEpochs, snapshots, ...rest }
@@ -239,8 +255,8 @@ interface RewriteOptions {
 }
 
 /**
- * Rewrites and fsyncs the batches of the recovered segments, unchanged, from `offset` on. files/failed-sync-file.ts explains why this is
- * needed after a failed fsync. Closes the segments on a DiskError.
+ * Rewrites and fsyncs the batches of the recovered segments, unchanged, from `offset` on. files/failed-sync-file.ts
+ * explains why this is needed after a failed fsync. Closes the segments on a DiskError.
  */
 async function rewriteFrom(segments: readonly Segment[], options: RewriteOptions): Promise<void> {
   const { offset, disk, directory, names, syncs } = options
@@ -274,6 +290,7 @@ async function rewritePiece({ file, bytes }: Segment, position: number): Promise
   const piece = Buffer.allocUnsafe(Math.min(REWRITE_BYTES_MAX, bytes - position))
   const read = await file.read(piece, position)
   file.write(piece.subarray(0, read), position)
-  // The file is shorter than expected. Skip the rest, and leave it to the next reader of these bytes to report the corruption.
+  // The file is shorter than expected. Skip the rest, and leave it to the next reader of these bytes to report the
+  // corruption.
   return read === 0 ? bytes - position : read
 }

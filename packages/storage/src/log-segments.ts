@@ -1,7 +1,7 @@
 /**
- * Owns the ordered list of a log's segments, the last of which is active. It updates both the list and the files when segments are rolled,
- * truncated, deleted or replaced. log-changes.ts schedules these operations, and segment-reads.ts reads from the segments. Deletion is the
- * only operation whose cost grows with the number of segments.
+ * Owns the ordered list of a log's segments, the last of which is active. It updates both the list and the files when
+ * segments are rolled, truncated, deleted or replaced. log-changes.ts schedules these operations, and segment-reads.ts
+ * reads from the segments. Deletion is the only operation whose cost grows with the number of segments.
  */
 import { assert, firstIndex } from '@ottla/base'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
@@ -69,7 +69,10 @@ export class LogSegments {
   get summaries(): SegmentSummary[] {
     return this.#segments.map((segment) => segment.summary)
   }
-  /** The number of truncations and replacements so far. A read that overlaps with a truncation or replacement is retried. */
+  /**
+   * The number of truncations and replacements so far. A read that overlaps with a truncation or replacement is
+   * retried.
+   */
   get changes(): number {
     return this.#changes
   }
@@ -82,7 +85,9 @@ export class LogSegments {
     this.#settings = settings
   }
 
-  /** The last segment that begins at or before the offset, or the first segment if all segments begin after the offset. */
+  /**
+   * The last segment that begins at or before the offset, or the first segment if all segments begin after the offset.
+   */
   holding(offset: number): Segment {
     return this.#segments[this.#indexOf(offset)]!
   }
@@ -134,7 +139,10 @@ export class LogSegments {
     writer.afterNextRound(segment.takeChecksums())
   }
 
-  /** Indexes a transaction whose abort marker was just appended. The entry becomes durable with the marker. Throws DiskError. */
+  /**
+   * Indexes a transaction whose abort marker was just appended. The entry becomes durable with the marker. Throws
+   * DiskError.
+   */
   noteAborted(aborted: AbortedTransaction): void {
     const file = this.transactions.add(this.active, aborted)
     this.#options.writer.syncWithNextRound(file)
@@ -169,7 +177,8 @@ export class LogSegments {
     this.#invalidateReads()
     this.#truncations++
     for (const segment of this.#segments.toReversed()) {
-      // A crash may undo any individual rename. Recovery truncates at a gap, but would mistake a missing first segment for retention.
+      // A crash may undo any individual rename. Recovery truncates at a gap, but would mistake a missing first segment
+      // for retention.
       if (segment === this.#segments[0] && segment !== this.active) await logFiles.syncNames()
       segment.retire()
       this.#retired.add(segment)
@@ -193,7 +202,10 @@ export class LogSegments {
     return this.#segments.length > 1 && this.#segments[1]!.baseOffset <= offset
   }
 
-  /** Removes the oldest segment. The removal is durable after the next directory fsync. Throws DiskError: see `Segment.retire`. */
+  /**
+   * Removes the oldest segment. The removal is durable after the next directory fsync. Throws DiskError: see
+   * `Segment.retire`.
+   */
   removeOldest(): Segment {
     const oldest = this.#segments[0]!
     assert(oldest !== this.active, 'A log must have an active segment')
@@ -210,15 +222,19 @@ export class LogSegments {
     return { sources, endOffset: ends[count - 1] ?? this.#segments[0]!.baseOffset, truncations: this.#truncations }
   }
 
-  /** Whether the log has been truncated since the sources were selected, so that they may be gone or contain different batches. */
+  /**
+   * Whether the log has been truncated since the sources were selected, so that they may be gone or contain different
+   * batches.
+   */
   isTruncatedSince({ truncations }: CompactionSources): boolean {
     return truncations !== this.#truncations
   }
 
   /**
-   * Durably replaces the source segments with the cleaned segment: see segment-swap.ts. New reads get the cleaned segment as soon as
-   * `onReplaced` is called, with its end offset. Resolves to false, and changes nothing, if the sources no longer belong to the log. The
-   * caller must not truncate the log or remove segments meanwhile. Rejects with DiskError.
+   * Durably replaces the source segments with the cleaned segment: see segment-swap.ts. New reads get the cleaned
+   * segment as soon as `onReplaced` is called, with its end offset. Resolves to false, and changes nothing, if the
+   * sources no longer belong to the log. The caller must not truncate the log or remove segments meanwhile. Rejects
+   * with DiskError.
    */
   async replace(
     cleaned: CleanedSegment,
@@ -246,7 +262,10 @@ export class LogSegments {
     return true
   }
 
-  /** Removes the retired `.log` file with this base offset, if there is one, without its delay. A reader keeps its open file. */
+  /**
+   * Removes the retired `.log` file with this base offset, if there is one, without its delay. A reader keeps its open
+   * file.
+   */
   removeDeleted(baseOffset: number): Promise<void> {
     const { removals, logFiles } = this.#options
     return removals.removeNow(`${logFiles.directory}/${fileName(baseOffset, LOG_SUFFIX)}${DELETED_SUFFIX}`)
@@ -260,7 +279,10 @@ export class LogSegments {
     })
   }
 
-  /** Removes the retired segments that are no longer in use, for example by an fsync. Returns false if some are still in use. */
+  /**
+   * Removes the retired segments that are no longer in use, for example by an fsync. Returns false if some are still in
+   * use.
+   */
   removeOverdue(): boolean {
     this.#retired.sweep()
     return !this.#retired.areSomeOverdue
@@ -329,8 +351,9 @@ function sealedBytesOf(segments: readonly Segment[]): number {
 }
 
 /**
- * Owns the segments retired from a log until their files can be removed: after `file.delete.delay.ms`, or when the last reader is done,
- * whichever is later. The files already have their `.deleted` names, so recovery removes them after a crash.
+ * Owns the segments retired from a log until their files can be removed: after `file.delete.delay.ms`, or when the last
+ * reader is done, whichever is later. The files already have their `.deleted` names, so recovery removes them after a
+ * crash.
  */
 class RetiredSegments {
   readonly #removals: DelayedRemovals
@@ -372,8 +395,8 @@ class RetiredSegments {
   }
 
   /**
-   * Called when the log's owner removes the whole directory. The directory's name may then be reused by another log, so no file is removed
-   * by name.
+   * Called when the log's owner removes the whole directory. The directory's name may then be reused by another log, so
+   * no file is removed by name.
    */
   abandon(): void {
     this.#isAbandoned = true

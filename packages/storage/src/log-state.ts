@@ -1,6 +1,6 @@
 /**
- * Owns a log's start and end offsets, and its lifecycle stage. log.ts appends at the end, and log-changes.ts advances the start and
- * truncates the end.
+ * Owns a log's start and end offsets, and its lifecycle stage. log.ts appends at the end, and log-changes.ts advances
+ * the start and truncates the end.
  *
  *     open ⇄ truncating
  *     open → closing → closed      a clean close
@@ -20,8 +20,8 @@ export interface LogObserver {
   /** Called once when the log fails. The log is then offline until it is reopened. */
   failed(error: LogOfflineError): void
   /**
-   * Called before the log is truncated. Resolves when all of its checkpoints are durably at or below `offset`: see LogDirectoryCheckpoints.
-   * Rejects with DiskError.
+   * Called before the log is truncated. Resolves when all of its checkpoints are durably at or below `offset`: see
+   * LogDirectoryCheckpoints. Rejects with DiskError.
    */
   lowerCheckpoints(offset: number): Promise<void>
   readonly reads?: ReadObserver
@@ -29,7 +29,10 @@ export interface LogObserver {
 
 /** The owner's part in the reads of records from segment files. */
 export interface ReadObserver {
-  /** Whether a read at this offset checks CRCs, and that offsets lie within the log. Otherwise that is left to the client. */
+  /**
+   * Whether a read at this offset checks CRCs, and that offsets lie within the log. Otherwise that is left to the
+   * client.
+   */
   isCheckedAt(offset: number): boolean
   /** Called before the read rejects. The log stays online. */
   faulted(fault: ReadFault): void

@@ -1,6 +1,6 @@
 /**
- * Tests what survives a power failure at the moment at which a log writer acknowledges, and what its acknowledgements cost.
- * log-writer.test.ts tests the writer within a log.
+ * Tests what survives a power failure at the moment at which a log writer acknowledges, and what its acknowledgements
+ * cost. log-writer.test.ts tests the writer within a log.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -25,7 +25,10 @@ import { DIRECTORY, NOW_MS, testBatch } from './testing/log-fixture.ts'
 
 const START = 10
 const EXTRA = 'extra'
-/** Each test runs once for each of these, with slow fsyncs of the paths that match. So a missing wait for any fsync shows. */
+/**
+ * Each test runs once for each of these, with slow fsyncs of the paths that match. So a missing wait for any fsync
+ * shows.
+ */
 const SLOW_PATHS = [/\.log$/, /t-0$/, /epoch|metadata|extra/, /journal/]
 const [FAST_MS, SLOW_MS, REST_MS] = [2, 10, 100]
 
@@ -42,7 +45,10 @@ interface Survivors {
 }
 
 interface Setup extends Partial<LogSettings> {
-  /** If given, the log has a journal, and this many batches are durable: the first in the segment, the second in the journal. */
+  /**
+   * If given, the log has a journal, and this many batches are durable: the first in the segment, the second in the
+   * journal.
+   */
   readonly journaled?: number
 }
 
@@ -242,7 +248,10 @@ async function open(setup: Setup, slowPaths = /$^/): Promise<Bench> {
   return bench
 }
 
-/** Returns a `test` for logs with this setup. It also checks every acknowledgement, and that closing leaves no file open. */
+/**
+ * Returns a `test` for logs with this setup. It also checks every acknowledgement, and that closing leaves no file
+ * open.
+ */
 function testsWith(setup: Setup) {
   return (name: string, body: (bench: Bench, writer: LogWriter) => Promise<void>): void => {
     test(name, async () => {

@@ -1,18 +1,18 @@
 /**
- * Writes a log's batches from the in-memory tail to the file at the end of each event loop iteration, decides when a sync round starts, and
- * owns the promises that wait for a write or an fsync.
+ * Writes a log's batches from the in-memory tail to the file at the end of each event loop iteration, decides when a
+ * sync round starts, and owns the promises that wait for a write or an fsync.
  *
- * Order of durability: a sync round persists the directory entries, the leader epochs, the sealed segments with their indexes,
- * and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
- * request a sync meanwhile share the next round. A round with only a few new batches makes them durable in the log directory's journal
- * instead (journaled-rounds.ts). `flushedOffset` is the offset up to which the segment files are durable. The journal advances
- * that offset through `flush`, concurrently with the rounds.
+ * Order of durability: a sync round persists the directory entries, the leader epochs, the sealed segments with their
+ * indexes, and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at
+ * a time, and callers that request a sync meanwhile share the next round. A round with only a few new batches makes
+ * them durable in the log directory's journal instead (journaled-rounds.ts). `flushedOffset` is the offset up to which
+ * the segment files are durable. The journal advances that offset through `flush`, concurrently with the rounds.
  *
- * `LogWriter` owns the offsets and the order of the steps. The classes below it hold the state of one job each: `PendingWrites`,
- * `SyncRounds` and `FlushPolicy`.
+ * `LogWriter` owns the offsets and the order of the steps. The classes below it hold the state of one job each:
+ * `PendingWrites`, `SyncRounds` and `FlushPolicy`.
  *
- * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So the writer does not
- * retry. All promises reject, and the log is offline until recovery reopens it.
+ * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So
+ * the writer does not retry. All promises reject, and the log is offline until recovery reopens it.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue, Writeback } from '@ottla/base/disk'
@@ -31,8 +31,8 @@ import { UnsyncedFiles } from './unsynced-files.ts'
 import type { UnsyncedWriteback } from './unsynced-writeback.ts'
 
 /**
- * If more than this many bytes are appended in one event loop iteration, the writer writes them without waiting for the iteration to end.
- * They are then still in the CPU's cache, and a larger write would cost no less for each byte.
+ * If more than this many bytes are appended in one event loop iteration, the writer writes them without waiting for the
+ * iteration to end. They are then still in the CPU's cache, and a larger write would cost no less for each byte.
  */
 export const UNWRITTEN_BYTES_MAX = 512 * 1024
 /** The longest delay that a timer supports. A larger `flush.ms` disables time-based flushes. */
@@ -93,7 +93,9 @@ export class LogWriter implements JournaledLog {
   #writtenOffset: number
   /** Batches below this offset survive a power failure, in a segment or in the journal. */
   #syncedOffset: number
-  /** Batches below this offset are durable in the segments. Deleting the journal entries of later ones could lose them. */
+  /**
+   * Batches below this offset are durable in the segments. Deleting the journal entries of later ones could lose them.
+   */
   #flushedOffset: number
   /** Whether `#endTurn` is scheduled, and whether it must then notify the observer of the write. */
   #isTurnScheduled = false
@@ -162,8 +164,8 @@ export class LogWriter implements JournaledLog {
   configure(settings: LogSettings): void {
     const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
     this.#settings = settings
-    // Write caching has just been disabled, so the records that were acknowledged without an fsync must now become durable, as must all
-    // later records.
+    // Write caching has just been disabled, so the records that were acknowledged without an fsync must now become
+    // durable, as must all later records.
     if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
@@ -221,8 +223,8 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Called before the log is truncated or compacted, so that no journal replay can restore batches that are about to be removed. Rejects
-   * with LogOfflineError.
+   * Called before the log is truncated or compacted, so that no journal replay can restore batches that are about to be
+   * removed. Rejects with LogOfflineError.
    */
   async leaveJournal(): Promise<void> {
     if (this.journaling === null) return
@@ -252,7 +254,10 @@ export class LogWriter implements JournaledLog {
     this.#rounds.addCallback(run)
   }
 
-  /** Writes all batches that are waiting for the end of the event loop iteration. Does not throw: an error is stored in `failure`. */
+  /**
+   * Writes all batches that are waiting for the end of the event loop iteration. Does not throw: an error is stored in
+   * `failure`.
+   */
   writeNow(): void {
     if (this.#state.failure !== null || this.#pending.isEmpty) return
     try {
@@ -301,8 +306,8 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs of the log are
-   * deferred, because the kernel reports a write error to only one of several concurrent fsyncs.
+   * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs
+   * of the log are deferred, because the kernel reports a write error to only one of several concurrent fsyncs.
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
@@ -383,7 +388,8 @@ export class LogWriter implements JournaledLog {
     if (!this.#mayBeginRound()) return null
     const round = this.#beginRound()
     try {
-      // Recheck that the round fits the journal: the log may have changed during the wait, or a recovery checkpoint may have added files.
+      // Recheck that the round fits the journal: the log may have changed during the wait, or a recovery checkpoint may
+      // have added files.
       if (group === null) this.journaling!.journal.fallbacks.error.add()
       else if (this.#fitsJournal()) return this.journaling!.addTo(group)
     } catch (error) {
@@ -400,7 +406,10 @@ export class LogWriter implements JournaledLog {
     void this.#syncFiles(round)
   }
 
-  /** Whether a sync round can start. Writes any pending appends first, because the event loop iteration may not have ended yet. */
+  /**
+   * Whether a sync round can start. Writes any pending appends first, because the event loop iteration may not have
+   * ended yet.
+   */
   #mayBeginRound(): boolean {
     if (this.#rounds.current !== null || !this.#rounds.isDue) return false
     this.writeNow()
@@ -434,8 +443,8 @@ export class LogWriter implements JournaledLog {
   async #syncFiles(round: Round): Promise<void> {
     round.isOwn = true
     if (this.#flushing !== null) await this.#flushing
-    // The round may have waited for a journal group or a flush. Write the batches that were appended meanwhile, so that the round covers
-    // them too.
+    // The round may have waited for a journal group or a flush. Write the batches that were appended meanwhile, so that
+    // the round covers them too.
     this.writeNow()
     if (this.isOffline) return this.#endRound(round)
     round.offset = this.#writtenOffset
@@ -538,7 +547,10 @@ class SyncRounds {
   #current: Round | null = null
   /** Null if no caller is waiting for the end of the current round. */
   #currentEnded: Deferred<void> | null = null
-  /** Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is notified of each sync. */
+  /**
+   * Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is
+   * notified of each sync.
+   */
   #nextEnded: Deferred<void> | null = null
   /** See `LogWriter.afterNextRound`. */
   #callbacks: (() => void)[] | null = null
@@ -587,7 +599,10 @@ class SyncRounds {
   }
 }
 
-/** Applies `flush.messages` and `flush.ms`: starts a sync once enough records are written, or they have waited long enough. */
+/**
+ * Applies `flush.messages` and `flush.ms`: starts a sync once enough records are written, or they have waited long
+ * enough.
+ */
 class FlushPolicy {
   readonly #writer: LogWriter
   readonly #timers: Timers

@@ -1,14 +1,14 @@
 /**
- * The log of one partition replica. Handles appends, and ties these components together: tail/ (the newest batches in memory),
- * log-writer.ts (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state derived from the batches),
- * log-changes.ts (truncation, deletion and replacement of segments) and log-opening.ts. It is independent of topics,
- * clients and other replicas.
+ * The log of one partition replica. Handles appends, and ties these components together: tail/ (the newest batches in
+ * memory), log-writer.ts (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state
+ * derived from the batches), log-changes.ts (truncation, deletion and replacement of segments) and log-opening.ts. It
+ * is independent of topics, clients and other replicas.
  *
  * Invariants: flushedOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
  *
- * An append is synchronous and copies the batch into memory. All batches of one event loop iteration are written to the file together, at
- * the end of the iteration. The observer is notified of the write and of the fsync; other callers wait with `whenWritten` and `whenSynced`.
- * The caller must not append during a truncation.
+ * An append is synchronous and copies the batch into memory. All batches of one event loop iteration are written to the
+ * file together, at the end of the iteration. The observer is notified of the write and of the fsync; other callers
+ * wait with `whenWritten` and `whenSynced`. The caller must not append during a truncation.
  */
 
 import { assert } from '@ottla/base'
@@ -62,13 +62,19 @@ import type { TailChunk } from './tail/tail-budget.ts'
 /** A segment is rolled early only while the disk has more free space than this. */
 const ROLL_BYTES_MIN = 4 * 1024 * 1024
 
-/** Records that are in the tail are sent from their file if a reader lags by this many records, and receives this many bytes. */
+/**
+ * Records that are in the tail are sent from their file if a reader lags by this many records, and receives this many
+ * bytes.
+ */
 const TAIL_RANGE_RECORDS_MIN = 64
 const TAIL_RANGE_BYTES_MIN = 256 * 1024
 
 export class Log {
   readonly directory: string
-  /** Where each leader epoch begins. Without it, a follower could keep records after a failover that the new leader lacks (KIP-101). */
+  /**
+   * Where each leader epoch begins. Without it, a follower could keep records after a failover that the new leader
+   * lacks (KIP-101).
+   */
   readonly leaderEpochs: LeaderEpochs
   /** Truncates the log, and removes or replaces its segments. */
   readonly changes: LogChanges
@@ -79,20 +85,26 @@ export class Log {
   readonly #segments: LogSegments
   readonly #reads: SegmentReads
   readonly #writer: LogWriter
-  /** Records how far the log is known to be valid, so that recovery after a crash need not scan the whole active segment. */
+  /**
+   * Records how far the log is known to be valid, so that recovery after a crash need not scan the whole active
+   * segment.
+   */
   readonly #checkpointer: RecoveryCheckpointer
-  /** The producers' sequence numbers and open transactions. Without them, a retry after a lost response would be stored twice. */
+  /**
+   * The producers' sequence numbers and open transactions. Without them, a retry after a lost response would be stored
+   * twice.
+   */
   readonly #producers: LogProducers
   readonly #tail: Tail
   #settings: LogSettings
   /**
-   * Whether the directory entry of the first segment may not be durable yet. The log must not roll meanwhile: a power failure could keep
-   * only the second segment, and the missing records would look as if retention had deleted them.
+   * Whether the directory entry of the first segment may not be durable yet. The log must not roll meanwhile: a power
+   * failure could keep only the second segment, and the missing records would look as if retention had deleted them.
    */
   #isFirstSegmentEntryUnsynced: boolean
   /**
-   * The offset of the newest transaction marker. `write.caching` is suspended until it is durable, because a marker that is lost in a power
-   * failure would block `read_committed` consumers indefinitely.
+   * The offset of the newest transaction marker. `write.caching` is suspended until it is durable, because a marker
+   * that is lost in a power failure would block `read_committed` consumers indefinitely.
    */
   #lastMarkerOffset = -1
   /** Set only by a successful close, so that the next startup does not trust the files of a log that has failed. */
@@ -151,13 +163,18 @@ export class Log {
     return new Log(options, await openLog(options))
   }
 
-  /** Registers the owner's callbacks. If the log has failed since it was opened, the failure is reported immediately. */
+  /**
+   * Registers the owner's callbacks. If the log has failed since it was opened, the failure is reported immediately.
+   */
   observe(observer: LogObserver): void {
     this.#state.observer = observer
     if (this.#state.failure !== null) observer.failed(this.#state.failure)
   }
 
-  /** The producer state. Throws LogOfflineError if the snapshot is needed and cannot be read. Reopening the log then restores the state. */
+  /**
+   * The producer state. Throws LogOfflineError if the snapshot is needed and cannot be read. Reopening the log then
+   * restores the state.
+   */
   get producers(): ProducerStates {
     try {
       return this.#producers.states
@@ -166,7 +183,9 @@ export class Log {
       throw this.#state.failure
     }
   }
-  /** See `ProducerStates.check`. Loads the producer state only if the batch has a producer id. Throws like `producers`. */
+  /**
+   * See `ProducerStates.check`. Loads the producer state only if the batch has a producer id. Throws like `producers`.
+   */
   checkSequence(buffer: Buffer, at: number): SequenceCheck {
     return batchProducerId(buffer, at) < 0 || batchBaseSequence(buffer, at) < 0
       ? APPEND
@@ -188,13 +207,16 @@ export class Log {
   get writtenOffset(): number {
     return this.#writer.writtenOffset
   }
-  /** All batches below this offset satisfy `acks=1`: they are written, and also fsynced if `flush.messages` requires that. */
+  /**
+   * All batches below this offset satisfy `acks=1`: they are written, and also fsynced if `flush.messages` requires
+   * that.
+   */
   get releasedOffset(): number {
     return this.#writer.releasedOffset
   }
   /**
-   * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is waiting for an
-   * fsync. A lost marker would block `read_committed` consumers indefinitely.
+   * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is
+   * waiting for an fsync. A lost marker would block `read_committed` consumers indefinitely.
    */
   get isCaching(): boolean {
     return this.#settings.writeCaching && this.#lastMarkerOffset < this.syncedOffset
@@ -203,7 +225,9 @@ export class Log {
   get syncedOffset(): number {
     return this.#writer.syncedOffset
   }
-  /** All batches below this offset are durable in the segment files. Later batches may be durable only in the journal. */
+  /**
+   * All batches below this offset are durable in the segment files. Later batches may be durable only in the journal.
+   */
   get flushedOffset(): number {
     return this.#writer.flushedOffset
   }
@@ -240,15 +264,17 @@ export class Log {
     return this.#settings
   }
   /**
-   * Makes a new `partition.metadata` durable: immediately if the log has records, or else with the first record. After a power
-   * failure, the records could otherwise be attributed to another topic of the same name. Rejects with LogOfflineError.
+   * Makes a new `partition.metadata` durable: immediately if the log has records, or else with the first record. After
+   * a power failure, the records could otherwise be attributed to another topic of the same name. Rejects with
+   * LogOfflineError.
    */
   async syncOwner(): Promise<void> {
     this.#writer.unsynced.ownerChanged()
     if (this.bytes > 0) await this.#writer.whenSynced()
   }
   /**
-   * Takes the log offline. The owner calls this when it detects that writes are being lost, for example because the directory was deleted.
+   * Takes the log offline. The owner calls this when it detects that writes are being lost, for example because the
+   * directory was deleted.
    */
   takeOffline(cause: Error): void {
     this.#writer.fail('use', cause)
@@ -264,8 +290,8 @@ export class Log {
   }
 
   /**
-   * Appends the batch at `at` of `source` and returns its base offset. The caller has validated the batch and checked its sequence. The
-   * batch is written to the file at the end of the event loop iteration. Throws LogOfflineError.
+   * Appends the batch at `at` of `source` and returns its base offset. The caller has validated the batch and checked
+   * its sequence. The batch is written to the file at the end of the event loop iteration. Throws LogOfflineError.
    */
   append(source: Buffer, at: number, options: { leaderEpoch: number; appendTimeMs: number }): number {
     const baseOffset = this.logEndOffset
@@ -348,8 +374,8 @@ export class Log {
   }
 
   /**
-   * Rolls the active segment before it is full. Does nothing if the segment is empty, or if the disk is full, because a failed roll would
-   * take an idle log offline. Throws LogOfflineError.
+   * Rolls the active segment before it is full. Does nothing if the segment is empty, or if the disk is full, because a
+   * failed roll would take an idle log offline. Throws LogOfflineError.
    */
   roll(): void {
     this.#state.assertUsable()
@@ -358,8 +384,9 @@ export class Log {
   }
 
   /**
-   * Returns whether the log may roll. The first segment's directory entry must be durable first, or after a crash the log could appear
-   * to start at the second segment. Until then the first segment grows beyond its configured size. This method requests the fsync.
+   * Returns whether the log may roll. The first segment's directory entry must be durable first, or after a crash the
+   * log could appear to start at the second segment. Until then the first segment grows beyond its configured size.
+   * This method requests the fsync.
    */
   #prepareRoll(): boolean {
     if (this.#isFirstSegmentEntryUnsynced && this.syncedOffset === this.#segments.all[0]!.baseOffset)
@@ -368,7 +395,10 @@ export class Log {
     return !this.#isFirstSegmentEntryUnsynced
   }
 
-  /** Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the background. */
+  /**
+   * Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the
+   * background.
+   */
   #rollAt(baseOffset: number, nowMs: number): void {
     this.#state.isTouched = true
     this.#writer.writeNow()
@@ -385,16 +415,16 @@ export class Log {
   }
 
   /**
-   * Resolves when all batches that were appended before the call are written to the files. All callers in one event loop iteration share a
-   * promise.
+   * Resolves when all batches that were appended before the call are written to the files. All callers in one event
+   * loop iteration share a promise.
    */
   whenWritten(): Promise<void> {
     return this.#writer.whenWritten()
   }
 
   /**
-   * Like `whenWritten`, for a caller that is notified through `observe`: by `written` at the end of the event loop iteration, or by
-   * `synced` if `flush.messages` requires an fsync. The caller then checks `releasedOffset`.
+   * Like `whenWritten`, for a caller that is notified through `observe`: by `written` at the end of the event loop
+   * iteration, or by `synced` if `flush.messages` requires an fsync. The caller then checks `releasedOffset`.
    */
   reportWrite(): void {
     this.#writer.reportWrite()
@@ -413,9 +443,9 @@ export class Log {
   }
 
   /**
-   * Reads complete batches, starting with the batch that contains `offset`, from memory if possible and otherwise from a file. Returns
-   * batches from one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log. Returns
-   * an empty lease if there is nothing to read.
+   * Reads complete batches, starting with the batch that contains `offset`, from memory if possible and otherwise from
+   * a file. Returns batches from one segment only, and at most 1 MB from a file, so it may return less than `maxBytes`
+   * before the end of the log. Returns an empty lease if there is nothing to read.
    */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     this.#state.throwIfFailed()
@@ -436,8 +466,8 @@ export class Log {
   }
 
   /**
-   * Reads as many batches as one read of a fetch can, from their files even if they are in memory, and checks them. Resolves to the offset
-   * after them. Rejects like `read`.
+   * Reads as many batches as one read of a fetch can, from their files even if they are in memory, and checks them.
+   * Resolves to the offset after them. Rejects like `read`.
    */
   async checkBatches(from: number): Promise<number> {
     this.#state.throwIfFailed()
@@ -453,13 +483,19 @@ export class Log {
     return offset
   }
 
-  /** Whether `lend` is worth calling for the records in the range [`from`, `to`). It costs a reader at the end of the log almost nothing. */
+  /**
+   * Whether `lend` is worth calling for the records in the range [`from`, `to`). It costs a reader at the end of the
+   * log almost nothing.
+   */
   mayLend(from: number, to: number): boolean {
     const recordsMin = from < this.#tail.startOffset ? 1 : TAIL_RANGE_RECORDS_MIN
     return to - from >= recordsMin && this.#logFiles.openSegments.ranges.canLend && this.isUsable
   }
 
-  /** Like `read`, but lends the batches as a range of a file, without the limit of 1 MB. Returns null if they must be read instead. */
+  /**
+   * Like `read`, but lends the batches as a range of a file, without the limit of 1 MB. Returns null if they must be
+   * read instead.
+   */
   lend(request: LendRequest): RangeLease | null {
     const { rangeBytesMin } = this.#logFiles.openSegments.ranges.sender!
     if (request.offset < this.#tail.startOffset) return this.#reads.lend(request, rangeBytesMin)
@@ -468,16 +504,16 @@ export class Log {
   }
 
   /**
-   * Like `read`, but also works below `writtenOffset` in a failed log if retention is still allowed to delete its segments
-   * (`LogChanges.canShrink`).
+   * Like `read`, but also works below `writtenOffset` in a failed log if retention is still allowed to delete its
+   * segments (`LogChanges.canShrink`).
    */
   readRetained(request: ReadRequest): ReadLease | Promise<ReadLease> {
     return this.isUsable || !this.changes.canShrink ? this.read(request) : this.#reads.read(request)
   }
 
   /**
-   * Returns the first record at or after this timestamp, or null. Decompresses the batch that contains the record. `load` fetches the
-   * records of a diskless reference.
+   * Returns the first record at or after this timestamp, or null. Decompresses the batch that contains the record.
+   * `load` fetches the records of a diskless reference.
    */
   async offsetForTimestamp(timestamp: number, load?: LoadRecords): Promise<TimestampOffset | null> {
     this.#writer.writeNow()
@@ -492,26 +528,34 @@ export class Log {
     return this.#reads.maxTimestampOffset({ startOffset: this.logStartOffset, load, decoder: this.decoder })
   }
 
-  /** Returns the first and the largest timestamp in the segment that begins at `baseOffset`, or −1 if the segment has no timestamps. */
+  /**
+   * Returns the first and the largest timestamp in the segment that begins at `baseOffset`, or −1 if the segment has no
+   * timestamps.
+   */
   segmentTimestamps(baseOffset: number): Promise<SegmentTimestamps> {
     this.#state.assertUsable()
     return this.#reads.timestampsOf(baseOffset)
   }
 
-  /** Reads the retention time of the segment at this index in `retainedSegments`. Rejects with DiskError or CorruptLogError. */
+  /**
+   * Reads the retention time of the segment at this index in `retainedSegments`. Rejects with DiskError or
+   * CorruptLogError.
+   */
   async learnRetentionTime(index: number): Promise<void> {
     if (!this.changes.canShrink) this.#state.assertUsable()
     await this.#reads.learnRetentionTime(index)
   }
 
   /**
-   * Returns the aborted transactions that have records in the range [`from`, `to`). The caller must have read those records in the current
-   * event loop iteration. Returns a promise if a file has to be read. The promise resolves to null if the records were truncated, compacted or
-   * deleted meanwhile, and must be read again. Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
+   * Returns the aborted transactions that have records in the range [`from`, `to`). The caller must have read those
+   * records in the current event loop iteration. Returns a promise if a file has to be read. The promise resolves to
+   * null if the records were truncated, compacted or deleted meanwhile, and must be read again. Throws, or rejects
+   * with, LogOfflineError, DiskError and CorruptLogError.
    */
   abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
     this.#state.throwIfFailed()
-    // The transaction index is deleted with its segment, whose records may still have been read from memory or from an open file.
+    // The transaction index is deleted with its segment, whose records may still have been read from memory or from an
+    // open file.
     const { removal } = this.changes
     if (removal !== null && from < this.#segments.all[0]!.baseOffset) return removal.then(() => null)
     return this.#reads.abortedTransactions({ from, to })
@@ -545,16 +589,19 @@ export class Log {
   }
 
   /**
-   * Returns the last stable offset: all records below it are non-transactional, or in a transaction that ended below `highWatermark`.
-   * Producer state that is not in memory is considered only if `isExact` is set. In that case the state is loaded, which may throw the same
-   * errors as `producers`.
+   * Returns the last stable offset: all records below it are non-transactional, or in a transaction that ended below
+   * `highWatermark`. Producer state that is not in memory is considered only if `isExact` is set. In that case the
+   * state is loaded, which may throw the same errors as `producers`.
    */
   lastStableOffset(highWatermark: number, { isExact }: { isExact: boolean }): number {
     if (!(isExact ? this.#producers.areAny : this.#producers.areInMemory)) return highWatermark
     return Math.max(this.producers.lastStableOffset(highWatermark), Math.min(this.logStartOffset, highWatermark))
   }
 
-  /** The first offset of the oldest open transaction, or Infinity. Producer state that is not in memory is not considered. */
+  /**
+   * The first offset of the oldest open transaction, or Infinity. Producer state that is not in memory is not
+   * considered.
+   */
   get firstOpenOffset(): number {
     return this.#producers.areInMemory ? this.producers.firstUnstableOffset : Number.POSITIVE_INFINITY
   }
@@ -564,7 +611,9 @@ export class Log {
     this.#producers.forgetExpired()
   }
 
-  /** Checks the invariants of the log, for tests. Reads no file. O(batches and producers in memory, and index entries). */
+  /**
+   * Checks the invariants of the log, for tests. Reads no file. O(batches and producers in memory, and index entries).
+   */
   verify(): void {
     this.#state.verify()
     this.#writer.verify()
@@ -614,7 +663,8 @@ export class Log {
       writer.unsynced.requireLeaderEpochs()
       writer.unsynced.shareNextRound()
       await writer.whenSynced()
-      // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are still correct.
+      // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are
+      // still correct.
       if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
       this.#checkpointer.writeAtClose()
     } catch (error) {
@@ -669,7 +719,8 @@ function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, n
   if (active.bytes === 0) return false
   if (active.bytes > settings.segmentBytes - batch.bytes) return true
   const { firstTimestamp } = active
-  // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll within a second.
+  // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll
+  // within a second.
   const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
   const coveredMs = areInMs && !settings.agesByAppend ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
   if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true

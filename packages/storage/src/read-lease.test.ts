@@ -1,4 +1,7 @@
-/** Tests that end-of-mirroring markers are hidden from clients, and that only reads that may contain a marker are scanned. */
+/**
+ * Tests that end-of-mirroring markers are hidden from clients, and that only reads that may contain a marker are
+ * scanned.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {

@@ -1,4 +1,7 @@
-/** The parameters of a log read, and its result: a lease on bytes that do not change until it is released, or why there are none. */
+/**
+ * The parameters of a log read, and its result: a lease on bytes that do not change until it is released, or why there
+ * are none.
+ */
 import {
   BATCH_OVERHEAD,
   batchAttributes,
@@ -23,11 +26,17 @@ export interface ReadRequest {
   readonly minOneBatch: boolean
   /** Defaults to `exceed`, which internal reads and follower fetches use. */
   readonly whenFull?: WhenFull
-  /** Whether a read from the object store proceeds even if the quota is exhausted. Its bytes still count against the quota. */
+  /**
+   * Whether a read from the object store proceeds even if the quota is exhausted. Its bytes still count against the
+   * quota.
+   */
   readonly exceedsQuota?: boolean
   /** Whether a read from the object store must also download the aborted transactions. */
   readonly needsAborted?: boolean
-  /** Whether a read from a file ends before a corrupt batch, and fails if that is the first. Default: `ReadObserver.isCheckedAt`. */
+  /**
+   * Whether a read from a file ends before a corrupt batch, and fails if that is the first. Default:
+   * `ReadObserver.isCheckedAt`.
+   */
   readonly isChecked?: boolean
 }
 
@@ -45,7 +54,10 @@ export interface ReadLease {
   readonly kind: ReadKind
   readonly parts: readonly Buffer[]
   readonly bytes: number
-  /** Whether the lease's memory is already charged to the response budget. If not, the memory was allocated before the read. */
+  /**
+   * Whether the lease's memory is already charged to the response budget. If not, the memory was allocated before the
+   * read.
+   */
   readonly isCounted: boolean
   /** An upper bound on the leader epochs of the batches. */
   readonly epochMax?: number | undefined
@@ -55,12 +67,18 @@ export interface ReadLease {
   readonly nextOffset?: number
   /** Set if the records come from a remote segment, and the request has `needsAborted`. */
   readonly aborted?: readonly AbortedTransaction[] | undefined
-  /** Set for downloaded records. Reports that the reader is done with those below this offset, so that they need not stay in memory. */
+  /**
+   * Set for downloaded records. Reports that the reader is done with those below this offset, so that they need not
+   * stay in memory.
+   */
   readonly served?: ((endOffset: number) => void) | undefined
   release(): void
 }
 
-/** Like `ReadLease`, but the batches are still in their file. Only `Log.lend` returns one, so every other reader gets bytes. */
+/**
+ * Like `ReadLease`, but the batches are still in their file. Only `Log.lend` returns one, so every other reader gets
+ * bytes.
+ */
 export class RangeLease implements Omit<ReadLease, 'parts'> {
   readonly kind: ReadKind = 'records'
   readonly parts: readonly [LentRange]
@@ -90,7 +108,8 @@ export function endOffsetOfLease(lease: FetchLease): number {
 }
 
 /**
- * Returns the same batches without Ottla's own control records, which only replicas may receive. The result takes ownership of the lease.
+ * Returns the same batches without Ottla's own control records, which only replicas may receive. The result takes
+ * ownership of the lease.
  */
 export function forClients(lease: ReadLease): ReadLease {
   if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
@@ -102,8 +121,9 @@ export function forClients(lease: ReadLease): ReadLease {
 }
 
 /**
- * The mirror end marker is written in a later leader epoch than all mirrored batches, and before the topic accepts records from producers.
- * So within one epoch the end marker never follows records, and most reads need not scan their batches.
+ * The mirror end marker is written in a later leader epoch than all mirrored batches, and before the topic accepts
+ * records from producers. So within one epoch the end marker never follows records, and most reads need not scan their
+ * batches.
  */
 function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   for (const part of parts) {

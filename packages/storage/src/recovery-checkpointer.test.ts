@@ -1,4 +1,7 @@
-/** When logs that share a journal write their recovery checkpoints. recovery/recovery-checkpoint.test.ts covers their use. */
+/**
+ * When logs that share a journal write their recovery checkpoints. recovery/recovery-checkpoint.test.ts covers their
+ * use.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RECOVERY_CHECKPOINT_NAME } from './recovery/recovery-checkpoint.ts'

@@ -1,6 +1,6 @@
 /**
- * Decides when a log writes its next recovery checkpoint (recovery/recovery-checkpoint.ts). The files that the checkpoint depends on are
- * fsynced first, in the same sync round as the batches.
+ * Decides when a log writes its next recovery checkpoint (recovery/recovery-checkpoint.ts). The files that the
+ * checkpoint depends on are fsynced first, in the same sync round as the batches.
  */
 import { assert } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -37,8 +37,8 @@ export class RecoveryCheckpointer {
   }
 
   /**
-   * Called when a sync round starts. If a checkpoint is due, the round also fsyncs the files that the checkpoint depends on, and the caller
-   * writes the checkpoint with the returned function after the round.
+   * Called when a sync round starts. If a checkpoint is due, the round also fsyncs the files that the checkpoint
+   * depends on, and the caller writes the checkpoint with the returned function after the round.
    */
   begin(): (() => void) | null {
     const { logFiles, writer, segments, clock, rule, producers } = this.#options
@@ -49,7 +49,8 @@ export class RecoveryCheckpointer {
     this.#postponedMs = null
     const mark = this.#markNow()
     for (const file of active.flushIndexes()) writer.syncWithNextRound(file)
-    // Fsync the previous checkpoint before overwriting it, so that a machine crash leaves either the previous or the new checkpoint.
+    // Fsync the previous checkpoint before overwriting it, so that a machine crash leaves either the previous or the
+    // new checkpoint.
     const last = openRecoveryCheckpoint(logFiles)
     if (last !== null) writer.syncWithNextRound(last)
     if (mark.hasProducers) {
@@ -65,8 +66,9 @@ export class RecoveryCheckpointer {
   }
 
   /**
-   * Logs with the same load become due together, and producers would wait for the fsyncs of all their checkpoints. So a checkpoint waits
-   * until only the journal is being fsynced, for at most another interval, or until the log has `bytesMax` new bytes.
+   * Logs with the same load become due together, and producers would wait for the fsyncs of all their checkpoints. So a
+   * checkpoint waits until only the journal is being fsynced, for at most another interval, or until the log has
+   * `bytesMax` new bytes.
    */
   #postpones(nowMs: number): boolean {
     const { logFiles, segments, rule } = this.#options

@@ -13,7 +13,10 @@ import {
 const NOW_MS = 1_700_000_000_000
 const RULES: RetentionRules = { deletes: true, retentionMs: 1000, retentionBytes: -1 }
 
-/** Builds a log whose segments have ten offsets each. A row gives a segment's size and the age of its newest record in ms. */
+/**
+ * Builds a log whose segments have ten offsets each. A row gives a segment's size and the age of its newest record in
+ * ms.
+ */
 function logOf(rows: readonly (readonly [bytes: number, ageMs: number | null])[], at: Partial<RetainedLog> = {}) {
   const segments: RetainedSegment[] = rows.map(([bytes, ageMs], index) => ({
     baseOffset: index * 10,

@@ -1,17 +1,19 @@
 /**
- * Decides which segments retention deletes, following Kafka's rules, except that rule 1 also covers the active segment. Pure.
+ * Decides which segments retention deletes, following Kafka's rules, except that rule 1 also covers the active segment.
+ * Pure.
  *
- * Segments are deleted oldest first, without gaps, and only if they end at or below the high watermark. An empty active segment is
- * retained. Three rules apply in turn, each to the remaining segments:
+ * Segments are deleted oldest first, without gaps, and only if they end at or below the high watermark. An empty active
+ * segment is retained. Three rules apply in turn, each to the remaining segments:
  *
  * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
  * 2. size, if the policy contains delete: the log is still at least `retention.bytes` in size without the segment.
- * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record has a timestamp, or
- *    with `retention.time.basis=append`, the file's modification time is used. While the clock is in doubt, the segment must also be that
- *    old by the deletion time, or have been unchanged for that much running time.
+ * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record
+ *    has a timestamp, or with `retention.time.basis=append`, the file's modification time is used. While the clock is
+ *    in doubt, the segment must also be that old by the deletion time, or have been unchanged for that much running
+ *    time.
  *
- * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the active segment is
- * retained.
+ * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the
+ * active segment is retained.
  */
 import { assert } from '@ottla/base'
 import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
@@ -92,9 +94,9 @@ export function decideRetention(log: RetainedLog, rules: RetentionRules, time: R
 }
 
 /**
- * Returns the future timestamp of the oldest segment, or null if it has none. Such a timestamp blocks the deletion of that segment and of
- * all later segments, regardless of their age. The active segment is ignored, because its newest records may come from a clock that is
- * slightly ahead.
+ * Returns the future timestamp of the oldest segment, or null if it has none. Such a timestamp blocks the deletion of
+ * that segment and of all later segments, regardless of their age. The active segment is ignored, because its newest
+ * records may come from a clock that is slightly ahead.
  */
 export function blockingFutureTimestamp(
   { segments }: Pick<RetainedLog, 'segments'>,
@@ -106,14 +108,14 @@ export function blockingFutureTimestamp(
 }
 
 /**
- * Returns the segments with each future timestamp replaced by the time at which its segment was closed. These times are used for everything
- * except `retention.ms`, which still applies unchanged to the segment's copy in the object store.
+ * Returns the segments with each future timestamp replaced by the time at which its segment was closed. These times are
+ * used for everything except `retention.ms`, which still applies unchanged to the segment's copy in the object store.
  */
 export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): readonly RetainedSegment[] {
   if (segments.every(({ retentionTimeMs }) => (retentionTimeMs ?? 0) <= nowMs)) return segments
   const dated: RetainedSegment[] = []
-  // If the clock was ahead for a while, a later segment may have an earlier creation time. Use the earliest creation time as the tighter
-  // bound.
+  // If the clock was ahead for a while, a later segment may have an earlier creation time. Use the earliest creation
+  // time as the tighter bound.
   let closedMs = Number.POSITIVE_INFINITY
   for (const segment of segments.toReversed()) {
     const { baseOffset, bytes, retentionTimeMs, createdMs } = segment
@@ -160,8 +162,8 @@ function timeBreach(
 }
 
 /**
- * Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must not advance past
- * the high watermark.
+ * Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must
+ * not advance past the high watermark.
  */
 function isDeletable(log: RetainedLog, index: number): boolean {
   const segment = log.segments[index]

@@ -1,12 +1,13 @@
 /**
- * Lends the batches of one log as ranges of its segment files, instead of reading them (segment-reads.ts). Lending is synchronous: it
- * declines unless the segment is loaded and the range is in the page cache, and the read that follows then loads both.
+ * Lends the batches of one log as ranges of its segment files, instead of reading them (segment-reads.ts). Lending is
+ * synchronous: it declines unless the segment is loaded and the range is in the page cache, and the read that follows
+ * then loads both.
  *
- * Every header of a replica's range is checked. A consumer's range skips those that this process has appended or checked, unless it has
- * missed a page in the cache since then (`Segment.checked`).
+ * Every header of a replica's range is checked. A consumer's range skips those that this process has appended or
+ * checked, unless it has missed a page in the cache since then (`Segment.checked`).
  *
- * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are therefore lent. All
- * others are read once, which checks their CRCs and adds them.
+ * A range is sent unread, so its CRCs cannot be checked. With `isChecked`, only the bytes of `Segment.checked` are
+ * therefore lent. All others are read once, which checks their CRCs and adds them.
  */
 import type { FileSender, FileSpan } from '@ottla/base/sending'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
@@ -34,7 +35,10 @@ export interface LendingLog {
   readonly openSegments: OpenSegments
 }
 
-/** Returns null if the records must be read. A range has at least `bytesMin`, is within one segment, and has one leader epoch. */
+/**
+ * Returns null if the records must be read. A range has at least `bytesMin`, is within one segment, and has one leader
+ * epoch.
+ */
 export function lendRange(log: LendingLog, request: LendRequest, bytesMin: number): RangeLease | null {
   const { offset } = request
   const { ranges } = log.openSegments
@@ -99,7 +103,10 @@ function lenderOf(log: LendingLog, loan: Loan): RangeLender {
   }
 }
 
-/** The headers were checked in the page cache, and the disk may have other bytes. So this reads the whole range, and checks it again. */
+/**
+ * The headers were checked in the page cache, and the disk may have other bytes. So this reads the whole range, and
+ * checks it again.
+ */
 async function readChecked(
   { openSegments }: LendingLog,
   { segment: { file, baseOffset }, batches }: Loan,

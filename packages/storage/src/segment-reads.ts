@@ -1,12 +1,13 @@
 /**
- * Reads from the segments of one log: records by offset or timestamp, and aborted transactions. It does not wait for batches that are not
- * written yet.
+ * Reads from the segments of one log: records by offset or timestamp, and aborted transactions. It does not wait for
+ * batches that are not written yet.
  *
- * A reader pins its segment while it waits for the disk, so that the file of a deleted segment remains (log-segments.ts). A read that races
- * with a truncation or a segment replacement is retried.
+ * A reader pins its segment while it waits for the disk, so that the file of a deleted segment remains
+ * (log-segments.ts). A read that races with a truncation or a segment replacement is retried.
  *
- * A read verifies the header checksums (segment/header-checksums.ts) only if its batches are not the expected ones: if their offsets are
- * not consecutive, or their leader epochs are not the known ones. Compaction and imports cause that too, so the checksums decide.
+ * A read verifies the header checksums (segment/header-checksums.ts) only if its batches are not the expected ones: if
+ * their offsets are not consecutive, or their leader epochs are not the known ones. Compaction and imports cause that
+ * too, so the checksums decide.
  */
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
@@ -69,7 +70,8 @@ export class SegmentReads {
       if (lease !== null) return lease
       if (this.#isBeingRemoved(offset)) return noRecords('moved')
       const next = segments.after(segment)
-      // All batches of the segment end before the offset. Later batches are in the next segment, or are not written yet.
+      // All batches of the segment end before the offset. Later batches are in the next segment, or are not written
+      // yet.
       if (next === undefined || next.baseOffset >= request.maxOffset) return noRecords('end')
       offset = Math.max(offset, next.baseOffset)
     }
@@ -126,7 +128,10 @@ export class SegmentReads {
     return lendRange(log, request, bytesMin)
   }
 
-  /** Returns the bytes in which a corrupt header would explain the result of this read, or null if the result is as expected. */
+  /**
+   * Returns the bytes in which a corrupt header would explain the result of this read, or null if the result is as
+   * expected.
+   */
   #doubtfulBytes(segment: Segment, { offset, minOneBatch }: ReadRequest, lease: ReadLease | null): Span | null {
     if (lease instanceof BlockLease) {
       if (areExpected(lease.parts[0]!, offset, this.#leaderEpochs)) return null
@@ -176,7 +181,10 @@ export class SegmentReads {
     return this.#retryIfSegmentsChanged(() => this.#findMaxTimestamp(target))
   }
 
-  /** Returns the timestamps of the segment that begins at `baseOffset`. They are −1 if there is no such segment, or if it is empty. */
+  /**
+   * Returns the timestamps of the segment that begins at `baseOffset`. They are −1 if there is no such segment, or if
+   * it is empty.
+   */
   timestampsOf(baseOffset: number): Promise<SegmentTimestamps> {
     return this.#retryIfSegmentsChanged(async () => {
       const segment = this.#segments.holding(baseOffset)
@@ -205,7 +213,10 @@ export class SegmentReads {
     return null
   }
 
-  /** Searches the segments in descending order of their largest indexed timestamp, until none can contain a better record. */
+  /**
+   * Searches the segments in descending order of their largest indexed timestamp, until none can contain a better
+   * record.
+   */
   async #findMaxTimestamp(search: SegmentSearch): Promise<TimestampOffset | null> {
     const bounds: { readonly segment: Segment; readonly timestampMax: number }[] = []
     for (const segment of this.#segments.from(search.startOffset)) {
@@ -255,8 +266,8 @@ function areExpected(batches: Buffer, offset: number, leaderEpochs: LeaderEpochs
 }
 
 /**
- * Returns the segment's largest timestamp, or null if the segment must be loaded first. For a segment that has not been opened since
- * startup, this reads one entry of the time index, whereas loading would read both indexes.
+ * Returns the segment's largest timestamp, or null if the segment must be loaded first. For a segment that has not been
+ * opened since startup, this reads one entry of the time index, whereas loading would read both indexes.
  */
 async function largestTimestampOf(segment: Segment): Promise<number | null> {
   if (segment.largestTimestamp === null) await segment.learnRetentionTime()

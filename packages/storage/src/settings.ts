@@ -22,15 +22,22 @@ export interface LogSettings {
   /** The broker's `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   readonly producerIdExpirationMs: number
   /**
-   * Whether the log retains the leader epochs below its start offset until its owner discards them. It is set if the partition keeps these
-   * records elsewhere.
+   * Whether the log retains the leader epochs below its start offset until its owner discards them. It is set if the
+   * partition keeps these records elsewhere.
    */
   readonly retainsEarlierEpochs: boolean
-  /** `write.caching`: whether written bytes are considered replicated before they are fsynced. Read by the log's owner. */
+  /**
+   * `write.caching`: whether written bytes are considered replicated before they are fsynced. Read by the log's owner.
+   */
   readonly writeCaching: boolean
-  /** `retention.time.basis=append`: a segment's age is that of its last append, regardless of the timestamps of its records. */
+  /**
+   * `retention.time.basis=append`: a segment's age is that of its last append, regardless of the timestamps of its
+   * records.
+   */
   readonly agesByAppend: boolean
-  /** Whether new batches get header checksums (segment/header-checksums.ts), which earlier versions would not maintain. */
+  /**
+   * Whether new batches get header checksums (segment/header-checksums.ts), which earlier versions would not maintain.
+   */
   readonly hasChecksums: boolean
 }
 

@@ -1,4 +1,7 @@
-/** Two logs share a sync queue. Their files and leader epochs change at any time, also while the fsyncs of a round are in flight. */
+/**
+ * Two logs share a sync queue. Their files and leader epochs change at any time, also while the fsyncs of a round are
+ * in flight.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MemoryDisk } from '@ottla/base/disk'

@@ -1,9 +1,11 @@
 /**
- * Tracks what a log's next sync round makes durable, and fsyncs it: the segments that were written to, sealed segments with their indexes,
- * snapshots, the leader epochs, and the log's directory entries. log-writer.ts decides when a round starts, and which offsets it advances.
+ * Tracks what a log's next sync round makes durable, and fsyncs it: the segments that were written to, sealed segments
+ * with their indexes, snapshots, the leader epochs, and the log's directory entries. log-writer.ts decides when a round
+ * starts, and which offsets it advances.
  *
- * A file needs a descriptor only during its own fsync, so a broker's rounds need no more descriptors than it has concurrent fsyncs. An
- * fsync covers all bytes of the file, whichever descriptor wrote them, and reports an earlier write-back error.
+ * A file needs a descriptor only during its own fsync, so a broker's rounds need no more descriptors than it has
+ * concurrent fsyncs. An fsync covers all bytes of the file, whichever descriptor wrote them, and reports an earlier
+ * write-back error.
  */
 import { assert } from '@ottla/base'
 import type { Disk, SyncedFile, SyncQueue } from '@ottla/base/disk'
@@ -45,8 +47,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from that
-   * segment's batches.
+   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active
+   * segment from that segment's batches.
    */
   get #areEpochsSynced(): boolean {
     const { leaderEpochs } = this.#options
@@ -81,7 +83,10 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** Makes the next round checkpoint the leader epochs, because recovery will no longer scan the batches appended so far. */
+  /**
+   * Makes the next round checkpoint the leader epochs, because recovery will no longer scan the batches appended so
+   * far.
+   */
   requireLeaderEpochs(): void {
     this.#areEpochsRequired = true
     this.#areNamesChanged = true
@@ -92,7 +97,9 @@ export class UnsyncedFiles {
     this.#mayShare = true
   }
 
-  /** Fsyncs the files, the segments and the changed directory entries. All batches below `offset` are already durable. */
+  /**
+   * Fsyncs the files, the segments and the changed directory entries. All batches below `offset` are already durable.
+   */
   sync(offset: number): Promise<void> {
     return this.#mayShare ? this.#syncShared(offset) : this.#syncAll(offset)
   }
@@ -124,7 +131,10 @@ export class UnsyncedFiles {
     ])
   }
 
-  /** Makes one segment durable. If that happens outside a sync round, the next round fsyncs it again. See `sync` for `offset`. */
+  /**
+   * Makes one segment durable. If that happens outside a sync round, the next round fsyncs it again. See `sync` for
+   * `offset`.
+   */
   syncSegment(segment: Segment, offset: number): Promise<void> {
     const { disk, syncs, directory } = this.#options
     const open = (): SyncedFile | null => (segment.isRetired ? null : pinned(segment))
@@ -140,8 +150,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Like `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
-   * later round. Otherwise a round started by retention would take a new leader's intact log offline.
+   * Like `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their
+   * checkpoint to a later round. Otherwise a round started by retention would take a new leader's intact log offline.
    */
   async #saveEpochs(): Promise<boolean> {
     const isRequired = this.#areEpochsRequired

@@ -1,6 +1,7 @@
 /**
- * Paces the writeback of batches that are acknowledged without an fsync (`acks=1`, `write.caching`), for the logs of one log directory.
- * Otherwise the fsync of a roll would find up to a whole dirty segment, and the fsyncs of other logs would wait behind it.
+ * Paces the writeback of batches that are acknowledged without an fsync (`acks=1`, `write.caching`), for the logs of
+ * one log directory. Otherwise the fsync of a roll would find up to a whole dirty segment, and the fsyncs of other logs
+ * would wait behind it.
  *
  * While no log of the directory waits for fsyncs, such a burst delays nobody, and the writeback is left to the kernel.
  */
@@ -28,7 +29,10 @@ export class UnsyncedWriteback {
     this.#pacedUntilMs = this.#clock.monotonicMs() + PACED_MS
   }
 
-  /** Called when the segment has grown from the size `from`, and no fsync has been requested. A step that is refused is not repeated. */
+  /**
+   * Called when the segment has grown from the size `from`, and no fsync has been requested. A step that is refused is
+   * not repeated.
+   */
   written(segment: Segment, from: number): void {
     const span = { from: stepStartOf(from), to: stepStartOf(segment.writtenBytes) }
     const isDue = span.to > span.from && this.#clock.monotonicMs() < this.#pacedUntilMs

@@ -20,35 +20,41 @@ import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
 const EMPTY_PARTITION_WAIT_MS = 30_000
-/** Outlasts uploads in batches, rollouts and failovers of a producer, but a partition that stays quiet cannot stop all results. */
+/**
+ * Outlasts uploads in batches, rollouts and failovers of a producer, but a partition that stays quiet cannot stop all
+ * results.
+ */
 const QUIET_PARTITION_WAIT_MS = 3_600_000
 const FUTURE_TOLERANCE_MS = 3_600_000
 
 export interface StreamsAppOptions {
   /**
-   * The application id, used as the consumer group id and as the prefix of internal topics. All instances of an application have the same
-   * id.
+   * The application id, used as the consumer group id and as the prefix of internal topics. All instances of an
+   * application have the same id.
    */
   readonly id: string
   /**
-   * How long an input partition without new records holds back event time. After that, windows close by the records of the other
-   * partitions, and its records for those windows are late. Event time never passes the newest record. Default: 30 s for a partition that
-   * has never had a record, and an hour for the others.
+   * How long an input partition without new records holds back event time. After that, windows close by the records of
+   * the other partitions, and its records for those windows are late. Event time never passes the newest record.
+   * Default: 30 s for a partition that has never had a record, and an hour for the others.
    *
-   * The wait is stored, so it spans restarts and periodic runs. Undecodable records and skipped tombstones do not end it. By default, a
-   * run with `until: 'caught-up'` does not wait for a partition that has never had a record.
+   * The wait is stored, so it spans restarts and periodic runs. Undecodable records and skipped tombstones do not end
+   * it. By default, a run with `until: 'caught-up'` does not wait for a partition that has never had a record.
    */
   readonly partitionWait?: Duration | 'forever'
   /**
-   * Advances the event time of a partition with the wall clock once it has had no records for this long, so that windows close and timers
-   * fire without input. Records that a producer delivers after a longer pause are then late, and are dropped. Replaces `partitionWait`.
+   * Advances the event time of a partition with the wall clock once it has had no records for this long, so that
+   * windows close and timers fire without input. Records that a producer delivers after a longer pause are then late,
+   * and are dropped. Replaces `partitionWait`.
    *
-   * A merge or join then trusts timestamps to tell when records were written, so records with old timestamps can become late.
+   * A merge or join then trusts timestamps to tell when records were written, so records with old timestamps can become
+   * late.
    */
   readonly advanceByClockAndDropLateAfter?: Duration
   /**
-   * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance the watermark. The
-   * record goes to `failed()` or `undecodable()` of its input if the application consumes that stream. Default: 1 h.
+   * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance
+   * the watermark. The record goes to `failed()` or `undecodable()` of its input if the application consumes that
+   * stream. Default: 1 h.
    *
    * If that stream is not consumed, the record is processed in its own window, and counted as `future`.
    */
@@ -62,7 +68,9 @@ export interface InputOptions<K, V> {
   readonly time?: (value: V, record: { readonly key: K | null; readonly timestampMs: number }) => number | Date
 }
 
-/** A stream processing application. Define its operators, starting with `stream` and `table`, and then run or test it. */
+/**
+ * A stream processing application. Define its operators, starting with `stream` and `table`, and then run or test it.
+ */
 export class StreamsApp {
   readonly #graph: Graph
 
@@ -78,7 +86,8 @@ export class StreamsApp {
   }
 
   /**
-   * Reads a topic as a stream of events. Tombstones are skipped, unless `tombstones` is true. A topic can be used as an input only once.
+   * Reads a topic as a stream of events. Tombstones are skipped, unless `tombstones` is true. A topic can be used as an
+   * input only once.
    */
   stream<VIn, VOut, KIn, KOut>(
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
@@ -106,10 +115,11 @@ export class StreamsApp {
   }
 
   /**
-   * Reads all partitions of a topic as a table on each instance. The table is loaded before the instance processes any record, and is then
-   * updated as records arrive, regardless of event time.
+   * Reads all partitions of a topic as a table on each instance. The table is loaded before the instance processes any
+   * record, and is then updated as records arrive, regardless of event time.
    *
-   * The topic should be compacted, because each start loads it. Rows beyond half of `cacheBytesMax` go to the state directory.
+   * The topic should be compacted, because each start loads it. Rows beyond half of `cacheBytesMax` go to the state
+   * directory.
    */
   globalTable<VIn, VOut, KIn, KOut>(
     name: string,
@@ -120,8 +130,8 @@ export class StreamsApp {
   }
 
   /**
-   * Starts an instance, and resolves when it has joined the application's group. Rejects with StreamsError if a topic is missing, if the
-   * state directory is locked, or if the start would lose or misread state.
+   * Starts an instance, and resolves when it has joined the application's group. Rejects with StreamsError if a topic
+   * is missing, if the state directory is locked, or if the start would lose or misread state.
    */
   async start(options: StreamsStartOptions): Promise<RunningStreams> {
     checkNodeVersion()
@@ -129,9 +139,9 @@ export class StreamsApp {
   }
 
   /**
-   * Starts an instance, and resolves with its final metrics when it stops: when `signal` aborts or, if `until` is set, at the end of the
-   * input. Rejects in the same cases as `start`, and if the instance fails. Rejects with the signal's reason if the signal cancels the
-   * start or a run with `until`.
+   * Starts an instance, and resolves with its final metrics when it stops: when `signal` aborts or, if `until` is set,
+   * at the end of the input. Rejects in the same cases as `start`, and if the instance fails. Rejects with the signal's
+   * reason if the signal cancels the start or a run with `until`.
    */
   async run(options: StreamsRunOptions): Promise<StreamsMetrics> {
     checkNodeVersion()

@@ -11,7 +11,9 @@ const SEEDS = 4
 const RECORDS = 150
 const DISORDER_MS = 12
 
-/** Topics whose name starts with "table" are compared by the last value of each key. Other topics are compared in full. */
+/**
+ * Topics whose name starts with "table" are compared by the last value of each key. Other topics are compared in full.
+ */
 function application(random: Random): StreamsApp {
   const app = new StreamsApp({ id: 'model', idle: 'never' })
   const delay = async <V>(value: V): Promise<V> => {
@@ -133,7 +135,8 @@ test('restarts, slow tasks and slow handlers do not change results or cause late
 })
 
 /**
- * An application that counts after one and after two repartitions, joins a repartitioned stream with a source, and reads a versioned table.
+ * An application that counts after one and after two repartitions, joins a repartitioned stream with a source, and
+ * reads a versioned table.
  */
 function liveApplication(): StreamsApp {
   const app = new StreamsApp({ id: 'model', idle: '2s' })

@@ -1,6 +1,6 @@
 /**
- * Compares random applications with their model: in memory with a random schedule of tasks, and on the real runtime with a broker. To search
- * further, set STREAMS_SEEDS to a range such as 100-2000.
+ * Compares random applications with their model: in memory with a random schedule of tasks, and on the real runtime
+ * with a broker. To search further, set STREAMS_SEEDS to a range such as 100-2000.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Runs one input continuously, with random restarts, and as periodic jobs, and compares the runs by the rule in streams-time.md. */
+/**
+ * Runs one input continuously, with random restarts, and as periodic jobs, and compares the runs by the rule in
+ * streams-time.md.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -14,7 +17,10 @@ const INPUT_MINUTES = 150
 /** The runs continue without input, until even the periodic one has passed the quiet partitions at each level. */
 const TOTAL_MINUTES = INPUT_MINUTES + 110
 const PERIOD_MINUTES_MAX = 15
-/** A restart can delay a result by a step of the stored history and by the time to reconnect, at the merge and at the repartition. */
+/**
+ * A restart can delay a result by a step of the stored history and by the time to reconnect, at the merge and at the
+ * repartition.
+ */
 const RESTART_DELAY_MINUTES_MAX = 6
 const RESULTS = ['repartitioned', 'merged', 'joined']
 
@@ -45,7 +51,10 @@ function application(options: Partial<StreamsAppOptions>): StreamsApp {
   return app
 }
 
-/** Each partition has active and quiet phases. One of them stops early, and the records of a phase arrive up to `delayMax` minutes late. */
+/**
+ * Each partition has active and quiet phases. One of them stops early, and the records of a phase arrive up to
+ * `delayMax` minutes late.
+ */
 function inputOf(random: Random, delayMax: number): Written[] {
   const records: Written[] = []
   for (const [index, topic] of ['l', 'l', 'r', 'r'].entries()) {

@@ -1,6 +1,7 @@
 /**
- * A proxy around a client's socket on the broker side, which applies the faults that a test has injected. Responses are sent in request
- * order, so a delayed response also delays later responses on its connection. HTTP passes through unchanged.
+ * A proxy around a client's socket on the broker side, which applies the faults that a test has injected. Responses are
+ * sent in request order, so a delayed response also delays later responses on its connection. HTTP passes through
+ * unchanged.
  */
 import type { Connection, ConnectionHandlers } from '@ottla/base/network'
 import { systemTimers, type Timer } from '@ottla/base/time'
@@ -12,7 +13,8 @@ import { FrameSplitter, SIZE_BYTES } from './frame-splitter.ts'
 /** The default of `socket.request.max.bytes`. */
 const REQUEST_BYTES_MAX = 104_857_600
 /**
- * Matches the start of an HTTP request. Read as a frame size, each of these prefixes exceeds a gigabyte, so it cannot be a Kafka request.
+ * Matches the start of an HTTP request. Read as a frame size, each of these prefixes exceeds a gigabyte, so it cannot
+ * be a Kafka request.
  */
 const HTTP_START = /^(GET|HEAD|POST|PUT|DELE|OPTI|PATC)/
 
@@ -176,7 +178,10 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   }
 }
 
-/** Returns whether a Produce request expects a response. An unsupported version is not parsed, and is left for the broker to reject. */
+/**
+ * Returns whether a Produce request expects a response. An unsupported version is not parsed, and is left for the
+ * broker to reject.
+ */
 function expectsResponse(body: Reader, version: number): boolean {
   const [first, last] = Produce.versions
   return version < first || version > last || Produce.request.at(version).read(body).acks !== 0

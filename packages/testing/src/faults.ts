@@ -13,7 +13,10 @@ export interface ConnectionFilter {
 
 /** Selects the requests that a fault applies to. */
 export interface FaultOptions extends ConnectionFilter {
-  /** The number of requests that the fault affects. With `Infinity`, it affects all requests until `clear` or `reset`. Default: 1. */
+  /**
+   * The number of requests that the fault affects. With `Infinity`, it affects all requests until `clear` or `reset`.
+   * Default: 1.
+   */
   readonly count?: number
 }
 

@@ -6,7 +6,10 @@ export class FrameSplitter {
   readonly #frameBytesMax: number
   #chunks: Buffer[] = []
   #bytes = 0
-  /** The length of the next frame including its size field, or the length of the size field until that field has been received. */
+  /**
+   * The length of the next frame including its size field, or the length of the size field until that field has been
+   * received.
+   */
   #neededBytes = SIZE_BYTES
 
   constructor(frameBytesMax: number) {

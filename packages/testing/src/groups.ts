@@ -1,4 +1,7 @@
-/** Group operations for tests, implemented with the Kafka protocol: waiting until groups have caught up, and removing their members. */
+/**
+ * Group operations for tests, implemented with the Kafka protocol: waiting until groups have caught up, and removing
+ * their members.
+ */
 
 import { type Client, Coordinator, listOffsets } from '@ottla/client'
 import {
@@ -26,8 +29,8 @@ interface Progress {
 }
 
 /**
- * Waits until the groups have caught up. One group may produce records for another group that has already been checked, so two consecutive
- * checks must find no lag and the same end offsets.
+ * Waits until the groups have caught up. One group may produce records for another group that has already been checked,
+ * so two consecutive checks must find no lag and the same end offsets.
  */
 export async function caughtUp(
   client: Client,
@@ -91,8 +94,8 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
 }
 
 /**
- * Returns whether the range contains committed records. Transaction markers, aborted records and deleted records also occupy offsets, but a
- * consumer need not commit past them.
+ * Returns whether the range contains committed records. Transaction markers, aborted records and deleted records also
+ * occupy offsets, but a consumer need not commit past them.
  */
 async function hasRecords(
   client: Client,
@@ -108,8 +111,8 @@ async function hasRecords(
 }
 
 /**
- * Removes all members of the group. Rejects if the group has no members, because a test that expects a rebalance would otherwise pass
- * without any rebalance.
+ * Removes all members of the group. Rejects if the group has no members, because a test that expects a rebalance would
+ * otherwise pass without any rebalance.
  */
 export async function removeAllMembers(client: Client, groupId: string): Promise<void> {
   const { error, type, members } = (await describeGroups(client, [groupId]))[0]!

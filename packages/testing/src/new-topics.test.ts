@@ -1,4 +1,7 @@
-/** Tests consumers that subscribe before their topic exists. The heartbeats are too rare for any of them to deliver the assignment. */
+/**
+ * Tests consumers that subscribe before their topic exists. The heartbeats are too rare for any of them to deliver the
+ * assignment.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Kafka } from '@ottla/client/kafka'

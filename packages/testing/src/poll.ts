@@ -4,7 +4,10 @@ import { systemClock, systemTimers } from '@ottla/base/time'
 const INTERVAL_MS = 10
 const TIMEOUT_MS = 30_000
 
-/** Polls until `obstacles` reports no unmet conditions. On timeout, rejects with an error that lists the remaining conditions. */
+/**
+ * Polls until `obstacles` reports no unmet conditions. On timeout, rejects with an error that lists the remaining
+ * conditions.
+ */
 export async function poll(
   obstacles: () => Promise<readonly string[]>,
   { goal, timeoutMs = TIMEOUT_MS }: { readonly goal: string; readonly timeoutMs?: number },

@@ -1,4 +1,7 @@
-/** Moves the schedules of job queues along with the brokers' clock, if their client is in this process and connected to this cluster. */
+/**
+ * Moves the schedules of job queues along with the brokers' clock, if their client is in this process and connected to
+ * this cluster.
+ */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type ClockFollower, TEST_CLOCK_CHANNEL } from '@ottla/client/queue'
 

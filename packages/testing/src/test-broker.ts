@@ -1,7 +1,7 @@
 /**
- * One broker of a test cluster, together with the state that survives a restart: its in-memory disk and its TCP port. Clients reach it
- * through client-connection.ts. The other brokers and the cluster's own client use a second listener on an in-memory network, which is not
- * subject to faults.
+ * One broker of a test cluster, together with the state that survives a restart: its in-memory disk and its TCP port.
+ * Clients reach it through client-connection.ts. The other brokers and the cluster's own client use a second listener
+ * on an in-memory network, which is not subject to faults.
  */
 import { MemoryDisk } from '@ottla/base/disk'
 import { type Connection, type Listening, type ListenOptions, type Network, NodeNetwork } from '@ottla/base/network'
@@ -57,7 +57,10 @@ export class TestBroker implements AsyncDisposable {
     return `${HOST}:${this.#listening.port}`
   }
 
-  /** The address on the in-memory network. It uses the broker id as the port, because the OS never assigns such a low port. */
+  /**
+   * The address on the in-memory network. It uses the broker id as the port, because the OS never assigns such a low
+   * port.
+   */
   get internalAddress(): string {
     return `${HOST}:${this.id}`
   }

@@ -1,16 +1,23 @@
-/** The clock and timers for the brokers of a test cluster. The time is the real time plus the time that the test has skipped. */
+/**
+ * The clock and timers for the brokers of a test cluster. The time is the real time plus the time that the test has
+ * skipped.
+ */
 import { type Clock, nextTurn, sleepWith, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 
 /**
- * A timer with exactly this delay (24 days) fires on each `advance`, which awaits its callback. The brokers use this delay as their
- * retention check interval, because with a short interval they would delete records with old timestamps in the middle of any test.
+ * A timer with exactly this delay (24 days) fires on each `advance`, which awaits its callback. The brokers use this
+ * delay as their retention check interval, because with a short interval they would delete records with old timestamps
+ * in the middle of any test.
  */
 export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
 
 /** The number of event loop iterations to wait for work that expired timers start, such as a coordinator's write. */
 const SETTLING_TURNS = 20
 
-/** The final part of an `advance`, which is applied in small steps. Must be between GRACE_MS and STALL_MS in deadlines.ts. */
+/**
+ * The final part of an `advance`, which is applied in small steps. Must be between GRACE_MS and STALL_MS in
+ * deadlines.ts.
+ */
 const STEPPED_MS = 2_500
 const STEP_MS = 500
 /** How long to wait for heartbeats, in real time. It exceeds two heartbeat intervals of a test cluster. */
@@ -61,8 +68,8 @@ export class TestClock implements Clock, Timers {
   }
 
   /**
-   * Coordinators interpret a clock jump as a process pause, and then expire nothing during a grace period, in which live members send
-   * heartbeats. The grace period is skipped in steps that are too small to look like pauses.
+   * Coordinators interpret a clock jump as a process pause, and then expire nothing during a grace period, in which
+   * live members send heartbeats. The grace period is skipped in steps that are too small to look like pauses.
    */
   async advance(ms: number): Promise<void> {
     if (ms > STEPPED_MS) {

@@ -9,7 +9,9 @@ import { AT_EACH_ADVANCE_MS } from './test-clock.ts'
 export interface TestClusterOptions {
   /** The number of brokers, 1 to 9. Their ids are 1, 2 and so on. Topics have up to three replicas. Default: 1. */
   readonly brokers?: number
-  /** Topics that exist after `start` and after each `reset`. Other topics are created on first use, with one partition. */
+  /**
+   * Topics that exist after `start` and after each `reset`. Other topics are created on first use, with one partition.
+   */
   readonly topics?: readonly NewTopic[]
   /** Broker settings, using Kafka's configuration names. Listeners, ids and directories cannot be set. */
   readonly settings?: { readonly [name: string]: string }
@@ -58,7 +60,10 @@ function checkTopics(topics: readonly NewTopic[]): void {
   }
 }
 
-/** Throws TypeError for an unknown option, because a misspelled option would let a test pass without injecting its fault. */
+/**
+ * Throws TypeError for an unknown option, because a misspelled option would let a test pass without injecting its
+ * fault.
+ */
 export function checkNames(of: string, options: object, names: readonly string[]): void {
   if (typeof options !== 'object' || options === null) {
     throw new TypeError(`${of} takes an object with the options ${names.join(', ')}, not ${String(options)}`)

@@ -1,5 +1,6 @@
 /**
- * The public API of `ottla/testing`. It manages the brokers of a test, and the client through which the test reads and changes their state.
+ * The public API of `ottla/testing`. It manages the brokers of a test, and the client through which the test reads and
+ * changes their state.
  */
 import { checkNodeVersion } from '@ottla/base'
 import { MemoryNetwork } from '@ottla/base/network'
@@ -33,9 +34,9 @@ import { TestServices } from './test-services.ts'
 const BACKOFF = { firstMs: 5, maxMs: 100 }
 
 /**
- * A cluster of in-memory brokers that run in the test's process, on free ports of 127.0.0.1. Any Kafka client can connect. The test can
- * inject faults, restart brokers and advance their clock. Groups rebalance without Kafka's usual delays. Each broker serves the schema
- * registry and the HTTP gateway.
+ * A cluster of in-memory brokers that run in the test's process, on free ports of 127.0.0.1. Any Kafka client can
+ * connect. The test can inject faults, restart brokers and advance their clock. Groups rebalance without Kafka's usual
+ * delays. Each broker serves the schema registry and the HTTP gateway.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #parts: ClusterParts
@@ -46,8 +47,8 @@ export class TestCluster implements AsyncDisposable {
   readonly #schedules = this.#stack.use(new ScheduleClocks(() => this.#brokers.map(({ address }) => address)))
 
   /**
-   * Starts the cluster. Resolves when all brokers accept requests and the topics exist. Rejects with ConfigError, TypeError or
-   * ProtocolError.
+   * Starts the cluster. Resolves when all brokers accept requests and the topics exist. Rejects with ConfigError,
+   * TypeError or ProtocolError.
    */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     checkNodeVersion()
@@ -88,7 +89,10 @@ export class TestCluster implements AsyncDisposable {
     return this.#brokers.map(({ address }) => address).join(',')
   }
 
-  /** The URL of the schema registry at the first broker, for other registry clients. `kafka.registry()` does not need it. */
+  /**
+   * The URL of the schema registry at the first broker, for other registry clients. `kafka.registry()` does not need
+   * it.
+   */
   get registryUrl(): string {
     return `http://${this.#brokers[0]!.address}/registry`
   }
@@ -99,8 +103,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Returns all current records of a topic, sorted by partition and offset. Unless `isolation` is `read_uncommitted`, aborted records are
-   * excluded, and a partition ends at its first open transaction. Rejects with ProtocolError if the topic does not exist.
+   * Returns all current records of a topic, sorted by partition and offset. Unless `isolation` is `read_uncommitted`,
+   * aborted records are excluded, and a partition ends at its first open transaction. Rejects with ProtocolError if the
+   * topic does not exist.
    */
   async records(topic: string, options: { readonly isolation?: Isolation } = {}): Promise<ConsumerRecord[]> {
     checkNames('records', options, ['isolation'])
@@ -112,10 +117,10 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the groups have committed all records of the topics that they subscribe to, including records that they produce for each
-   * other. Also waits for open transactions in these topics to end, and for a share group's start offsets to be initialized. Only commits
-   * count as progress, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000), rejects with an error that names
-   * the lagging partitions.
+   * Resolves when the groups have committed all records of the topics that they subscribe to, including records that
+   * they produce for each other. Also waits for open transactions in these topics to end, and for a share group's start
+   * offsets to be initialized. Only commits count as progress, and clients commit every 5 seconds by default. After
+   * `timeoutMs` (default: 30,000), rejects with an error that names the lagging partitions.
    */
   async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkNames('caughtUp', options, ['timeoutMs'])
@@ -123,8 +128,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Fails the next request of an API with this error, for each of its partitions or other items. The broker does not execute the request.
-   * Produce requests with `acks=0` have no response, and are not affected by faults.
+   * Fails the next request of an API with this error, for each of its partitions or other items. The broker does not
+   * execute the request. Produce requests with `acks=0` have no response, and are not affected by faults.
    */
   failRequests(api: ApiName, options: FaultOptions & { readonly error: ErrorName }): Fault {
     const { error, ...selection } = options
@@ -134,48 +139,61 @@ export class TestCluster implements AsyncDisposable {
     return this.#inject(api, { type: 'fail', error }, selection)
   }
 
-  /** Delays the response to the next request of an API by `delayMs` of real time. The broker executes the request immediately. */
+  /**
+   * Delays the response to the next request of an API by `delayMs` of real time. The broker executes the request
+   * immediately.
+   */
   delayResponses(api: ApiName, options: FaultOptions & { readonly delayMs: number }): Fault {
     const { delayMs, ...selection } = options
     checkDuration('delayMs', delayMs)
     return this.#inject(api, { type: 'delay', delayMs }, selection)
   }
 
-  /** Closes the connection instead of sending the response to the next request of an API. The broker still executes the request. */
+  /**
+   * Closes the connection instead of sending the response to the next request of an API. The broker still executes the
+   * request.
+   */
   dropResponses(api: ApiName, options: FaultOptions = {}): Fault {
     return this.#inject(api, { type: 'drop' }, options)
   }
 
-  /** Closes the open connections of clients. Requests in flight receive no response. Clients can reconnect immediately. */
+  /**
+   * Closes the open connections of clients. Requests in flight receive no response. Clients can reconnect immediately.
+   */
   cutConnections(filter: ConnectionFilter = {}): void {
     this.#checkFilter('cutConnections', filter)
     for (const broker of this.#brokers) broker.cutConnections(filter)
   }
 
   /**
-   * Removes all members from a group, as if their sessions had expired, and resolves once the coordinator would reject their commits. The
-   * members rejoin after their next heartbeat, and a consumer group then receives all uncommitted records again. Rejects if the group has
-   * no members, or is a streams group.
+   * Removes all members from a group, as if their sessions had expired, and resolves once the coordinator would reject
+   * their commits. The members rejoin after their next heartbeat, and a consumer group then receives all uncommitted
+   * records again. Rejects if the group has no members, or is a streams group.
    */
   async rebalance(group: string): Promise<void> {
     await this.#withClient((client) => removeAllMembers(client, group))
   }
 
-  /** Shuts a broker down cleanly: other replicas take over its partitions first. The broker retains its records. Idempotent. */
+  /**
+   * Shuts a broker down cleanly: other replicas take over its partitions first. The broker retains its records.
+   * Idempotent.
+   */
   async stopBroker(id: number): Promise<void> {
     await this.#broker(id).stop()
   }
 
-  /** Starts a stopped broker. Resolves when it is in the ISR of each of its partitions that has a leader. Idempotent. */
+  /**
+   * Starts a stopped broker. Resolves when it is in the ISR of each of its partitions that has a leader. Idempotent.
+   */
   async startBroker(id: number): Promise<void> {
     await this.#broker(id).start()
     await this.#withClient((client) => poll(() => outOfSync(client, id), { goal: `broker ${id} to join the ISR` }))
   }
 
   /**
-   * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and retention is applied.
-   * The schedules of job queues in this process follow, and the call resolves when the skipped slots have their jobs: for each schedule,
-   * about the last 1,000. Otherwise the clients' clocks do not move.
+   * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and
+   * retention is applied. The schedules of job queues in this process follow, and the call resolves when the skipped
+   * slots have their jobs: for each schedule, about the last 1,000. Otherwise the clients' clocks do not move.
    *
    * A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
    * Members of classic groups send heartbeats too infrequently, so they lose their sessions and rejoin.
@@ -184,7 +202,8 @@ export class TestCluster implements AsyncDisposable {
     checkDuration('ms', ms)
     const schedules = this.#brokers.some(({ isRunning }) => isRunning) ? this.#schedules : null
     await schedules?.caughtUp()
-    // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its segment from expiring.
+    // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its
+    // segment from expiring.
     if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
     await this.#parts.clock.advance(Math.ceil(ms))
     this.#schedules.advance(Math.ceil(ms))
@@ -192,10 +211,11 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
-   * and groups, and recreates the topics that were passed to `start`. Clients may stay connected, and their requests are held during the
-   * reset. A group with members is retained, but loses its offsets. ACLs, quotas and dynamic broker settings are retained. Registered
-   * schemas are retained too, because clients cache their ids. The gateway forgets its idempotency keys.
+   * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions,
+   * deletes all topics and groups, and recreates the topics that were passed to `start`. Clients may stay connected,
+   * and their requests are held during the reset. A group with members is retained, but loses its offsets. ACLs, quotas
+   * and dynamic broker settings are retained. Registered schemas are retained too, because clients cache their ids. The
+   * gateway forgets its idempotency keys.
    */
   async reset(): Promise<void> {
     this.#parts.faults.clear()
@@ -203,7 +223,8 @@ export class TestCluster implements AsyncDisposable {
     this.#schedules.reset()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
     await this.#parts.services.stopGateway()
-    // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its recreation.
+    // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its
+    // recreation.
     await using held = new AsyncDisposableStack()
     for (const broker of this.#brokers) held.use(broker.holdClients())
     await this.#withClient(async (client) => {
@@ -241,7 +262,10 @@ export class TestCluster implements AsyncDisposable {
     return broker
   }
 
-  /** Runs the function with a new client, so that no metadata is stale. A new client is cheap, because its connections are in memory. */
+  /**
+   * Runs the function with a new client, so that no metadata is stale. A new client is cheap, because its connections
+   * are in memory.
+   */
   async #withClient<Result>(use: (client: Client) => Promise<Result>): Promise<Result> {
     const running = this.#brokers.filter(({ isRunning }) => isRunning)
     if (running.length === 0) throw new Error('No broker of the test cluster is running')
@@ -298,7 +322,10 @@ async function readAll(client: Client, topic: string, isolation: Isolation): Pro
   return records.toSorted((a, b) => a.partition - b.partition)
 }
 
-/** Deletes the topics and groups. A group with members cannot be deleted, but loses its offsets when the topics are deleted. */
+/**
+ * Deletes the topics and groups. A group with members cannot be deleted, but loses its offsets when the topics are
+ * deleted.
+ */
 async function deleteAll(client: Client, retained: readonly string[]): Promise<void> {
   for (const { transactionalId } of await listTransactions(client, { states: ['Ongoing'] })) {
     // A new producer with the same id aborts the open transaction.

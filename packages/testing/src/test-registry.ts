@@ -1,6 +1,7 @@
 /**
- * The schema registry of a test cluster, which all its brokers serve. It runs in the test's thread, and reaches the brokers over the
- * in-memory network, so the faults of a test do not apply to its own requests. Its code is loaded on the first request.
+ * The schema registry of a test cluster, which all its brokers serve. It runs in the test's thread, and reaches the
+ * brokers over the in-memory network, so the faults of a test do not apply to its own requests. Its code is loaded on
+ * the first request.
  */
 import type { HttpResponse } from '@ottla/base/http'
 import { SILENT_LOGGER } from '@ottla/base/logging'

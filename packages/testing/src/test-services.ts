@@ -1,6 +1,7 @@
 /**
- * The HTTP services of a test cluster, which all its brokers serve in the test's thread: the registry and the gateway. The gateway is an
- * ordinary client of the brokers, so the faults of a test apply to its requests. Its code is loaded on the first request.
+ * The HTTP services of a test cluster, which all its brokers serve in the test's thread: the registry and the gateway.
+ * The gateway is an ordinary client of the brokers, so the faults of a test apply to its requests. Its code is loaded
+ * on the first request.
  */
 
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'

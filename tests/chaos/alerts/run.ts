@@ -1,6 +1,7 @@
 /**
- * A real Prometheus watches four brokers with the shipped rules, whose times are shortened. Ordinary life must fire nothing. Each fault must
- * fire its alerts and no unrelated one, `ottla top` must name it, and its repair must end both. The arguments select parts by their words.
+ * A real Prometheus watches four brokers with the shipped rules, whose times are shortened. Ordinary life must fire
+ * nothing. Each fault must fire its alerts and no unrelated one, `ottla top` must name it, and its repair must end
+ * both. The arguments select parts by their words.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'

@@ -1,4 +1,7 @@
-/** Brokers on small disks, each at its own loopback address, with etcd and a real Prometheus that evaluates the shipped rules. */
+/**
+ * Brokers on small disks, each at its own loopback address, with etcd and a real Prometheus that evaluates the shipped
+ * rules.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { issued } from '@ottla/base/testing/certificates.ts'
@@ -33,7 +36,10 @@ interface Machine {
   readonly processes: BrokerProcess[]
 }
 
-/** Shortens N minutes to 12 + 4 N seconds. That keeps the order of the durations, and leaves a broker the time to restart. */
+/**
+ * Shortens N minutes to 12 + 4 N seconds. That keeps the order of the durations, and leaves a broker the time to
+ * restart.
+ */
 function shortened(rules: string): string {
   return rules.replaceAll(/(?<=for: |\[)(\d+)m\b/g, (_, minutes) => `${12 + 4 * Number(minutes)}s`)
 }

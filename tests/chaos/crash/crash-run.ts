@@ -1,6 +1,6 @@
 /**
- * A crash test: idempotent producers write to a broker, which is killed with SIGKILL at random times, sometimes again during startup. After
- * each restart, every acknowledged record must be present.
+ * A crash test: idempotent producers write to a broker, which is killed with SIGKILL at random times, sometimes again
+ * during startup. After each restart, every acknowledged record must be present.
  *
  * The kill times come from a seed, but machine speed varies, so two runs with the same seed are not identical.
  */
@@ -47,7 +47,10 @@ export interface CrashSummary {
   readonly kills: number
   /** The number of kills before the broker was ready. */
   readonly killsWhileStarting: number
-  /** The number of kills that left a journal on disk, and the number that happened after the journal had rolled to a new file. */
+  /**
+   * The number of kills that left a journal on disk, and the number that happened after the journal had rolled to a new
+   * file.
+   */
   readonly killsWithJournal: number
   readonly killsAfterTurn: number
   /** The bytes that the kills removed from the segments and the journal. */
@@ -141,12 +144,14 @@ class CrashRun implements AsyncDisposable {
   async killOnce(): Promise<void> {
     await systemTimers.sleep(this.#random.below(this.#upMsMax))
     assert(this.#broker.isRunning, `The broker exited unexpectedly:\n${this.#broker.logLines.join('\n')}`)
-    // On a busy machine, a short uptime may end before the first acknowledgement, and the kill would then put nothing at risk.
+    // On a busy machine, a short uptime may end before the first acknowledgement, and the kill would then put nothing
+    // at risk.
     if (this.#kills === 0) await waitUntil('a first acknowledgement for each producer', () => this.#hasAcknowledged())
     await this.#kill(this.#broker)
     while (this.#kills < this.#killsMax && this.#random.below(STARTS_PER_KILL) === 0) await this.#killDuringStartup()
     this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
-    // Verify the records before the producers resume, because under load the check would outlast the broker's intended uptime.
+    // Verify the records before the producers resume, because under load the check would outlast the broker's intended
+    // uptime.
     await this.#eachLane((lane, connection) => lane.check(connection))
     for (const producer of this.#producers) producer.brokerIsBack()
   }

@@ -1,7 +1,7 @@
 /**
- * The invariant of a partition in a crash test. Each partition is a lane: one idempotent producer writes records numbered 0, 1, 2 … and
- * retries each until it is acknowledged. The record at offset n therefore always has the number n. Lost, duplicated or reordered records
- * and offset gaps all violate this rule, so the test needs no other state.
+ * The invariant of a partition in a crash test. Each partition is a lane: one idempotent producer writes records
+ * numbered 0, 1, 2 … and retries each until it is acknowledged. The record at offset n therefore always has the number
+ * n. Lost, duplicated or reordered records and offset gaps all violate this rule, so the test needs no other state.
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
@@ -31,7 +31,9 @@ export class Lane {
     this.#acknowledged = Math.max(this.#acknowledged, first + count)
   }
 
-  /** Checks that every record acknowledged before this call is present, and verifies all records since the last check. */
+  /**
+   * Checks that every record acknowledged before this call is present, and verifies all records since the last check.
+   */
   async check(connection: BrokerConnection): Promise<void> {
     const acknowledged = this.#acknowledged
     const end = await endOffset(connection, this.topic, this.partition)

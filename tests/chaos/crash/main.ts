@@ -1,12 +1,14 @@
 /**
- * Repeatedly kills a broker under load with SIGKILL. After each restart, checks that no record acknowledged with acks=all is missing, that
- * no record of an idempotent producer is duplicated, and that offsets have no gaps.
+ * Repeatedly kills a broker under load with SIGKILL. After each restart, checks that no record acknowledged with
+ * acks=all is missing, that no record of an idempotent producer is duplicated, and that offsets have no gaps.
  *
- * Usage: npm run interop -- crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
+ * Usage: npm run interop -- crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N]
+ * [--power]
  *                                 [--set NAME=VALUE …] [--keep]
- * The exit code is 0 if all guarantees held. Each producer writes to --partitions partitions, and each broker runs for at most --up-ms. To
- * exercise the journal on any disk, use many partitions and an uptime of several seconds, so that the journal files fill up. With --power,
- * each kill also drops unsynced data; this needs a C compiler. --keep preserves the data directory.
+ * The exit code is 0 if all guarantees held. Each producer writes to --partitions partitions, and each broker runs for
+ * at most --up-ms. To exercise the journal on any disk, use many partitions and an uptime of several seconds, so that
+ * the journal files fill up. With --power, each kill also drops unsynced data; this needs a C compiler. --keep
+ * preserves the data directory.
  */
 import { parseArgs } from 'node:util'
 import { needs } from '../../support/debian.ts'

@@ -1,7 +1,7 @@
 /**
- * Simulates a power failure for a killed broker by dropping everything after the last fsync of each segment and journal file. The broker
- * runs with a library that records the synced sizes (synced-sizes.c). A journal is truncated after its last synced group, and recovery
- * treats the truncated tail like the original zero padding.
+ * Simulates a power failure for a killed broker by dropping everything after the last fsync of each segment and journal
+ * file. The broker runs with a library that records the synced sizes (synced-sizes.c). A journal is truncated after its
+ * last synced group, and recovery treats the truncated tail like the original zero padding.
  */
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,7 +33,9 @@ export class Power {
     return new Power({ wrapper, notes, dataDir })
   }
 
-  /** Simulates the power failure. Call it only while no process uses the directory. Returns the number of bytes lost. */
+  /**
+   * Simulates the power failure. Call it only while no process uses the directory. Returns the number of bytes lost.
+   */
   fail(): number {
     const lines = existsSync(this.#notes) ? readFileSync(this.#notes, 'utf8').trimEnd().split('\n') : []
     const synced = new Map<string, number>()

@@ -1,4 +1,7 @@
-/** The common structure of the disk fault cases that use a broker process: a phase before the fault, the fault, and a phase after it. */
+/**
+ * The common structure of the disk fault cases that use a broker process: a phase before the fault, the fault, and a
+ * phase after it.
+ */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BrokerProcess } from '../../support/broker-process.ts'

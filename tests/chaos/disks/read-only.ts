@@ -1,7 +1,7 @@
 /**
- * Makes one of two log directories temporarily read-only. A file system with open writers cannot be remounted, so the directory is covered
- * with a read-only bind mount instead. Opening a file for writing then fails with EROFS, as after a remount by the kernel; only files that
- * were already open remain writable.
+ * Makes one of two log directories temporarily read-only. A file system with open writers cannot be remounted, so the
+ * directory is covered with a read-only bind mount instead. Opening a file for writing then fails with EROFS, as after
+ * a remount by the kernel; only files that were already open remain writable.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'

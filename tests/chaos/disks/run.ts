@@ -1,6 +1,7 @@
 /**
- * Disk faults on a broker: `npm run interop -- disks [NAME…] [--transcript FILE]`. In each case, clients must receive an error, no
- * acknowledged record may be lost, other partitions must stay available, and the broker must recover automatically. See tests/README.md.
+ * Disk faults on a broker: `npm run interop -- disks [NAME…] [--transcript FILE]`. In each case, clients must receive
+ * an error, no acknowledged record may be lost, other partitions must stay available, and the broker must recover
+ * automatically. See tests/README.md.
  */
 
 import assert from 'node:assert/strict'
@@ -20,7 +21,10 @@ import { SteadyLoad } from './steady-load.ts'
 const HIT = 'rolling'
 const SPARED = 'one-file'
 const SEGMENT_BYTES = 1024 * 1024
-/** An open file limit below what Node itself uses, so that the broker cannot open a file even after it has closed other files. */
+/**
+ * An open file limit below what Node itself uses, so that the broker cannot open a file even after it has closed other
+ * files.
+ */
 const FILES_WHILE_SHORT = 16
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
@@ -33,7 +37,8 @@ async function isToBeUnshared(): Promise<boolean> {
 }
 
 /**
- * Runs this program again with its own mount namespace. Its mounts are invisible to other processes, and are removed when it exits.
+ * Runs this program again with its own mount namespace. Its mounts are invisible to other processes, and are removed
+ * when it exits.
  */
 function runUnshared(): number {
   const args = ['--mount', process.execPath, ...process.execArgv, ...process.argv.slice(1)]
@@ -59,8 +64,8 @@ async function runHere(): Promise<number> {
 }
 
 /**
- * Lowers the open file limit below the broker's current usage, so that it cannot open files or accept connections. This stops a partition
- * that must create files, but not a partition whose segment is already open.
+ * Lowers the open file limit below the broker's current usage, so that it cannot open files or accept connections. This
+ * stops a partition that must create files, but not a partition whose segment is already open.
  */
 async function tooManyOpenFiles(steps: Step[]): Promise<string> {
   if ((await run('prlimit', ['--version'])).exitCode !== 0) throw new SkipError('needs prlimit')

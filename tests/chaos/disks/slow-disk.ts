@@ -1,6 +1,6 @@
 /**
- * An embedded broker whose fsyncs take seconds, on its whole disk or in one of two log directories. No produce request may be acknowledged
- * before the fsync. Requests that need no fsync, or an fsync only on the other disk, must not wait.
+ * An embedded broker whose fsyncs take seconds, on its whole disk or in one of two log directories. No produce request
+ * may be acknowledged before the fsync. Requests that need no fsync, or an fsync only on the other disk, must not wait.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'

@@ -68,8 +68,8 @@ test(
 )
 
 /**
- * Opens a store whose calls to the given etcd methods are denied. The denial is simulated, because the installed etcd may allow these
- * calls.
+ * Opens a store whose calls to the given etcd methods are denied. The denial is simulated, because the installed etcd
+ * may allow these calls.
  */
 async function openWithDenied(
   t: TestContext,

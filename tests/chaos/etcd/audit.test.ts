@@ -50,7 +50,8 @@ test(
       return errorName(responses[0]!.errorCode)
     }
 
-    // The controller receives every second request, so that it holds events when it dies. A request to each broker is in flight then.
+    // The controller receives every second request, so that it holds events when it dies. A request to each broker is
+    // in flight then.
     for (const [index, name] of NAMES.slice(0, KILLED_AT).entries())
       assert.equal(await remove(name, index % 2 === 0 ? toSurvivor : toController), 'NONE')
     const inFlight = Promise.allSettled([

@@ -33,7 +33,8 @@ test('a broker recovers its topics and records, even if etcd was restarted meanw
     assert.equal((await produce(client, { topic: TOPIC }, batchOf(['before']))).error, 'NONE')
     await etcd.restart()
     await createTopic(client, { name: 'made-later' })
-    // Shut down cleanly, because after a kill the next controller would have to wait nine seconds for the lease to expire.
+    // Shut down cleanly, because after a kill the next controller would have to wait nine seconds for the lease to
+    // expire.
     assert.equal((await broker.stop()).exitCode, 0)
   }
   await using broker = await start(etcd, directory.path)

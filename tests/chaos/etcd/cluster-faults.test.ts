@@ -1,4 +1,7 @@
-/** Tests three brokers that share a real etcd, while etcd or a broker is unresponsive for longer than the session timeout. */
+/**
+ * Tests three brokers that share a real etcd, while etcd or a broker is unresponsive for longer than the session
+ * timeout.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
@@ -41,7 +44,10 @@ interface Fixture {
   readonly load: Load
 }
 
-/** Calls `run` under load. Afterwards, the cluster must be healthy and contain every acknowledged record exactly once and in order. */
+/**
+ * Calls `run` under load. Afterwards, the cluster must be healthy and contain every acknowledged record exactly once
+ * and in order.
+ */
 async function underLoad(
   t: TestContext,
   { store, sessionMs = SESSION_MS }: ClusterSetup,

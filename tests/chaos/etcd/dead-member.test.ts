@@ -1,4 +1,7 @@
-/** etcd keeps serving without one of its three members, so only the brokers' probes can show that the next failure is an outage. */
+/**
+ * etcd keeps serving without one of its three members, so only the brokers' probes can show that the next failure is an
+ * outage.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BrokerCluster } from '../../support/broker-cluster.ts'

@@ -1,4 +1,7 @@
-/** Tests `brokers.per.host` with real processes and etcd. Each host is a loopback address. `tests/chaos/hosts/guide.ts` adds load and faults. */
+/**
+ * Tests `brokers.per.host` with real processes and etcd. Each host is a loopback address. `tests/chaos/hosts/guide.ts`
+ * adds load and faults.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { test } from 'node:test'

@@ -9,8 +9,8 @@ const BURST_RECORDS = 30
 const PAUSE_MS = 40
 
 /**
- * Produces records sequentially with acks=all, until it is stopped. It pauses between records while the caller is waiting for another
- * event, because at full speed three brokers would use more than one core.
+ * Produces records sequentially with acks=all, until it is stopped. It pauses between records while the caller is
+ * waiting for another event, because at full speed three brokers would use more than one core.
  */
 export class Load implements AsyncDisposable {
   readonly acknowledged: string[] = []

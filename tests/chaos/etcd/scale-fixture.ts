@@ -115,8 +115,8 @@ export class ScaleFixture implements AsyncDisposable {
   }
 
   /**
-   * Stops a broker and ends its session. Measures the time until every partition has a leader, and until all brokers have seen the new
-   * leaders.
+   * Stops a broker and ends its session. Measures the time until every partition has a leader, and until all brokers
+   * have seen the new leaders.
    */
   async failOver(id: number): Promise<string> {
     const startMs = systemClock.monotonicMs()

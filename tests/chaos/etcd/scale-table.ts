@@ -1,4 +1,6 @@
-/** Measures each phase of the scale test: its duration, the store's load, and the CPU time of the store and the brokers. */
+/**
+ * Measures each phase of the scale test: its duration, the store's load, and the CPU time of the store and the brokers.
+ */
 import { systemClock } from '@ottla/base/time'
 import type { StoreLoad } from './measured-store.ts'
 import type { ScaleFixture } from './scale-fixture.ts'

@@ -62,7 +62,9 @@ export class TcpProxy implements AsyncDisposable {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Forwards new connections to another port, and keeps the open ones, as happens when a name moves to another server. */
+  /**
+   * Forwards new connections to another port, and keeps the open ones, as happens when a name moves to another server.
+   */
   redirectNew(port: number): void {
     this.#port = port
   }

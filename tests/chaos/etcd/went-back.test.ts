@@ -1,4 +1,7 @@
-/** Tests the metadata store when etcd returns older data than it returned before, because of a stale response or a restored backup. */
+/**
+ * Tests the metadata store when etcd returns older data than it returned before, because of a stale response or a
+ * restored backup.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -15,10 +18,16 @@ const options = await needs('etcd-server')
 const { signal } = new AbortController()
 const WENT_BACK = { name: StoreBroken.name, message: /was rolled back/ }
 
-/** An accelerated clock for the store, so that the test does not have to wait for the maximum duration of an etcd election. */
+/**
+ * An accelerated clock for the store, so that the test does not have to wait for the maximum duration of an etcd
+ * election.
+ */
 const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.monotonicMs() }
 
-/** Creates a store that has already seen newer data than the etcd `older` holds, and then receives its responses from `older`. */
+/**
+ * Creates a store that has already seen newer data than the etcd `older` holds, and then receives its responses from
+ * `older`.
+ */
 async function withStaleResponses(
   clock: Clock,
   run: (fixture: {

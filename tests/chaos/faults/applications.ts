@@ -1,4 +1,6 @@
-/** The applications under test: a producer and the members of a group, each with its own client and unreliable network. */
+/**
+ * The applications under test: a producer and the members of a group, each with its own client and unreliable network.
+ */
 
 import type { Random } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'

@@ -9,8 +9,8 @@ export interface FaultyCluster extends AsyncDisposable {
   /** The brokers that `kill` may target. */
   readonly mortalIds: readonly number[]
   /**
-   * Kills a broker and restarts it with the same data directory, without waiting for startup. May do nothing while another broker is
-   * starting.
+   * Kills a broker and restarts it with the same data directory, without waiting for startup. May do nothing while
+   * another broker is starting.
    */
   kill(id: number): Promise<void>
   signal(id: number, name: 'SIGSTOP' | 'SIGCONT'): void
@@ -81,7 +81,8 @@ async function startKafka(more: Settings = {}): Promise<FaultyCluster> {
     brokerIds: IDS,
     mortalIds: IDS.slice(1),
     kill: async (id) => {
-      // Skip the kill while another broker is starting, which can take minutes. With two brokers down, the cluster is unavailable.
+      // Skip the kill while another broker is starting, which can take minutes. With two brokers down, the cluster is
+      // unavailable.
       restarting ??= killAndRestart(id)
     },
     signal: (id, name) => cluster.broker(id).signal(name),

@@ -1,6 +1,7 @@
 /**
- * Tracks what was sent, stored and handled, and detects violations: a stored record that is never handled, an unexplained redelivery,
- * reordering within a key, and stalls. Each value is `KEY:NUMBER`, and the numbers increase per key.
+ * Tracks what was sent, stored and handled, and detects violations: a stored record that is never handled, an
+ * unexplained redelivery, reordering within a key, and stalls. Each value is `KEY:NUMBER`, and the numbers increase per
+ * key.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 
@@ -25,11 +26,14 @@ export class Ledger {
   /** Redelivered records, with the member that first received them. */
   readonly #redelivered: (Handled & { readonly value: string })[] = []
   /**
-   * The last time at which each member lost partitions or failed to commit. Its records are then redelivered to other members, possibly
-   * before the member detects the loss.
+   * The last time at which each member lost partitions or failed to commit. Its records are then redelivered to other
+   * members, possibly before the member detects the loss.
    */
   readonly #excusedMs = new Map<string, number>()
-  /** For each partition, the number of unhandled records, and the time since which they have been waiting without progress. */
+  /**
+   * For each partition, the number of unhandled records, and the time since which they have been waiting without
+   * progress.
+   */
   readonly #waiting = new Map<number, { count: number; sinceMs: number }>()
   /** The longest period during which a partition had pending records and none of them was handled. */
   longestStallMs = 0

@@ -1,8 +1,9 @@
 /**
- * Manual fault test of the client: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and group members run
- * continuously while brokers are killed and paused, partitions are reassigned, connections are delayed or dropped in the middle of a
- * request or response, members join and leave, and handlers fail. Fails if an acknowledged record is lost or duplicated, a key is
- * reordered, a record is redelivered without a reason, progress stalls for too long, or a leaked handle keeps the process alive.
+ * Manual fault test of the client: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and
+ * group members run continuously while brokers are killed and paused, partitions are reassigned, connections are
+ * delayed or dropped in the middle of a request or response, members join and leave, and handlers fail. Fails if an
+ * acknowledged record is lost or duplicated, a key is reordered, a record is redelivered without a reason, progress
+ * stalls for too long, or a leaked handle keeps the process alive.
  */
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'

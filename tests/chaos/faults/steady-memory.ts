@@ -1,6 +1,7 @@
 /**
- * Manual test of the client's memory usage: `npm run interop -- faults-memory [RECORDS [CODEC]]`. Default: 10,000,000 uncompressed records.
- * One process concurrently produces and consumes 100-byte records. Fails if the memory in use after garbage collection grows.
+ * Manual test of the client's memory usage: `npm run interop -- faults-memory [RECORDS [CODEC]]`. Default: 10,000,000
+ * uncompressed records. One process concurrently produces and consumes 100-byte records. Fails if the memory in use
+ * after garbage collection grows.
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -23,8 +24,8 @@ const { gc } = globalThis
 assert(gc !== undefined, 'Run with --expose-gc')
 
 /**
- * The memory used by objects and their buffers. The producer and consumer are both busy, so some batches are always live. Native modules
- * free their memory one event loop turn after garbage collection.
+ * The memory used by objects and their buffers. The producer and consumer are both busy, so some batches are always
+ * live. Native modules free their memory one event loop turn after garbage collection.
  */
 async function inUse(): Promise<number> {
   gc!()

@@ -1,6 +1,6 @@
 /**
- * An unreliable network between a client and its brokers. It adds latency, or drops connections in the middle of a request or response. It
- * replaces the client's own network, and uses real sockets in both directions.
+ * An unreliable network between a client and its brokers. It adds latency, or drops connections in the middle of a
+ * request or response. It replaces the client's own network, and uses real sockets in both directions.
  */
 
 import type { Random } from '@ottla/base'

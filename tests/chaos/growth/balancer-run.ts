@@ -1,7 +1,7 @@
 /**
- * Manual test of the balancer: under load with acks=all, three brokers grow to six, one fails permanently, and two are drained. Prints how
- * long each step takes, the bytes that were copied beside the least possible, and the producer's latency. Fails if a send fails or a record
- * is missing.
+ * Manual test of the balancer: under load with acks=all, three brokers grow to six, one fails permanently, and two are
+ * drained. Prints how long each step takes, the bytes that were copied beside the least possible, and the producer's
+ * latency. Fails if a send fails or a record is missing.
  *
  * npm run interop -- balancer [--megabytes 120]
  */

@@ -1,6 +1,6 @@
 /**
- * Tests the execution of a reassignment plan while the cluster changes. The brokers run in this process, and the tests supply the
- * plans.
+ * Tests the execution of a reassignment plan while the cluster changes. The brokers run in this process, and the tests
+ * supply the plans.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,7 +1,8 @@
 /**
- * Manual cluster resizing test: under load, a cluster grows from two brokers to four, and shrinks to three. The processes share one etcd.
- * librdkafka and Ottla's client produce with acks=all and consume the records. Prints the duration of each step, whether the throttle was
- * respected, and how balanced the brokers are. Fails if a client received an error or a record is missing.
+ * Manual cluster resizing test: under load, a cluster grows from two brokers to four, and shrinks to three. The
+ * processes share one etcd. librdkafka and Ottla's client produce with acks=all and consume the records. Prints the
+ * duration of each step, whether the throttle was respected, and how balanced the brokers are. Fails if a client
+ * received an error or a record is missing.
  *
  * npm run interop -- growth [--megabytes 120] [--throttle 8MB]
  */

@@ -11,8 +11,8 @@ const { signal } = new AbortController()
 const SESSION_MS = 9000
 
 /**
- * In this fixture, nothing listens at the address of the second broker. The cluster lists this broker until its session expires, which may
- * never happen.
+ * In this fixture, nothing listens at the address of the second broker. The cluster lists this broker until its session
+ * expires, which may never happen.
  */
 async function fixture(sessionMs: number) {
   const { time, broker, open } = await fakeCluster()

@@ -1,6 +1,6 @@
 /**
- * Generates load on all partitions of a topic, with one producer per partition and one consumer, and tracks the produced and consumed
- * records.
+ * Generates load on all partitions of a topic, with one producer per partition and one consumer, and tracks the
+ * produced and consumed records.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -31,7 +31,10 @@ export class SpreadLoad implements AsyncDisposable {
   readonly #stop = new AbortController()
   readonly #producing: Promise<unknown>
   readonly #consuming: Promise<void>
-  /** Whether the producers have finished. Until then, the consumer must keep reading, because in-flight records may be acknowledged. */
+  /**
+   * Whether the producers have finished. Until then, the consumer must keep reading, because in-flight records may be
+   * acknowledged.
+   */
   #isProduced = false
 
   constructor(client: Client, options: SpreadLoadOptions) {

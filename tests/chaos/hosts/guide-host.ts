@@ -1,6 +1,6 @@
 /**
- * A host that is set up with the code blocks of docs/operate/production.md and hosts.md. Its system directories are below a temporary
- * directory, and this class takes the place of systemd and of the package manager.
+ * A host that is set up with the code blocks of docs/operate/production.md and hosts.md. Its system directories are
+ * below a temporary directory, and this class takes the place of systemd and of the package manager.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,11 +1,12 @@
 /**
- * Follows docs/operate/production.md and hosts.md on three hosts in network namespaces, with TLS and ACLs, while two clients produce and
- * consume: `npm run interop -- hosts-guide`. It prints the longest pause of each step, and fails if a record is lost or if a partition is
- * not on all three hosts.
+ * Follows docs/operate/production.md and hosts.md on three hosts in network namespaces, with TLS and ACLs, while two
+ * clients produce and consume: `npm run interop -- hosts-guide`. It prints the longest pause of each step, and fails if
+ * a record is lost or if a partition is not on all three hosts.
  *
- * - `two`: starts with two brokers on each host. A host loses power, all are restarted in turn, and each grows to three brokers.
- * - `release`: starts with the last release, and one broker on each host. All are upgraded in turn, and grow to two brokers. A host is
- *   replaced, and another goes back to one broker.
+ * - `two`: starts with two brokers on each host. A host loses power, all are restarted in turn, and each grows to three
+ *   brokers.
+ * - `release`: starts with the last release, and one broker on each host. All are upgraded in turn, and grow to two
+ *   brokers. A host is replaced, and another goes back to one broker.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -239,7 +240,8 @@ async function runScenario(name: string): Promise<void> {
   }
 }
 
-// The hosts' names must resolve here too. So the program runs again with its own mounts, in which it replaces /etc/hosts.
+// The hosts' names must resolve here too. So the program runs again with its own mounts, in which it
+// replaces /etc/hosts.
 if (process.env[OWN_MOUNTS] === undefined) {
   const again = ['--mount', 'env', `${OWN_MOUNTS}=1`, process.execPath, ...process.execArgv, ...process.argv.slice(1)]
   process.exitCode = spawnSync('unshare', again, { stdio: 'inherit' }).status ?? 1

@@ -1,6 +1,6 @@
 /**
- * A cluster on emulated hosts: three etcd members on the first three hosts, with etcd's default timing, and a broker on each
- * host. Broker n is on host n − 1. Also finds the controller and etcd's leader.
+ * A cluster on emulated hosts: three etcd members on the first three hosts, with etcd's default timing, and a broker on
+ * each host. Broker n is on host n − 1. Also finds the controller and etcd's leader.
  */
 import { imageOf } from '@ottla/metadata'
 import { BrokerCluster } from '../../support/broker-cluster.ts'

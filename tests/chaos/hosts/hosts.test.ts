@@ -1,6 +1,7 @@
 /**
- * Tests the host fixture itself: network partitions affect only their targets, and cleanup is complete. Skipped without network namespaces,
- * even in CI, because not every CI system allows them. The cluster tests on these hosts are manual: see run.ts.
+ * Tests the host fixture itself: network partitions affect only their targets, and cleanup is complete. Skipped without
+ * network namespaces, even in CI, because not every CI system allows them. The cluster tests on these hosts are manual:
+ * see run.ts.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -1,9 +1,10 @@
 /**
- * Emulates hosts with network namespaces: a bridge with its own subnet, and one namespace per host with an interface on that bridge. This
- * process, including its clients, reaches the hosts from the bridge's address.
+ * Emulates hosts with network namespaces: a bridge with its own subnet, and one namespace per host with an interface on
+ * that bridge. This process, including its clients, reaches the hosts from the bridge's address.
  *
- * Packets are dropped only by rules inside a host's namespace, so the machine's own network is unaffected. Cleanup removes only the
- * resources that this process created, whose names contain its pid, and runs no later than process exit.
+ * Packets are dropped only by rules inside a host's namespace, so the machine's own network is unaffected. Cleanup
+ * removes only the resources that this process created, whose names contain its pid, and runs no later than process
+ * exit.
  */
 import { spawnSync } from 'node:child_process'
 
@@ -60,7 +61,10 @@ export class Hosts implements Disposable {
     run('ip', ['netns', 'exec', namespaceName(index), 'iptables-restore', '--noflush'], input)
   }
 
-  /** Counts the bytes, including packet headers, that the hosts exchange on connections to this port. `heal` stops the count. */
+  /**
+   * Counts the bytes, including packet headers, that the hosts exchange on connections to this port. `heal` stops the
+   * count.
+   */
   countTraffic(port: number): void {
     for (const [index, { address }] of this.all.entries()) {
       const others = this.all.filter((one) => one.address !== address)

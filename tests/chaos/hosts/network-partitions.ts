@@ -36,7 +36,8 @@ function matchesOf(from: PartitionedFrom, { others, clientAddress }: PartitionAd
     case 'clients':
       return [[`-s ${clientAddress}`], [`-d ${clientAddress}`]]
     case 'etcd':
-      // Only the requests of this host's broker are dropped. The etcd member on this host still serves the other brokers.
+      // Only the requests of this host's broker are dropped. The etcd member on this host still serves the other
+      // brokers.
       return [[`-p tcp --sport ${ETCD_PORT}`], [`-p tcp --dport ${ETCD_PORT}`]]
     case 'peers': {
       const ports = ['--sport', '--dport'].map((side) => `-p tcp ${side} ${BROKER_PORT}`)

@@ -94,7 +94,9 @@ async function unreadOf(
   return unread
 }
 
-/** A member may have to wait for a session to expire, or for its own requests to time out if a leader was unresponsive. */
+/**
+ * A member may have to wait for a session to expire, or for its own requests to time out if a leader was unresponsive.
+ */
 const READERS_MS_MAX = 90_000
 
 function deliveredTo(member: MemberProcess, partition: number): Seen[] {

@@ -1,7 +1,8 @@
 /**
- * Injects faults into loaded clusters whose hosts are network namespaces: `npm run interop -- hosts [--verbose] [SCENARIO …]`. Runs the
- * scenarios whose names contain one of the arguments. Prints a table, and exits with 1 if a guarantee was violated. Needs root, iproute2,
- * iptables, etcd-server, kcat and python3-confluent-kafka. See packages/bench/features.md.
+ * Injects faults into loaded clusters whose hosts are network namespaces:
+ * `npm run interop -- hosts [--verbose] [SCENARIO …]`. Runs the scenarios whose names contain one of the arguments.
+ * Prints a table, and exits with 1 if a guarantee was violated. Needs root, iproute2, iptables, etcd-server, kcat and
+ * python3-confluent-kafka. See packages/bench/features.md.
  */
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'

@@ -18,7 +18,10 @@ export type VictimRole = 'neither' | 'controller' | 'controller and coordinator'
 
 export interface Scene {
   readonly cluster: HostsFixture
-  /** The broker that the fault targets. It leads a partition of each client's topic, and has the scenario's additional role. */
+  /**
+   * The broker that the fault targets. It leads a partition of each client's topic, and has the scenario's additional
+   * role.
+   */
   readonly victim: number
   readonly others: readonly number[]
 }
@@ -30,8 +33,9 @@ export interface Scenario {
   /** The maximum time that a producer may go without an acknowledgement. */
   readonly gapMsMax: number
   /**
-   * Whether the leader stops responding while its connections stay open. Third-party clients detect this only through their request
-   * timeout, so that timeout is added to their deadline. Ottla's client detects it earlier, by querying other brokers.
+   * Whether the leader stops responding while its connections stay open. Third-party clients detect this only through
+   * their request timeout, so that timeout is added to their deadline. Ottla's client detects it earlier, by querying
+   * other brokers.
    */
   readonly isUnresponsive?: true
   /** Whether producers resume only after the fault is healed. */
@@ -158,8 +162,9 @@ function unresponsiveLeader(name: string, partition: NetworkPartition): Scenario
 }
 
 /**
- * The leader retains leadership, because the other brokers can still reach it. Producers resume when the partition heals. The kernel then
- * retransmits the in-flight requests, after a delay that does not exceed the duration of the network partition.
+ * The leader retains leadership, because the other brokers can still reach it. Producers resume when the partition
+ * heals. The kernel then retransmits the in-flight requests, after a delay that does not exceed the duration of the
+ * network partition.
  */
 function unreachable(): Pick<Scenario, 'gapMsMax' | 'isUnresponsive' | 'isMendedUnresumed' | 'leftMs'> {
   return { isMendedUnresumed: true, gapMsMax: SESSION_MS + FAILOVER_MS_MAX, isUnresponsive: true, leftMs: SESSION_MS }

@@ -10,10 +10,14 @@ export interface SteadyKind {
   /** Whether the client can consume assigned partitions without a group. */
   readonly readsAssigned: boolean
   /**
-   * The client's default request timeout in ms, after which it tries another broker. Ottla's client queries other brokers in the meantime.
+   * The client's default request timeout in ms, after which it tries another broker. Ottla's client queries other
+   * brokers in the meantime.
    */
   readonly requestTimeoutMs?: number
-  /** Whether the client keeps retrying the cached leader while the connection is open, however long the leader is unresponsive. */
+  /**
+   * Whether the client keeps retrying the cached leader while the connection is open, however long the leader is
+   * unresponsive.
+   */
   readonly isFaithful?: true
 }
 

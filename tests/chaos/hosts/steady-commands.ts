@@ -1,11 +1,14 @@
 /**
- * The protocol between a trial and its continuous clients (steady-….ts, steady_….py). Clients take arguments and report on standard output.
- * A client stops producing when its standard input ends.
+ * The protocol between a trial and its continuous clients (steady-….ts, steady_….py). Clients take arguments and report
+ * on standard output. A client stops producing when its standard input ends.
  */
 import { readFileSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'
 
-/** Each producer numbers the records of a partition from 0; a record's value is its number. All times are wall-clock times. */
+/**
+ * Each producer numbers the records of a partition from 0; a record's value is its number. All times are wall-clock
+ * times.
+ */
 export type SteadyReport =
   | { readonly acked: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly read: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
@@ -14,8 +17,8 @@ export type SteadyReport =
   | { readonly finished: true }
 
 /**
- * The interval between the records of a partition: short enough that some records are always in flight, and long enough for a small
- * machine.
+ * The interval between the records of a partition: short enough that some records are always in flight, and long enough
+ * for a small machine.
  */
 export const ROUND_MS = 20
 /** The maximum number of in-flight records per partition, so that a blocked client stops producing. */

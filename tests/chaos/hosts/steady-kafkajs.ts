@@ -1,6 +1,7 @@
 /**
- * Produces to all partitions of a topic with kafkajs, with idempotence enabled and default settings otherwise. kafkajs cannot consume
- * assigned partitions without a group, and with idempotence has only one request in flight per broker. See steady-commands.ts.
+ * Produces to all partitions of a topic with kafkajs, with idempotence enabled and default settings otherwise. kafkajs
+ * cannot consume assigned partitions without a group, and with idempotence has only one request in flight per broker.
+ * See steady-commands.ts.
  */
 import { systemClock } from '@ottla/base/time'
 import kafkajs from 'kafkajs'

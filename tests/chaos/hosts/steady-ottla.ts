@@ -1,4 +1,6 @@
-/** Produces to and consumes all partitions of a topic with Ottla's client and default settings. See steady-commands.ts. */
+/**
+ * Produces to and consumes all partitions of a topic with Ottla's client and default settings. See steady-commands.ts.
+ */
 import { systemClock } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'

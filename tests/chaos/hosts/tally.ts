@@ -1,8 +1,9 @@
 /**
- * Tallies one client's records: compares the acknowledged and delivered records with the final log, as read by two consumers. Pure.
+ * Tallies one client's records: compares the acknowledged and delivered records with the final log, as read by two
+ * consumers. Pure.
  *
- * A producer numbers the records of a partition from 0, and each record is either acknowledged or rejected. So each acknowledged number
- * must occur exactly once, at the acknowledged offset, after all smaller numbers.
+ * A producer numbers the records of a partition from 0, and each record is either acknowledged or rejected. So each
+ * acknowledged number must occur exactly once, at the acknowledged offset, after all smaller numbers.
  */
 export interface Placed {
   readonly offset: number

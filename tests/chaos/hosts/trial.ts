@@ -1,6 +1,6 @@
 /**
- * One trial: a cluster on emulated hosts under load from every kind of client, one fault, and the results. Each client has a topic with two
- * partitions, one of which is led by the victim broker.
+ * One trial: a cluster on emulated hosts under load from every kind of client, one fault, and the results. Each client
+ * has a topic with two partitions, one of which is led by the victim broker.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -25,8 +25,8 @@ const MEMBERS: Readonly<Record<string, GroupClient>> = {
   kafkajs: KAFKAJS,
 }
 /**
- * The member timeouts. They are comparable to the default timeouts after which another librdkafka or kafkajs member may take over a
- * partition.
+ * The member timeouts. They are comparable to the default timeouts after which another librdkafka or kafkajs member may
+ * take over a partition.
  */
 const MEMBER_TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 3_000, metadataAgeMs: 300_000 }
 /** A client whose last acknowledgement is older than this is considered stalled. */
@@ -144,8 +144,8 @@ class Trial {
   }
 
   /**
-   * Resolves once every member is consuming. A kafkajs member that is still listing offsets when the leader becomes unresponsive retries
-   * indefinitely, which would reveal nothing about the group.
+   * Resolves once every member is consuming. A kafkajs member that is still listing offsets when the leader becomes
+   * unresponsive retries indefinitely, which would reveal nothing about the group.
    */
   async #reading(participants: readonly Participant[]): Promise<void> {
     await waitUntil('records for every member in every partition', async () => {

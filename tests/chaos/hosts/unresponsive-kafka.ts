@@ -1,7 +1,7 @@
 /**
- * Measures how long librdkafka and kafkajs wait for an unresponsive Apache Kafka leader, for comparison with run.ts: `npm run interop --
- * hosts-kafka`. Runs three local brokers. The first is also the controller; the second is the leader, and is paused for longer than the
- * client timeouts. Needs Java and, the first time, Maven.
+ * Measures how long librdkafka and kafkajs wait for an unresponsive Apache Kafka leader, for comparison with run.ts:
+ * `npm run interop -- hosts-kafka`. Runs three local brokers. The first is also the controller; the second is the
+ * leader, and is paused for longer than the client timeouts. Needs Java and, the first time, Maven.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'

@@ -4,9 +4,9 @@ import type { Scenario } from './scenarios.ts'
 import type { SteadyKind } from './steady-client.ts'
 
 /**
- * With an unresponsive leader, third-party clients resume after their request timeout; there is no bound for clients that then retry the
- * same broker. A broker that receives no traffic may still redirect clients when its session expires. Clients may then choose that broker
- * for their metadata requests.
+ * With an unresponsive leader, third-party clients resume after their request timeout; there is no bound for clients
+ * that then retry the same broker. A broker that receives no traffic may still redirect clients when its session
+ * expires. Clients may then choose that broker for their metadata requests.
  */
 export function gapMsMax(
   { isUnresponsive, gapMsMax: max }: Scenario,

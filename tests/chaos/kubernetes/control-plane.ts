@@ -1,4 +1,7 @@
-/** A real Kubernetes control plane (etcd, API server, controllers, scheduler), with three nodes that exist only as objects. */
+/**
+ * A real Kubernetes control plane (etcd, API server, controllers, scheduler), with three nodes that exist only as
+ * objects.
+ */
 import { randomUUID } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setDefaultCACertificates } from 'node:tls'
@@ -68,7 +71,9 @@ export class ControlPlane implements AsyncDisposable {
     return await run(tool, [`--kubeconfig=${this.#directory}/kubeconfig`, ...args], { timeoutMs: TIMEOUT_MS })
   }
 
-  /** Returns the tool's output. A warning fails too, because that is how the pod security policy objects to a template. */
+  /**
+   * Returns the tool's output. A warning fails too, because that is how the pod security policy objects to a template.
+   */
   async succeed(tool: 'helm' | 'kubectl', args: readonly string[]): Promise<string> {
     const { exitCode, output, errors } = await this.attempt(tool, args)
     if (exitCode !== 0 || /PodSecurity|unknown field/.test(errors))

@@ -1,4 +1,7 @@
-/** Tests the Helm chart against a real Kubernetes control plane: `npm run interop -- chart CRD_DIRECTORY [NAME…]`. See tests/README.md. */
+/**
+ * Tests the Helm chart against a real Kubernetes control plane: `npm run interop -- chart CRD_DIRECTORY [NAME…]`. See
+ * tests/README.md.
+ */
 import { existsSync } from 'node:fs'
 import { BUILT_OTTLA } from '../../support/processes.ts'
 import { runParts } from '../../support/run-parts.ts'

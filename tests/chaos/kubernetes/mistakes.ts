@@ -1,6 +1,6 @@
 /**
- * Takes one release under load through an upgrade from the last release, a typo, a lost node and scaling, with the commands of
- * docs/operate/kubernetes.md: `npm run interop -- chart-cluster`. See tests/README.md.
+ * Takes one release under load through an upgrade from the last release, a typo, a lost node and scaling, with the
+ * commands of docs/operate/kubernetes.md: `npm run interop -- chart-cluster`. See tests/README.md.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'

@@ -1,4 +1,7 @@
-/** Writes a pod's volumes below a directory. A pod has no file system of its own here, so its paths get that directory as a prefix. */
+/**
+ * Writes a pod's volumes below a directory. A pod has no file system of its own here, so its paths get that directory
+ * as a prefix.
+ */
 import { chownSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { REPOSITORY } from '../../support/processes.ts'

@@ -1,6 +1,6 @@
 /**
- * Upgrades the production example under load. One restarted broker is kept from catching up for a while, and the rollout must wait for it.
- * Ottla's client uses the bootstrap Service, and librdkafka uses the external listener.
+ * Upgrades the production example under load. One restarted broker is kept from catching up for a while, and the
+ * rollout must wait for it. Ottla's client uses the bootstrap Service, and librdkafka uses the external listener.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

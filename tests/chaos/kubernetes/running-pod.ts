@@ -1,4 +1,7 @@
-/** Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its status. */
+/**
+ * Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its
+ * status.
+ */
 import { systemTimers } from '@ottla/base/time'
 
 import type { Host } from '../hosts/hosts.ts'
@@ -44,7 +47,9 @@ export class RunningPod {
     return `/api/v1/namespaces/${this.pod.metadata.namespace}/pods/${this.pod.metadata.name}`
   }
 
-  /** The command line that runs a command with the network, user and environment of a container, as `kubectl exec` does. */
+  /**
+   * The command line that runs a command with the network, user and environment of a container, as `kubectl exec` does.
+   */
   exec(command: readonly string[], container = this.pod.spec.containers[0]): string[] {
     const { plane, directory } = this.#place
     const env: Record<string, string> = {

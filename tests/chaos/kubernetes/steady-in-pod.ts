@@ -1,6 +1,6 @@
 /**
- * A continuous client (../hosts/steady-commands.ts) that runs in Ottla's image, so that it needs no route into the cluster. It is passed
- * to `node --eval`, and can therefore import only types from this repository.
+ * A continuous client (../hosts/steady-commands.ts) that runs in Ottla's image, so that it needs no route into the
+ * cluster. It is passed to `node --eval`, and can therefore import only types from this repository.
  */
 import { createRequire } from 'node:module'
 import { setTimeout } from 'node:timers/promises'

@@ -1,6 +1,7 @@
 /**
- * A Kubernetes cluster without containers. The control plane is real. This file stands in for the kubelets and for DNS: it runs each
- * scheduled pod on an emulated host, with a new address each time, and lists the names of pods and Services in the hosts' /etc/hosts.
+ * A Kubernetes cluster without containers. The control plane is real. This file stands in for the kubelets and for DNS:
+ * it runs each scheduled pod on an emulated host, with a new address each time, and lists the names of pods and
+ * Services in the hosts' /etc/hosts.
  */
 import { chmodSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'

@@ -1,4 +1,7 @@
-/** Checks that the API server accepts each documented variant, both as new objects and as an update of the objects of release 0.3.0. */
+/**
+ * Checks that the API server accepts each documented variant, both as new objects and as an update of the objects of
+ * release 0.3.0.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { parse, stringify } from 'yaml'

@@ -1,4 +1,7 @@
-/** Installs and upgrades the chart's smaller variants and the plain manifests, and checks the values that the chart must reject. */
+/**
+ * Installs and upgrades the chart's smaller variants and the plain manifests, and checks the values that the chart must
+ * reject.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { TempDirectory } from '../../support/temp-directory.ts'

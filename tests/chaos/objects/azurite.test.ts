@@ -1,4 +1,7 @@
-/** Runs the contracts of an object store against Azurite, Microsoft's emulator of Azure Blob Storage. It also verifies the signatures. */
+/**
+ * Runs the contracts of an object store against Azurite, Microsoft's emulator of Azure Blob Storage. It also verifies
+ * the signatures.
+ */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { after, type TestContext, test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Runs the drills of store-drills.ts on Azurite, and on the tests' own Google server, which limits the writes to each key. */
+/**
+ * Runs the drills of store-drills.ts on Azurite, and on the tests' own Google server, which limits the writes to each
+ * key.
+ */
 import { after, test } from 'node:test'
 import { GOOGLE_BUCKET, GoogleServer } from '@ottla/base/testing/google-server.ts'
 import { installedAzurite, startAzurite } from './emulators.ts'

@@ -1,6 +1,6 @@
 /**
- * Manual test: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED is the path of its
- * binary). kcat reads the records. Usage: `npm run interop -- disaster`.
+ * Manual test: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED
+ * is the path of its binary). kcat reads the records. Usage: `npm run interop -- disaster`.
  */
 import { writeFileSync } from 'node:fs'
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'

@@ -1,6 +1,7 @@
 /**
- * The procedure of docs/operate/recover-from-bucket.md, with real processes: a cluster receives transactional records in tiered and diskless
- * topics, and loses all its disks and metadata. A new cluster attaches the topics with the `ottla` command.
+ * The procedure of docs/operate/recover-from-bucket.md, with real processes: a cluster receives transactional records
+ * in tiered and diskless topics, and loses all its disks and metadata. A new cluster attaches the topics with the
+ * `ottla` command.
  */
 import assert from 'node:assert/strict'
 import { deferred } from '@ottla/base'
@@ -32,9 +33,14 @@ export interface DisasterOptions {
   /** The value of the `object.store` setting. */
   readonly store: string
   readonly replicas: number
-  /** The time at which the cluster is lost: after the documented recovery point objective, or as soon as all uploads are complete. */
+  /**
+   * The time at which the cluster is lost: after the documented recovery point objective, or as soon as all uploads are
+   * complete.
+   */
   readonly lostAfter: 'stated time' | 'uploads'
-  /** Starts a cluster with `name=value` settings. Disposing it kills the brokers, and removes their disks and metadata. */
+  /**
+   * Starts a cluster with `name=value` settings. Disposing it kills the brokers, and removes their disks and metadata.
+   */
   start(settings: readonly string[]): Promise<DisasterCluster>
   /** Returns the records visible with read_committed, as `offset label`. A label is the first word of a value. */
   read(bootstrap: string, place: { readonly topic: string; readonly partition: number }): Promise<string[]>
@@ -181,13 +187,17 @@ async function untilUploaded(client: Client, { store, ledger }: { store: string;
     const listed = await ottlaAt(null)(['bucket', 'list', store, '--json'])
     // The descriptor of the recreated topic is written after the descriptors of the deleted topics.
     const isDescribed = listed.includes('"max.message.bytes"') && listed.split('"diskless.enable"').length === 3
-    // A topic that was deleted before its descriptor was written is listed without a name until the controller has deleted its objects.
+    // A topic that was deleted before its descriptor was written is listed without a name until the controller has
+    // deleted its objects.
     const areNamed = (JSON.parse(listed) as { name: string | null }[]).every(({ name }) => name !== null)
     return isDescribed && areNamed ? { found: true } : { missing: listed }
   })
 }
 
-/** Writes the test records. The last two transactions overlap, and end in the tiered topic's active segment, which is never uploaded. */
+/**
+ * Writes the test records. The last two transactions overlap, and end in the tiered topic's active segment, which is
+ * never uploaded.
+ */
 async function fill(client: Client, plain: Producer): Promise<Ledger> {
   const ledger: Ledger = new Map(PLACES.map(({ topic, partition }) => [`${topic}-${partition}`, []]))
   const send = async (to: Pick<Producer, 'send'>, label: string, bytes = 100): Promise<void> => {

@@ -1,4 +1,7 @@
-/** Runs the emulators of Azure Blob Storage and Google Cloud Storage on 127.0.0.1, each behind a proxy that injects faults. */
+/**
+ * Runs the emulators of Azure Blob Storage and Google Cloud Storage on 127.0.0.1, each behind a proxy that injects
+ * faults.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { createContainer, faultyProxy, LOCATION } from '@ottla/base/testing/cloud-fixture.ts'
@@ -17,7 +20,10 @@ export interface Emulator extends AsyncDisposable {
 
 export const AZURE_ACCOUNT = { name: 'ottla', key: btoa('the key of the test account') }
 
-/** Returns the path of Azurite's Blob service, or null if npm cannot install it, for example without a network. Throws instead if CI=true. */
+/**
+ * Returns the path of Azurite's Blob service, or null if npm cannot install it, for example without a network. Throws
+ * instead if CI=true.
+ */
 export async function installedAzurite(): Promise<string | null> {
   try {
     const folder = await installedPackage('azurite', {

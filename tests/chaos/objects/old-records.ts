@@ -1,7 +1,7 @@
 /**
- * Manual test of a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory object store, and
- * retain about 1 GB each. A consumer then reads and verifies all of it in order while a producer keeps writing. Finally, one broker
- * restarts with an empty disk and serves all records on its own.
+ * Manual test of a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory
+ * object store, and retain about 1 GB each. A consumer then reads and verifies all of it in order while a producer
+ * keeps writing. Finally, one broker restarts with an empty disk and serves all records on its own.
  *
  *   npm run interop -- tiered [--gigabytes 10] [--local-megabytes 1000]
  *
@@ -37,7 +37,10 @@ const CALL_RECORDS = 500
 const CALLS_MAX = 8
 /** The write rate during the full read. */
 const WRITTEN_PER_SECOND = 2000
-/** The number of records that are read twice, to compare cold and warm reads. The broker caches 32 MB of object store reads. */
+/**
+ * The number of records that are read twice, to compare cold and warm reads. The broker caches 32 MB of object store
+ * reads.
+ */
 const WARM_RECORDS = 20_000
 const WAIT_MS_MAX = 1_800_000
 const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }))

@@ -1,6 +1,6 @@
 /**
- * Runs the object store contract tests against a real S3 server: versitygw, which stores the objects in a directory. It is built
- * with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Usage: `npm run interop -- s3`.
+ * Runs the object store contract tests against a real S3 server: versitygw, which stores the objects in a directory. It
+ * is built with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Usage: `npm run interop -- s3`.
  */
 import { mkdirSync } from 'node:fs'
 import { after, test } from 'node:test'

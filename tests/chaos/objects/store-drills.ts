@@ -1,4 +1,6 @@
-/** The drills for an object store, with broker processes: kill -9, an outage of the store, and the loss of the cluster. */
+/**
+ * The drills for an object store, with broker processes: kill -9, an outage of the store, and the loss of the cluster.
+ */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import { useCloudVariables } from '@ottla/base/testing/cloud-fixture.ts'

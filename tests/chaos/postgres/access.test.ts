@@ -1,4 +1,6 @@
-/** Tests how the PostgreSQL store connects: wrong settings, passwords, the modes of TLS, and hosts that do not respond. */
+/**
+ * Tests how the PostgreSQL store connects: wrong settings, passwords, the modes of TLS, and hosts that do not respond.
+ */
 import assert from 'node:assert/strict'
 import { copyFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Tests a broker process on PostgreSQL: the moves between all stores, and a failover that loses commits. `run.ts` has three brokers. */
+/**
+ * Tests a broker process on PostgreSQL: the moves between all stores, and a failover that loses commits. `run.ts` has
+ * three brokers.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openClient } from '@ottla/client'

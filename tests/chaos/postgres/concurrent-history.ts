@@ -1,6 +1,6 @@
 /**
- * Lets several clients of one empty store commit, read and watch at once. Then replays the commits on the memory store in the order of their
- * revisions, and checks each result against it.
+ * Lets several clients of one empty store commit, read and watch at once. Then replays the commits on the memory store
+ * in the order of their revisions, and checks each result against it.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -13,7 +13,10 @@ const LONG = 'long/'.repeat(1000)
 const KEYS = ['a', 'B', 'a/b', 'a-b', 'a/é', "a/'\\%_", 'a/\0', `${LONG}1`, `${LONG}2`]
 const PREFIXES = ['', '', 'a', 'a/', LONG, `${LONG}2`]
 
-/** `floor` is the highest revision that any client had seen when the call began, and `ceiling` the highest that may exist at its end. */
+/**
+ * `floor` is the highest revision that any client had seen when the call began, and `ceiling` the highest that may
+ * exist at its end.
+ */
 interface Call {
   readonly floor: number
   readonly ceiling: number

@@ -47,7 +47,9 @@ async function setSynchronousStandbys(server: PostgresServer, names: string): Pr
   await server.sql('SELECT pg_reload_conf()')
 }
 
-/** Resolves when commits wait for a standby that does not exist. The setting takes effect some time after the reload. */
+/**
+ * Resolves when commits wait for a standby that does not exist. The setting takes effect some time after the reload.
+ */
 async function stallCommits(server: PostgresServer): Promise<void> {
   await setSynchronousStandbys(server, 'absent')
   await waitUntil('a commit to wait', async () => {
@@ -300,7 +302,8 @@ describe('faults of PostgreSQL', { ...(await needs('postgresql', 'gcc')), concur
     await using server = await PostgresServer.start()
     const schema = await server.createSchema()
     const url = postgresUrl(server.address, schema)
-    // Each request locks this table first, so none is half done during the test's statements, and none can deadlock with them.
+    // Each request locks this table first, so none is half done during the test's statements, and none can deadlock
+    // with them.
     const lock = `LOCK TABLE ${schema}.ottla_state`
     await using late = await openPostgres(url)
     await server.sql(

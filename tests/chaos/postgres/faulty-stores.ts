@@ -14,7 +14,9 @@ export interface FaultyStore {
   kill(): Promise<void>
   pause(): void
   resume(): void
-  /** Runs `change`, and then replaces the store by one that lacks everything that was committed meanwhile. Works once. */
+  /**
+   * Runs `change`, and then replaces the store by one that lacks everything that was committed meanwhile. Works once.
+   */
   lose(change: () => Promise<void>): Promise<void>
 }
 

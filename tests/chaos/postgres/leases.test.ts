@@ -1,4 +1,7 @@
-/** Tests when the PostgreSQL store ends a lease. The server is real, but each store's time advances only when the test says so. */
+/**
+ * Tests when the PostgreSQL store ends a lease. The server is real, but each store's time advances only when the test
+ * says so.
+ */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -19,7 +22,10 @@ const STEP_MS = 100
 
 let started: Promise<PostgresServer> | null = null
 
-/** An empty store with two clients: a paused holder of leases, and an observer, which reaches the server through `proxy`. */
+/**
+ * An empty store with two clients: a paused holder of leases, and an observer, which reaches the server through
+ * `proxy`.
+ */
 async function open() {
   await using stack = new AsyncDisposableStack()
   started ??= PostgresServer.start()

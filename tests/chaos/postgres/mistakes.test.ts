@@ -1,4 +1,7 @@
-/** Tests that an operator's mistake harms nothing that works, and that its correction ends its effect: clones, names, passwords, dumps. */
+/**
+ * Tests that an operator's mistake harms nothing that works, and that its correction ends its effect: clones, names,
+ * passwords, dumps.
+ */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -216,7 +219,8 @@ describe('mistakes with PostgreSQL', { ...(await needs('postgresql')), concurren
     const schema = await server.createSchema()
     const url = (password: string) =>
       postgresUrl(server.address, schema).replace(ROLE.password, encodeURIComponent(password))
-    // These are a ligature alone and with an emoji, a mathematical letter, and a currency sign that is newer than Unicode 3.2.
+    // These are a ligature alone and with an emoji, a mathematical letter, and a currency sign that is newer than
+    // Unicode 3.2.
     for (const password of ['\ufb01x', '\ufb01x\u{1f600}', '\u{1d400}x', '\ufb01x\u20b9']) {
       await server.sql(`ALTER ROLE ottla PASSWORD '${password}'`)
       await (await openPostgres(url(password)))[Symbol.asyncDispose]()

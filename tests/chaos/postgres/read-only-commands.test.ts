@@ -1,6 +1,6 @@
 /**
- * Runs every plan, status and dry run of the command line against a cluster, and compares its metadata store, data directories and object
- * store before and after each. A new command fails this test until it is classified.
+ * Runs every plan, status and dry run of the command line against a cluster, and compares its metadata store, data
+ * directories and object store before and after each. A new command fails this test until it is classified.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
@@ -49,7 +49,10 @@ const ALWAYS_WRITE = [
   ...['user set', 'user remove', 'start'],
 ]
 
-/** The arguments with which each other command only looks. After `!`, the command may refuse even in the prepared cluster. */
+/**
+ * The arguments with which each other command only looks. After `!`, the command may refuse even in the prepared
+ * cluster.
+ */
 const LOOKS: Readonly<Record<string, readonly string[]>> = {
   top: ['--once'],
   'topic list': ['--internal'],
@@ -155,7 +158,10 @@ async function ottla(args: readonly string[]): Promise<{ code: number; text: str
   return { code, text }
 }
 
-/** Brokers rewrite these files by themselves, at intervals. Whatever else reaches the journal or the copy also reaches a log or the store. */
+/**
+ * Brokers rewrite these files by themselves, at intervals. Whatever else reaches the journal or the copy also reaches a
+ * log or the store.
+ */
 const PERIODIC =
   /\.tmp$|\.ottla_(clock|generation|journal|metadata)|-(offset|tier)-checkpoint$|\/(leases|owners|~uploads)\b/
 

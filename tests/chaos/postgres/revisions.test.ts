@@ -1,4 +1,7 @@
-/** Tests that the PostgreSQL store delivers every revision, and stops when one is lost. The tests change the tables as a restore would. */
+/**
+ * Tests that the PostgreSQL store delivers every revision, and stops when one is lost. The tests change the tables as a
+ * restore would.
+ */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

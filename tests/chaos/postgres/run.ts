@@ -1,8 +1,9 @@
 /**
- * Manual fault test of the metadata store: `npm run interop -- store-faults [--store postgres|etcd] [--pause 60] [STEP …]`. Clients use
- * three secured brokers while a leader is killed and another is paused, and while the store is restarted, killed, paused, loses commits,
- * and is exchanged for the other store and back. Prints the longest time without an acknowledgement for each step, and the time from its
- * end until an ACL and an offset were stored. Fails if an acknowledged record, offset or ACL is lost.
+ * Manual fault test of the metadata store: `npm run interop -- store-faults [--store postgres|etcd] [--pause 60] [STEP
+ * …]`. Clients use three secured brokers while a leader is killed and another is paused, and while the store is
+ * restarted, killed, paused, loses commits, and is exchanged for the other store and back. Prints the longest time
+ * without an acknowledgement for each step, and the time from its end until an ACL and an offset were stored. Fails if
+ * an acknowledged record, offset or ACL is lost.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -63,7 +64,10 @@ async function recover(): Promise<void> {
   assert.equal(JSON.parse(output.toString()).recovered, true)
 }
 
-/** Restarts one broker at a time with the other store. The first one is on hold for the whole move, which may exceed the limit of a startup. */
+/**
+ * Restarts one broker at a time with the other store. The first one is on hold for the whole move, which may exceed the
+ * limit of a startup.
+ */
 async function move(): Promise<void> {
   stores.reverse()
   for (const id of BROKER_IDS) {

@@ -1,7 +1,7 @@
 /**
- * Manual test: clients register schemas concurrently on three brokers, while brokers are killed and paused. No id may map to two schemas,
- * no version may map to two ids, and every acknowledged schema must be readable immediately on another broker, and eventually on all
- * brokers.
+ * Manual test: clients register schemas concurrently on three brokers, while brokers are killed and paused. No id may
+ * map to two schemas, no version may map to two ids, and every acknowledged schema must be readable immediately on
+ * another broker, and eventually on all brokers.
  * Usage: `npm run interop -- registry-faults [--seconds 60] [--seed TEXT]`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -20,7 +20,9 @@ export async function send(
   return { status: response.status, body: (await response.json()) as Reply['body'] }
 }
 
-/** An Avro record of about 400 bytes, in its stored form. All records with the same name are compatible with each other. */
+/**
+ * An Avro record of about 400 bytes, in its stored form. All records with the same name are compatible with each other.
+ */
 export function schemaOf(name: string, variant: string | number): string {
   const fields = Array.from({ length: 8 }, (_, i) => ({ name: `field${i}`, type: 'long', default: 0 }))
   return JSON.stringify({ type: 'record', name, doc: `${variant}`, fields })

@@ -1,9 +1,11 @@
 /**
- * Manual benchmark: the startup time, memory usage, lookup rate and registration rate of a registry with many schemas. The machine must be
- * idle. Usage: `npm run interop -- registry-scale [--schemas 100000] [--seconds 5] [--other COMMAND]`.
+ * Manual benchmark: the startup time, memory usage, lookup rate and registration rate of a registry with many schemas.
+ * The machine must be idle. Usage: `npm run interop -- registry-scale [--schemas 100000] [--seconds 5] [--other
+ * COMMAND]`.
  *
- * The topic is filled directly, as another registry would have written it. `--other` first measures another registry, such as Karapace, on
- * the same topic. Its shell command gets the variables BOOTSTRAP and PORT, must listen on 127.0.0.1, and should begin with `exec`.
+ * The topic is filled directly, as another registry would have written it. `--other` first measures another registry,
+ * such as Karapace, on the same topic. Its shell command gets the variables BOOTSTRAP and PORT, must listen on
+ * 127.0.0.1, and should begin with `exec`.
  */
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,6 +1,7 @@
 /**
- * The files of a secured cluster: certificates, the trust store, settings and the initial users. etcd and each broker have their own
- * certificate, and all of them share one trust store. Certificates and settings are rotated as an operator would, by overwriting the files.
+ * The files of a secured cluster: certificates, the trust store, settings and the initial users. etcd and each broker
+ * have their own certificate, and all of them share one trust store. Certificates and settings are rotated as an
+ * operator would, by overwriting the files.
  */
 import { readFileSync } from 'node:fs'
 import type { CertificateAuthority, CertifiedKey } from '../../support/certificates.ts'
@@ -46,7 +47,10 @@ export class ClusterFiles implements Disposable {
     this.#directory.write('trusted.pem', certificates)
   }
 
-  /** Writes a new certificate for etcd or a broker. A broker uses it both on its listener and as its client certificate for etcd. */
+  /**
+   * Writes a new certificate for etcd or a broker. A broker uses it both on its listener and as its client certificate
+   * for etcd.
+   */
   async certify(name: string, issuer: CertificateAuthority): Promise<void> {
     const made = await issuer.certify(name)
     this.#directory.write(`${name}.pem`, [read(made.cert)])

@@ -1,6 +1,7 @@
 /**
- * Runs the commands of the operator's manual on the production shape: `npm run interop -- secured-pages`. It leaves out the commands that
- * install or start programs, name other hosts or local files, or repair a damaged cluster. `links-cutover` runs the migration guide.
+ * Runs the commands of the operator's manual on the production shape: `npm run interop -- secured-pages`. It leaves out
+ * the commands that install or start programs, name other hosts or local files, or repair a damaged cluster.
+ * `links-cutover` runs the migration guide.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * Tests each part that acts by itself on the production shape: `npm run interop -- secured-parts`. Each part works from a broker that is
- * not the controller. It does so twice: at its first use, and again after another change of controller and a quiet time.
+ * Tests each part that acts by itself on the production shape: `npm run interop -- secured-parts`. Each part works from
+ * a broker that is not the controller. It does so twice: at its first use, and again after another change of controller
+ * and a quiet time.
  *
  * | part | its identity | what it does by itself |
  * | --- | --- | --- |

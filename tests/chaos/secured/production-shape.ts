@@ -1,6 +1,6 @@
 /**
- * A cluster as it is in production after a while: three brokers with TLS, SCRAM and ACLs, which close idle connections, and whose first
- * controller has been restarted. The brokers are no super users.
+ * A cluster as it is in production after a while: three brokers with TLS, SCRAM and ACLs, which close idle connections,
+ * and whose first controller has been restarted. The brokers are no super users.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
@@ -79,8 +79,9 @@ export class ProductionShape implements AsyncDisposable {
   }
 
   /**
-   * Runs a script as the super user, against a broker that is not the controller. `curl` gets that user's credentials, and reaches the same
-   * broker at the address that the manual uses. Returns the output, and rejects if a command or a request fails.
+   * Runs a script as the super user, against a broker that is not the controller. `curl` gets that user's credentials,
+   * and reaches the same broker at the address that the manual uses. Returns the output, and rejects if a command or a
+   * request fails.
    */
   async operate(script: string): Promise<string> {
     const { bootstrap } = this.cluster.brokers.broker((await this.roles())[1])

@@ -1,7 +1,7 @@
 /**
- * Manual fault test of a secured cluster: `npm run interop -- secured`. Clients produce and consume continuously while brokers are killed
- * and restarted, and while all certificates are rotated to another CA. Prints the longest time without an acknowledgement for each step.
- * Fails if an acknowledged record is lost, duplicated or reordered.
+ * Manual fault test of a secured cluster: `npm run interop -- secured`. Clients produce and consume continuously while
+ * brokers are killed and restarted, and while all certificates are rotated to another CA. Prints the longest time
+ * without an acknowledgement for each step. Fails if an acknowledged record is lost, duplicated or reordered.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
@@ -47,8 +47,8 @@ async function reloaded(change: () => Promise<void> | void): Promise<void> {
 }
 
 /**
- * Updates the trust store without restarting any broker. etcd is restarted, because it loads its trust store only at startup; this also
- * makes the brokers reconnect.
+ * Updates the trust store without restarting any broker. etcd is restarted, because it loads its trust store only at
+ * startup; this also makes the brokers reconnect.
  */
 async function trustEverywhere(authorities: readonly CertificateAuthority[]): Promise<void> {
   await reloaded(() => files.trust(authorities))

@@ -1,6 +1,7 @@
 /**
- * Three brokers and an etcd that trust each other's certificates, with SCRAM authentication. All connections use TLS: from clients, between
- * brokers, and from brokers to etcd, which requires a client certificate. Authorization is enabled.
+ * Three brokers and an etcd that trust each other's certificates, with SCRAM authentication. All connections use TLS:
+ * from clients, between brokers, and from brokers to etcd, which requires a client certificate. Authorization is
+ * enabled.
  */
 
 import { type Client, type ClientOptions, openClient } from '@ottla/client'
@@ -19,7 +20,10 @@ export interface SecurityFixtureOptions {
   readonly settings?: readonly string[]
   /** Returns an additional listener for the given broker. */
   readonly inside?: (id: number) => string
-  /** Chooses another metadata store than the fixture's etcd. Resolves with a function that returns each broker's `metadata.store`. */
+  /**
+   * Chooses another metadata store than the fixture's etcd. Resolves with a function that returns each broker's
+   * `metadata.store`.
+   */
   readonly store?: (parts: {
     files: ClusterFiles
     etcd: EtcdMember
@@ -91,7 +95,10 @@ export class SecurityFixture implements AsyncDisposable {
     return await openClient({ bootstrap: this.bootstrap, ...this.superuserOptions(authorities) })
   }
 
-  /** Creates a topic, and a user who may only produce to and consume from that topic. Returns the path of the user's credentials. */
+  /**
+   * Creates a topic, and a user who may only produce to and consume from that topic. Returns the path of the user's
+   * credentials.
+   */
   async admit(
     client: Client,
     { user, topic, trusted }: { user: string; topic: string; trusted: readonly CertificateAuthority[] },

@@ -1,6 +1,6 @@
 /**
- * Clients (Ottla's and librdkafka) that continuously produce to and consume from a secured cluster during faults, and the verification of
- * their records.
+ * Clients (Ottla's and librdkafka) that continuously produce to and consume from a secured cluster during faults, and
+ * the verification of their records.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
@@ -87,7 +87,10 @@ export class SteadyLoad implements AsyncDisposable {
     return Object.fromEntries(gaps)
   }
 
-  /** Stops the producers. Fails if an acknowledged record is lost, duplicated, misplaced or not consumed. Returns the number of records. */
+  /**
+   * Stops the producers. Fails if an acknowledged record is lost, duplicated, misplaced or not consumed. Returns the
+   * number of records.
+   */
   async finish(client: Client): Promise<number> {
     await Promise.all(this.#clients.map((one) => one.finish()))
     for (const one of this.#clients) {

@@ -1,4 +1,7 @@
-/** One instance of the application of run.ts. Arguments: the brokers, the state directory, and `extended` for the changed topology. */
+/**
+ * One instance of the application of run.ts. Arguments: the brokers, the state directory, and `extended` for the
+ * changed topology.
+ */
 import { Kafka } from '@ottla/client/kafka'
 import { faultApplication } from '@ottla/streams/testing/fault-application.ts'
 

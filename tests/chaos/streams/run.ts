@@ -1,7 +1,7 @@
 /**
- * Runs three instances of a stream processing application as processes, under load. The instances are killed, paused, stopped or upgraded
- * to a changed topology, or lose their state directories. The broker is paused, and is also killed if it is an Ottla broker. The committed
- * output must equal the output of a fault-free run.
+ * Runs three instances of a stream processing application as processes, under load. The instances are killed, paused,
+ * stopped or upgraded to a changed topology, or lose their state directories. The broker is paused, and is also killed
+ * if it is an Ottla broker. The committed output must equal the output of a fault-free run.
  *
  *     npm run interop -- streams [--kafka] [--seconds 60] [--seed 1]
  */
@@ -81,7 +81,10 @@ async function pause(send: (signal: NodeJS.Signals) => void): Promise<void> {
   send('SIGCONT')
 }
 
-/** Injects each kind of fault in turn, on a random instance. In the second half, restarted instances have the changed topology. */
+/**
+ * Injects each kind of fault in turn, on a random instance. In the second half, restarted instances have the changed
+ * topology.
+ */
 async function injectFaults(endMs: number): Promise<void> {
   const kinds = ['kill', 'pause', 'lost directory', 'broker pause', 'stop', ...(options.kafka ? [] : ['broker kill'])]
   for (let turn = 0; performance.now() < endMs; turn++) {

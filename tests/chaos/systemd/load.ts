@@ -1,4 +1,7 @@
-/** The applications that run during a step: librdkafka without idempotence on `plain`, and Ottla's client with schemas on `orders`. */
+/**
+ * The applications that run during a step: librdkafka without idempotence on `plain`, and Ottla's client with schemas
+ * on `orders`.
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { systemTimers } from '@ottla/base/time'

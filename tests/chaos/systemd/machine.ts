@@ -1,4 +1,7 @@
-/** A machine with a real systemd, in namespaces and a root of its own (boot.sh). Its disposal is a power failure that also loses its disks. */
+/**
+ * A machine with a real systemd, in namespaces and a root of its own (boot.sh). Its disposal is a power failure that
+ * also loses its disks.
+ */
 import { randomUUID } from 'node:crypto'
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { Child } from '../../support/child.ts'

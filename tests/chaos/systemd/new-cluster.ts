@@ -84,7 +84,10 @@ async function renewCertificates(site: Site): Promise<void> {
   })
 }
 
-/** Returns the records that the manual promises to be in the backup: those that were acknowledged before the last broker was stopped. */
+/**
+ * Returns the records that the manual promises to be in the backup: those that were acknowledged before the last broker
+ * was stopped.
+ */
 async function backUp(site: Site): Promise<Values> {
   const earlier = site.expected
   let last = earlier

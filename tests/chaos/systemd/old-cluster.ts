@@ -1,4 +1,7 @@
-/** A plaintext cluster of the last release, installed with npm and its own unit, becomes the cluster of the production guide. */
+/**
+ * A plaintext cluster of the last release, installed with npm and its own unit, becomes the cluster of the production
+ * guide.
+ */
 import assert from 'node:assert/strict'
 import { VERSION } from '@ottla/base'
 import type { Machine } from './machine.ts'
@@ -46,8 +49,8 @@ async function install(site: Site, machine: Machine): Promise<void> {
 }
 
 /**
- * kafka3 is backed up and restored under the old unit, and then only gets a copy of the new one, without a user. Replication would hide an
- * empty disk, so each gets a marker.
+ * kafka3 is backed up and restored under the old unit, and then only gets a copy of the new one, without a user.
+ * Replication would hide an empty disk, so each gets a marker.
  */
 async function changeUnits(site: Site): Promise<void> {
   const procedures = [

@@ -1,9 +1,9 @@
 /**
- * Runs the operator's manual as it is written, on machines with a real systemd: `npm run interop -- manual-systemd`. Words select the
- * scenarios `new` (new-cluster.ts) and `old` (old-cluster.ts), and the stores `etcd` and `postgres`.
+ * Runs the operator's manual as it is written, on machines with a real systemd: `npm run interop -- manual-systemd`.
+ * Words select the scenarios `new` (new-cluster.ts) and `old` (old-cluster.ts), and the stores `etcd` and `postgres`.
  *
- * It builds the packages, and then runs again in its own namespaces for mounts, processes and the network, from which no other host can be
- * reached. Outside them it has a temporary directory and a cgroup, and removes both.
+ * It builds the packages, and then runs again in its own namespaces for mounts, processes and the network, from which
+ * no other host can be reached. Outside them it has a temporary directory and a cgroup, and removes both.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
- * The machines of the production guide, and their operator. Commands and files come from the pages; what a page says in prose, such as
- * "copy this file", is code here. This process is the operator's own machine, on which Prometheus runs too.
+ * The machines of the production guide, and their operator. Commands and files come from the pages; what a page says in
+ * prose, such as "copy this file", is code here. This process is the operator's own machine, on which Prometheus runs
+ * too.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, readFileSync } from 'node:fs'
@@ -190,7 +191,9 @@ export class Site implements AsyncDisposable {
     }
   }
 
-  /** Performs a step under load. Only a failure may double records, and only those of the producer without idempotence. */
+  /**
+   * Performs a step under load. Only a failure may double records, and only those of the producer without idempotence.
+   */
   async step(name: string, act: (load: Load) => Promise<unknown>, { isFailure = false } = {}): Promise<void> {
     await using load = new Load(this.#access)
     await load.flows()

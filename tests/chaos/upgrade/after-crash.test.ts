@@ -1,4 +1,6 @@
-/** Upgrades brokers of each release that were killed, so that this version must recover what that release had stored. */
+/**
+ * Upgrades brokers of each release that were killed, so that this version must recover what that release had stored.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'

@@ -1,6 +1,6 @@
 /**
- * Upgrades three hosts of each release under load, rolls one back, and upgrades it again: on PostgreSQL, and with several brokers on each
- * host. Each host is a loopback address.
+ * Upgrades three hosts of each release under load, rolls one back, and upgrades it again: on PostgreSQL, and with
+ * several brokers on each host. Each host is a loopback address.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

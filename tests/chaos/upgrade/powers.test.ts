@@ -1,4 +1,7 @@
-/** An upgrade grants nothing: with unchanged settings, the holder of the console's token is denied every change that a release denied. */
+/**
+ * An upgrade grants nothing: with unchanged settings, the holder of the console's token is denied every change that a
+ * release denied.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'

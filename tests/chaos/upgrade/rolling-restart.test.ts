@@ -1,4 +1,6 @@
-/** `ottla cluster restart` upgrades six brokers in two racks from the last release, under load, while one of them dies. */
+/**
+ * `ottla cluster restart` upgrades six brokers in two racks from the last release, under load, while one of them dies.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openClient } from '@ottla/client'

@@ -1,7 +1,7 @@
 /**
- * Manual mixed-version test: `npm run interop -- upgrade [REVISION]`. Installs that revision, by default the last release, and runs three of its
- * brokers on one etcd under load. All brokers are upgraded to this version, downgraded, and upgraded again. Then the metadata level is
- * raised, and a broker of the old revision must fail to start.
+ * Manual mixed-version test: `npm run interop -- upgrade [REVISION]`. Installs that revision, by default the last
+ * release, and runs three of its brokers on one etcd under load. All brokers are upgraded to this version, downgraded,
+ * and upgraded again. Then the metadata level is raised, and a broker of the old revision must fail to start.
  */
 import assert from 'node:assert/strict'
 import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'

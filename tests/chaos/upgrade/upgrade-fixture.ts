@@ -1,7 +1,7 @@
 /**
- * Three brokers of any version on one etcd, and two continuous producers with acks=all: librdkafka's idempotent producer in its own
- * process, and Ottla's producer. The run fails if a client receives a fatal error, or if an acknowledged record is not stored exactly once
- * and in order.
+ * Three brokers of any version on one etcd, and two continuous producers with acks=all: librdkafka's idempotent
+ * producer in its own process, and Ottla's producer. The run fails if a client receives a fatal error, or if an
+ * acknowledged record is not stored exactly once and in order.
  */
 import assert from 'node:assert/strict'
 import { type Client, openClient } from '@ottla/client'
@@ -76,8 +76,8 @@ export class UpgradeFixture implements AsyncDisposable {
   }
 
   /**
-   * Returns the broker ids in upgrade order. The controller comes last, so that it manages brokers of the other version before one of them
-   * takes over.
+   * Returns the broker ids in upgrade order. The controller comes last, so that it manages brokers of the other version
+   * before one of them takes over.
    */
   async inOrder(): Promise<number[]> {
     const { controllerId } = await this.cluster.image()
@@ -85,8 +85,8 @@ export class UpgradeFixture implements AsyncDisposable {
   }
 
   /**
-   * Stops or kills a broker, and starts it with the command `ottla`, by default this version's. Resolves when it is back in sync and both
-   * clients have written more records.
+   * Stops or kills a broker, and starts it with the command `ottla`, by default this version's. Resolves when it is
+   * back in sync and both clients have written more records.
    */
   async become(
     id: number,
@@ -135,7 +135,10 @@ export class UpgradeFixture implements AsyncDisposable {
     return (await this.cluster.image()).features.levels.get(METADATA_FEATURE) ?? null
   }
 
-  /** Stops the load. Checks that every acknowledged record is stored exactly once and in order. Returns the record count. */
+  /**
+   * Stops the load. Checks that every acknowledged record is stored exactly once and in order. Returns the record
+   * count.
+   */
   async finish(): Promise<number> {
     await this.load.stop()
     await this.#producer.finish()

@@ -1,4 +1,7 @@
-/** Re-records the decisions of Kafka's authorizer: `npm run interop -- authorizer-record`. Needs Java and, the first time, Maven. */
+/**
+ * Re-records the decisions of Kafka's authorizer: `npm run interop -- authorizer-record`. Needs Java and, the first
+ * time, Maven.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kafkaJars } from '../../support/apache-kafka.ts'

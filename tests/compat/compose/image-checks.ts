@@ -1,4 +1,7 @@
-/** Checks what only a container engine can show of the image: signals, limits, volumes, and the Compose files in deploy/. */
+/**
+ * Checks what only a container engine can show of the image: signals, limits, volumes, and the Compose files in
+ * deploy/.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { parse } from 'yaml'

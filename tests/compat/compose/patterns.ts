@@ -1,4 +1,7 @@
-/** Runs a file of patterns/. Each follows a pattern of public Compose files for Kafka, and has its expected outcome in `x-expect`. */
+/**
+ * Runs a file of patterns/. Each follows a pattern of public Compose files for Kafka, and has its expected outcome in
+ * `x-expect`.
+ */
 import assert from 'node:assert/strict'
 import { chmodSync, readFileSync } from 'node:fs'
 import { parse } from 'yaml'

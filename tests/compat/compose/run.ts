@@ -1,6 +1,7 @@
 /**
- * `npm run interop -- compose IMAGE [NAME…]` runs the image in the Docker engine that DOCKER_HOST names, which must be on this machine and
- * have the image. It publishes no port, and removes what it has created. Only parts whose names contain a NAME run.
+ * `npm run interop -- compose IMAGE [NAME…]` runs the image in the Docker engine that DOCKER_HOST names, which must be
+ * on this machine and have the image. It publishes no port, and removes what it has created. Only parts whose names
+ * contain a NAME run.
  */
 import { chmodSync, copyFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,7 +36,10 @@ const parts = [
 ]
 process.exitCode = await runParts(parts, { title: 'The image in Docker', facts: [image], wanted })
 
-/** Writes a self-signed certificate for the host `kafka`, as PEM and as a key store, which the container's user can read. */
+/**
+ * Writes a self-signed certificate for the host `kafka`, as PEM and as a key store, which the container's user can
+ * read.
+ */
 async function writeCertificates(directory: TempDirectory): Promise<void> {
   const openssl = (args: string) => succeed('openssl', args.split(' '), { cwd: directory.path })
   const subject = '-subj /CN=kafka -addext subjectAltName=DNS:kafka'

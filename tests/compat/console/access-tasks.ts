@@ -21,7 +21,9 @@ export function accessTasks(started: () => SecuredConsole): void {
     })
   }
 
-  /** Reloads the list until it has the row, because a broker of Apache Kafka applies a change after it has responded. */
+  /**
+   * Reloads the list until it has the row, because a broker of Apache Kafka applies a change after it has responded.
+   */
   async function rowButton(page: Page, name: string): Promise<Locator> {
     const button = page.getByRole('button', { name, exact: true })
     if (started().cluster.kind === 'kafka') await page.reload()

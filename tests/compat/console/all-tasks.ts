@@ -1,4 +1,7 @@
-/** The tasks that are tested on Ottla (ottla.test.ts) and on Apache Kafka (on-kafka.ts). They share one cluster and one browser. */
+/**
+ * The tasks that are tested on Ottla (ottla.test.ts) and on Apache Kafka (on-kafka.ts). They share one cluster and one
+ * browser.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { accessTasks } from './access-tasks.ts'

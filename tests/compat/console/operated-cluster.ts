@@ -15,7 +15,10 @@ export interface OperatedCluster {
   readonly origins: readonly [string, string]
 }
 
-/** The origins are those of the brokers, whose consoles use the built-in registry. The standalone console uses it as an external one. */
+/**
+ * The origins are those of the brokers, whose consoles use the built-in registry. The standalone console uses it as an
+ * external one.
+ */
 export async function startOttla(
   stack: AsyncDisposableStack,
   more: Readonly<Record<string, string>> = {},

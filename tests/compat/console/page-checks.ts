@@ -1,6 +1,6 @@
 /**
- * What every page and dialog must satisfy: axe's rules, use by keyboard, and a layout that long values do not break. Each view is checked
- * in one combination of theme and language, in rotation. A long run checks all four.
+ * What every page and dialog must satisfy: axe's rules, use by keyboard, and a layout that long values do not break.
+ * Each view is checked in one combination of theme and language, in rotation. A long run checks all four.
  */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'

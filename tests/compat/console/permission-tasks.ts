@@ -1,4 +1,6 @@
-/** The changes of topics and groups: who is offered them, and whether the commands that their dialogs show do the same. */
+/**
+ * The changes of topics and groups: who is offered them, and whether the commands that their dialogs show do the same.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {

@@ -1,4 +1,7 @@
-/** The console in front of a cluster with an authorizer, which is Ottla or Apache Kafka. The tasks in this folder run on both. */
+/**
+ * The console in front of a cluster with an authorizer, which is Ottla or Apache Kafka. The tasks in this folder run on
+ * both.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { MemoryDisk } from '@ottla/base/disk'
@@ -15,7 +18,10 @@ import { ConsoleBrowser } from '../console-browser.ts'
 export const PASSWORD = 'correct-horse'
 const MECHANISM = 'SCRAM-SHA-256'
 
-/** For both kinds of broker. Every client of the listener PLAINTEXT is a super user, and so is `admin` on the listener LOGIN. */
+/**
+ * For both kinds of broker. Every client of the listener PLAINTEXT is a super user, and so is `admin` on the listener
+ * LOGIN.
+ */
 export const SECURED_SETTINGS = {
   'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT',
   'sasl.enabled.mechanisms': MECHANISM,
@@ -106,7 +112,10 @@ export class SecuredConsole implements AsyncDisposable {
     return await fetch(url, { method, headers, body: JSON.stringify(body) })
   }
 
-  /** Lets bash parse a command that a dialog shows, and runs it as `admin`. Returns its output, and fails if the command does. */
+  /**
+   * Lets bash parse a command that a dialog shows, and runs it as `admin`. Returns its output, and fails if the command
+   * does.
+   */
   async run(line: string, files: Readonly<Record<string, string>> = {}): Promise<string> {
     using directory = new TempDirectory('console-command')
     for (const [name, text] of Object.entries(files)) directory.write(name, [text])

@@ -1,6 +1,7 @@
 /**
- * Measures how long each page of the console takes to open with 5,000 topics, ACLs and subjects: from the navigation until its data is on
- * the screen. Each visit has a new user, so neither the browser nor the console has anything cached. Fails if a median exceeds a second.
+ * Measures how long each page of the console takes to open with 5,000 topics, ACLs and subjects: from the navigation
+ * until its data is on the screen. Each visit has a new user, so neither the browser nor the console has anything
+ * cached. Fails if a median exceeds a second.
  */
 import assert from 'node:assert/strict'
 import { type Acl, alterGroupOffsets, createAcls, createTopics } from '@ottla/client/admin'

@@ -20,7 +20,10 @@ interface DatabaseOptions {
   readonly avroConverter?: string | undefined
 }
 
-/** Starts PostgreSQL. `tableSql` creates the page's table, and `startConnect` resolves when Debezium streams its changes. */
+/**
+ * Starts PostgreSQL. `tableSql` creates the page's table, and `startConnect` resolves when Debezium streams its
+ * changes.
+ */
 export async function startDatabase({ directory, stack, bootstrap, avroConverter }: DatabaseOptions) {
   const [postgresPort, connectPort] = await reservePorts(2)
   const [tableSql, workerSettings, connectorSettings] = manualBlocks()

@@ -1,7 +1,7 @@
 /**
- * Follows docs/develop/change-data.md with a real PostgreSQL and Debezium, and compares the values in `ottla sql` with PostgreSQL's, after a
- * snapshot, inserts, updates, a delete and an added column. It uses Connect's JsonConverter, and also Confluent's AvroConverter, which is not
- * on Maven Central, if `--avro-converter` gives its class path.
+ * Follows docs/develop/change-data.md with a real PostgreSQL and Debezium, and compares the values in `ottla sql` with
+ * PostgreSQL's, after a snapshot, inserts, updates, a delete and an added column. It uses Connect's JsonConverter, and
+ * also Confluent's AvroConverter, which is not on Maven Central, if `--avro-converter` gives its class path.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -50,7 +50,10 @@ async function query(sql: string): Promise<Record<string, unknown>[]> {
   return lines.map((line) => (line.startsWith('{') ? JSON.parse(line) : assert.fail(line)))
 }
 
-/** DuckDB casts the text that PostgreSQL prints for each value to the expected type, and compares it with the value from the topic. */
+/**
+ * DuckDB casts the text that PostgreSQL prints for each value to the expected type, and compares it with the value from
+ * the topic.
+ */
 async function compare(prefix: string, row: string): Promise<number> {
   const table = `(select unnest(${row}) from latest."${prefix}.public.orders")`
   const printed = COLUMNS.map((column, i) => (column.printed ?? 'X::text').replace('X', names[i]!))

@@ -1,7 +1,8 @@
 /**
- * Plays a seeded sequence of changes in a real PostgreSQL, through Debezium and a compacted topic, and compares the view of the topic's
- * Iceberg table and `latest` of `ottla sql` with the database after each round. The rounds change the types of the key and of a value, add
- * a bad record, kill syncs, and pause the sync until compaction has removed a tombstone.
+ * Plays a seeded sequence of changes in a real PostgreSQL, through Debezium and a compacted topic, and compares the
+ * view of the topic's Iceberg table and `latest` of `ottla sql` with the database after each round. The rounds change
+ * the types of the key and of a value, add a bad record, kill syncs, and pause the sync until compaction has removed a
+ * tombstone.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

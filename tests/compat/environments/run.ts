@@ -1,6 +1,7 @@
 /**
- * Runs an application of `ottla` and one of `ottla-kafkajs` in bundles of webpack and Next.js, and under Jest and Vitest with jsdom. Then
- * checks the tracers under each package manager. `--packed` names a folder with the packed files; by default they are built.
+ * Runs an application of `ottla` and one of `ottla-kafkajs` in bundles of webpack and Next.js, and under Jest and
+ * Vitest with jsdom. Then checks the tracers under each package manager. `--packed` names a folder with the packed
+ * files; by default they are built.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

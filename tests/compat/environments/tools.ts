@@ -1,4 +1,7 @@
-/** Installs the bundlers, test runners, tracers and package managers into a folder that later runs reuse. Projects are created below it. */
+/**
+ * Installs the bundlers, test runners, tracers and package managers into a folder that later runs reuse. Projects are
+ * created below it.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installProjectOnce } from '../../support/install-once.ts'

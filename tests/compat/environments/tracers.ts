@@ -73,7 +73,8 @@ class Project {
     const preload = this.#manager.hasNodeModules === false ? ['--require', './.pnp.cjs'] : []
     const { output } = await succeed(process.execPath, [...preload, ...args], { cwd: this.#folder })
     await using client = await openClient({ bootstrap: broker.bootstrap })
-    // As with kafkajs, dd-trace and New Relic do not see the sends of a transaction, and Sentry and New Relic record no cluster id.
+    // As with kafkajs, dd-trace and New Relic do not see the sends of a transaction, and Sentry and New Relic record no
+    // cluster id.
     const sent = ['dd-trace', 'newrelic'].includes(tracer) ? 2 : 3
     const clusterIds = [['sentry', 'newrelic'].includes(tracer) ? null : client.metadata.clusterId]
     assert.deepEqual(JSON.parse(output.toString()), { sent, handled: 3, linked: sent, clusterIds })

@@ -1,4 +1,7 @@
-/** Three brokers of Apache Kafka or of a version of Ottla, with the same settings. Each has two log directories, and keeps its port. */
+/**
+ * Three brokers of Apache Kafka or of a version of Ottla, with the same settings. Each has two log directories, and
+ * keeps its port.
+ */
 import { type Client, openClient } from '@ottla/client'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { KafkaCluster, type Settings } from '../../support/kafka-cluster.ts'

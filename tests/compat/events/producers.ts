@@ -25,8 +25,9 @@ const AT_LEAST_ONCE: Races = { rejection: ['reordered'], crash: ['doubled'] }
 /** The clients from npm and Debian, which CI runs. */
 export const PACKAGED_PRODUCERS: readonly TestedProducer[] = [
   ...client('Ottla', fromNpm('sender-ottla.ts'), { defaults: EXACTLY_ONCE }),
-  // Concurrent sends have no order, and each has five retries. If one partition of a request is rejected, kafkajs sends all of them again,
-  // and gives their sequence numbers to other records. A retry skips the brokers that have responded, even if they now lead its records.
+  // Concurrent sends have no order, and each has five retries. If one partition of a request is rejected, kafkajs sends
+  // all of them again, and gives their sequence numbers to other records. A retry skips the brokers that have
+  // responded, even if they now lead its records.
   ...client('kafkajs', fromNpm('sender-kafkajs.ts'), {
     defaults: { none: ['reordered'], rejection: ['lost', 'doubled', 'failed'] },
     idempotent: { none: ['reordered'], rejection: ['lost', 'doubled', 'failed'] },
@@ -34,7 +35,8 @@ export const PACKAGED_PRODUCERS: readonly TestedProducer[] = [
   ...client('librdkafka 2.0', fromDebian('librdkafka'), {
     defaults: AT_LEAST_ONCE,
     idempotent: EXACTLY_ONCE,
-    // These show what retries and acks=all would hide. Even with retries=0, a batch is sent again after NOT_LEADER_OR_FOLLOWER.
+    // These show what retries and acks=all would hide. Even with retries=0, a batch is sent again after
+    // NOT_LEADER_OR_FOLLOWER.
     'retries=0': { rejection: ['reordered'], crash: ['doubled', 'failed'] },
     'acks=1': { rejection: ['reordered'], crash: ['lost', 'doubled'] },
     'acks=0': { rejection: ['lost', 'reordered'] },
@@ -54,7 +56,8 @@ export const PRODUCERS: readonly TestedProducer[] = [
   }),
   ...client('Java', () => compiledJavaProgram('Sender', []), { defaults: EXACTLY_ONCE }),
   ...client('franz-go', fromGo('go-franz'), { defaults: EXACTLY_ONCE }),
-  // The default is acks=1. Both fail after three retries within 300 ms, and a failure begins a new epoch for the batches in flight.
+  // The default is acks=1. Both fail after three retries within 300 ms, and a failure begins a new epoch for the
+  // batches in flight.
   ...client('sarama', fromGo('go-sarama'), {
     defaults: { rejection: ['reordered', 'failed'], crash: ['lost', 'doubled'] },
     idempotent: { rejection: ['failed'], crash: ['doubled'] },

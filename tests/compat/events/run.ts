@@ -1,4 +1,7 @@
-/** `npm run interop -- events` runs real producers through ordinary events on three brokers. tests/README.md describes it. */
+/**
+ * `npm run interop -- events` runs real producers through ordinary events on three brokers. tests/README.md describes
+ * it.
+ */
 import { parseArgs } from 'node:util'
 import { VERSION } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'

@@ -1,8 +1,9 @@
 /**
  * One producer in its own process, and the results of its records.
  *
- * The program's arguments are `BOOTSTRAP TOPIC MODE [METADATA_AGE_MS]`. It prints `ready`, and then reads lines of `KEY=VALUE` words. It
- * sends each line's records at once, without waiting for earlier ones, and prints `KEY ok` or `KEY ERROR` for each. Keys count from 0.
+ * The program's arguments are `BOOTSTRAP TOPIC MODE [METADATA_AGE_MS]`. It prints `ready`, and then reads lines of
+ * `KEY=VALUE` words. It sends each line's records at once, without waiting for earlier ones, and prints `KEY ok` or
+ * `KEY ERROR` for each. Keys count from 0.
  */
 import { Child } from '../../support/child.ts'
 import { waitUntil } from '../../support/wait-until.ts'

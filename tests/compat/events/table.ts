@@ -31,8 +31,8 @@ export interface Lane {
 }
 
 /**
- * The pause before a run that can fail a cell, so that one stall does not harm all its runs. After a leader has failed to drain in time, Ottla
- * does not wait for it again for this long.
+ * The pause before a run that can fail a cell, so that one stall does not harm all its runs. After a leader has failed
+ * to drain in time, Ottla does not wait for it again for this long.
  */
 const COOL_DOWN_MS = 30_000
 const SHOWN_ERRORS_MAX = 3

@@ -1,4 +1,7 @@
-/** The topics of one trial, which all change together. Uses only Kafka's API, so that each step is the same for Ottla and Apache Kafka. */
+/**
+ * The topics of one trial, which all change together. Uses only Kafka's API, so that each step is the same for Ottla
+ * and Apache Kafka.
+ */
 import type { Client } from '@ottla/client'
 import {
   adminRequest,
@@ -25,11 +28,17 @@ interface PartitionState {
   readonly isrNodes: readonly number[]
 }
 
-/** The topics' `max.message.bytes`. It is below the clients' own limits, so that the broker is the one to reject a record. */
+/**
+ * The topics' `max.message.bytes`. It is below the clients' own limits, so that the broker is the one to reject a
+ * record.
+ */
 export const BATCH_BYTES_MAX = 30_000
 const POLL = { intervalMs: 200 }
 
-/** Each broker leads two partitions, so that a request can succeed in part. Each `shift` gives every partition another leader. */
+/**
+ * Each broker leads two partitions, so that a request can succeed in part. Each `shift` gives every partition another
+ * leader.
+ */
 export function spread(replicas: number, shift = 0): Layout {
   return Array.from({ length: PARTITIONS }, (_, partition) =>
     Array.from({ length: replicas }, (_, rank) => IDS[(partition + rank + shift) % IDS.length]!),

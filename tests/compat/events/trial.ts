@@ -1,4 +1,7 @@
-/** One run of an event: new producers, each with its own topic, and the steps that an event can take with all of them at once. */
+/**
+ * One run of an event: new producers, each with its own topic, and the steps that an event can take with all of them at
+ * once.
+ */
 import { randomUUID } from 'node:crypto'
 import { openClient } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
@@ -10,8 +13,8 @@ import { Sender } from './sender.ts'
 import { type Layout, Topics } from './topics.ts'
 
 /**
- * The values of one send, which their keys spread over the partitions. A tiny one would fit into the batch of an oversized record, which
- * Java's producer then never delivers or fails before its timeout, on Kafka too.
+ * The values of one send, which their keys spread over the partitions. A tiny one would fit into the batch of an
+ * oversized record, which Java's producer then never delivers or fails before its timeout, on Kafka too.
  */
 const SEND: readonly string[] = Array(3).fill('v'.repeat(100))
 const BURST_SENDS = 20
@@ -20,7 +23,10 @@ const LOAD_INTERVAL_MS = 100
 const PENDING_MAX = 45
 /** How long the load continues after a step. librdkafka may take a second to refresh its metadata. */
 const AFTERMATH_MS = 1_200
-/** A producer is stuck if this many bursts after the event all have a failed record. sarama's circuit breaker stays open for 10 s. */
+/**
+ * A producer is stuck if this many bursts after the event all have a failed record. sarama's circuit breaker stays open
+ * for 10 s.
+ */
 const PROBES_MAX = 5
 const PROBE_INTERVAL_MS = 3_000
 
@@ -135,7 +141,10 @@ async function probe(sender: Sender): Promise<void> {
   await sender.abandon('Its records still fail after the event')
 }
 
-/** First appends a record without a key to each partition, which moves the high watermark past those that were acknowledged with acks=1. */
+/**
+ * First appends a record without a key to each partition, which moves the high watermark past those that were
+ * acknowledged with acks=1.
+ */
 async function readAll(bootstrap: string, partitions: readonly { topic: string; partition: number }[]) {
   if (partitions.length === 0) return []
   await using client = await openClient({ bootstrap })

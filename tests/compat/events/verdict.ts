@@ -17,15 +17,15 @@ export type Outcome = Readonly<Record<'runs' | 'acknowledged' | Harm, number>>
 export const NOTHING: Outcome = { runs: 0, acknowledged: 0, lost: 0, doubled: 0, reordered: 0, failed: 0, stuck: 0 }
 
 /**
- * What an event does to requests in flight, on any broker. In a `rejection`, some partitions get an error, and a retry succeeds. In a
- * `crash`, some requests also get no response, whether or not they are stored.
+ * What an event does to requests in flight, on any broker. In a `rejection`, some partitions get an error, and a retry
+ * succeeds. In a `crash`, some requests also get no response, whether or not they are stored.
  */
 const DISTURBANCES = ['none', 'rejection', 'crash'] as const
 export type Disturbance = (typeof DISTURBANCES)[number]
 
 /**
- * The harm that a producer does to itself if a disturbance meets it at the wrong moment. No recording can show that such harm never happens,
- * so it is declared. Each disturbance includes the milder ones.
+ * The harm that a producer does to itself if a disturbance meets it at the wrong moment. No recording can show that
+ * such harm never happens, so it is declared. Each disturbance includes the milder ones.
  */
 export type Races = Readonly<Partial<Record<Disturbance, readonly Harm[]>>>
 
@@ -67,13 +67,17 @@ export function sumOf(outcomes: readonly Outcome[]): Outcome {
   return sum
 }
 
-/** Judges the runs of one cell so far. A harm is accepted if it is a race of the producer, or if every reference does it too. */
+/**
+ * Judges the runs of one cell so far. A harm is accepted if it is a race of the producer, or if every reference does it
+ * too.
+ */
 export function verdictOf(runs: readonly Outcome[], expectation: Expectation): Verdict {
   const { references, disturbance, failsRecords, races, harmedRunsToFail } = expectation
   const possible = racesIn('crash', races)
   const racing = [...racesIn(disturbance, races), ...(failsRecords ? ['failed'] : [])]
   const isAccepted = (harm: Harm): boolean => racing.includes(harm) || references.every((one) => one[harm] > 0)
-  // No timing explains wrong data from a producer that withstands even a crash, unless a reference shows that it does not.
+  // No timing explains wrong data from a producer that withstands even a crash, unless a reference shows that it does
+  // not.
   const guaranteed: readonly Harm[] = possible.includes('lost') ? [] : ['lost', 'doubled', 'reordered']
   const breaksGuarantee = (harm: Harm): boolean =>
     guaranteed.includes(harm) && !possible.includes(harm) && references.every((one) => one[harm] === 0)

@@ -54,8 +54,8 @@ export const FOREIGN_CLIENTS: readonly ForeignClient[] = [
   },
   {
     name: 'javascript node-rdkafka',
-    // The build finds Debian's librdkafka through its headers. Without them, the build would compile its own copy, which takes many
-    // minutes.
+    // The build finds Debian's librdkafka through its headers. Without them, the build would compile its own copy,
+    // which takes many minutes.
     ready: (steps) => npmProgram('node-rdkafka', 'round-trip.js', { steps, env: { BUILD_LIBRDKAFKA: '0' } }),
     readsAssigned: true,
     groups: CLASSIC,

@@ -1,4 +1,7 @@
-/** Defines the records that every third-party client sends. Each test program repeats this definition in its own language. */
+/**
+ * Defines the records that every third-party client sends. Each test program repeats this definition in its own
+ * language.
+ */
 
 export const PARTITIONS = 3
 const TIMESTAMP_MS = 1_700_000_000_000

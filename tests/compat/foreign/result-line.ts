@@ -1,6 +1,6 @@
 /**
- * Parses the result line of a third-party test program: the client that it used, the numbers of produced and consumed records, and any
- * failures. Pure.
+ * Parses the result line of a third-party test program: the client that it used, the numbers of produced and consumed
+ * records, and any failures. Pure.
  */
 
 export interface ClientResult {
@@ -15,8 +15,8 @@ export interface ClientResult {
 }
 
 /**
- * Parses the last JSON line, because some clients also log to standard output. Throws if there is no such line, or if the line is not a
- * result.
+ * Parses the last JSON line, because some clients also log to standard output. Throws if there is no such line, or if
+ * the line is not a result.
  */
 export function parseResult(output: string): ClientResult {
   const line = output.split('\n').findLast((text) => text.startsWith('{'))

@@ -1,6 +1,6 @@
 /**
- * Runs third-party clients against an Ottla broker: `npm run interop -- foreign [NAME…] [--transcript FILE]`. A NAME selects the clients
- * whose names contain it. See tests/README.md for their requirements.
+ * Runs third-party clients against an Ottla broker: `npm run interop -- foreign [NAME…] [--transcript FILE]`. A NAME
+ * selects the clients whose names contain it. See tests/README.md for their requirements.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -92,8 +92,8 @@ interface StoredGroup {
 }
 
 /**
- * Checks the groups of a third-party client after it has exited: each group must have the expected type and offsets, and no remaining
- * members. Throws on a mismatch.
+ * Checks the groups of a third-party client after it has exited: each group must have the expected type and offsets,
+ * and no remaining members. Throws on a mismatch.
  */
 async function checkGroup(connection: BrokerConnection, stored: StoredGroup): Promise<void> {
   const { topic, protocol, records } = stored
@@ -115,8 +115,8 @@ interface StoredTopic {
 }
 
 /**
- * Independently verifies what a third-party client stored: each record is unchanged and at the expected position, in batches with the
- * expected codec and an idempotent producer id. Throws on a mismatch.
+ * Independently verifies what a third-party client stored: each record is unchanged and at the expected position, in
+ * batches with the expected codec and an idempotent producer id. Throws on a mismatch.
  */
 async function checkStored(connection: BrokerConnection, stored: StoredTopic): Promise<void> {
   const partitions = await allBatches(connection, stored.topic, PARTITIONS)

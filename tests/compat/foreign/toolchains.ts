@@ -1,6 +1,7 @@
 /**
- * Builds the third-party test programs. Their sources are copied to a cache outside the repository, and built there with each language's
- * toolchain and the versions pinned in their manifests. A program is skipped if a prerequisite is missing.
+ * Builds the third-party test programs. Their sources are copied to a cache outside the repository, and built there
+ * with each language's toolchain and the versions pinned in their manifests. A program is skipped if a prerequisite is
+ * missing.
  */
 import { cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -61,8 +62,8 @@ export async function compiledJavaProgram(className: string, steps: Step[]): Pro
 }
 
 /**
- * Builds a class from `jvm/`, whose dependencies Maven downloads once per Kafka version. The class is precompiled to reduce its
- * startup time.
+ * Builds a class from `jvm/`, whose dependencies Maven downloads once per Kafka version. The class is precompiled to
+ * reduce its startup time.
  */
 export async function jvmProgram(className: string, steps: Step[], kafkaVersion = KAFKA_VERSION): Promise<Command> {
   const place = copied('jvm')
@@ -102,7 +103,9 @@ function copied(folder: string): string {
   return place
 }
 
-/** Runs a build command and records its output. The client is skipped if a tool is missing or a package is unavailable. */
+/**
+ * Runs a build command and records its output. The client is skipped if a tool is missing or a package is unavailable.
+ */
 async function build(argv: Command, place: string, steps: Step[], env: Env = {}): Promise<void> {
   const [program, ...args] = argv
   const options = { cwd: place, env, timeoutMs: BUILD_MS_MAX }

@@ -15,13 +15,19 @@ export interface GroupClient {
   readonly resubscribes: boolean
   /** Whether the client can subscribe to a pattern (`^…`), and detects topics that are created or deleted. */
   readonly followsPatterns: boolean
-  /** Whether the client detects new partitions. Version 2.12 of @platformatic/kafka either misses them or exits with an error. */
+  /**
+   * Whether the client detects new partitions. Version 2.12 of @platformatic/kafka either misses them or exits with an
+   * error.
+   */
   readonly seesPartitions: boolean
-  /** Whether members rewind to the committed offsets at each rebalance, even in partitions that they retain. Eager members always do. */
+  /**
+   * Whether members rewind to the committed offsets at each rebalance, even in partitions that they retain. Eager
+   * members always do.
+   */
   readonly rereads: boolean
   /**
-   * Whether the client commits records before it prints them, so that a record may be lost when it exits. Such clients are tested without
-   * continuous load.
+   * Whether the client commits records before it prints them, so that a record may be lost when it exits. Such clients
+   * are tested without continuous load.
    */
   readonly commitsEarly: boolean
   /** Whether a client with a pattern subscription detects that a topic was deleted. */
@@ -133,7 +139,9 @@ export const OTTLA_848: GroupClient = {
 /** The clients that Debian and npm install. */
 export const CLIENTS_AT_HAND = [KCAT, CONFLUENT, KAFKAJS, PLATFORMATIC, PLATFORMATIC_848, OTTLA_CLASSIC, OTTLA_848]
 
-/** The clients that must be downloaded first. `python` has librdkafka 2.12 or later. `jars` are those of Apache Kafka. */
+/**
+ * The clients that must be downloaded first. `python` has librdkafka 2.12 or later. `jars` are those of Apache Kafka.
+ */
 export function newerClients({ python, jars }: { python: string; jars: string }): GroupClient[] {
   const abilities = { ...ALL_ABILITIES, outlivesBroker: true }
   const server = { uniform: 'consumer', range: 'consumer' } as const

@@ -1,7 +1,7 @@
 /**
- * A relay between clients and a broker. It decodes and records, in order, the frames that determine a member's fetch offset: heartbeats,
- * OffsetFetch, OffsetCommit and Fetch. The broker advertises the address of the relay. The relay does not change frames, but it can delay
- * Metadata responses to simulate a slow network.
+ * A relay between clients and a broker. It decodes and records, in order, the frames that determine a member's fetch
+ * offset: heartbeats, OffsetFetch, OffsetCommit and Fetch. The broker advertises the address of the relay. The relay
+ * does not change frames, but it can delay Metadata responses to simulate a slow network.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { deferred } from '@ottla/base'

@@ -1,4 +1,6 @@
-/** Queries a broker about groups: the members and their partitions, the number of rebalances, and the committed offsets. */
+/**
+ * Queries a broker about groups: the members and their partitions, the number of rebalances, and the committed offsets.
+ */
 import type { BrokerConnection } from '@ottla/client/connection'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
@@ -67,7 +69,10 @@ export class GroupObserver implements AsyncDisposable {
     await this.#connection[Symbol.asyncDispose]()
   }
 
-  /** The members and the generation come from two requests. If the group rebalances between them, both requests are retried. */
+  /**
+   * The members and the generation come from two requests. If the group rebalances between them, both requests are
+   * retried.
+   */
   async #viewClassic(group: string): Promise<GroupView> {
     for (;;) {
       const round = await this.#generation(group)

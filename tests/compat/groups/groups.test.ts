@@ -1,7 +1,7 @@
 /**
- * Groups of third-party clients and of Ottla's client, each in its own process, against a broker process. Members share partitions, groups
- * do not affect each other, and a group rebalances only when members, subscriptions or partitions change. groups/matrix.ts tests every
- * client with each of its assignors, and groups/idle.ts tests a long idle period.
+ * Groups of third-party clients and of Ottla's client, each in its own process, against a broker process. Members share
+ * partitions, groups do not affect each other, and a group rebalances only when members, subscriptions or partitions
+ * change. groups/matrix.ts tests every client with each of its assignors, and groups/idle.ts tests a long idle period.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
@@ -52,7 +52,10 @@ const CROWD_CASES = [
 
 const CROWD = 20
 const CROWD_PARTITIONS = 100
-/** Refresh metadata rarely: the topic does not change, and frequent refreshes by eighty members would use most of a CPU core. */
+/**
+ * Refresh metadata rarely: the topic does not change, and frequent refreshes by eighty members would use most of a CPU
+ * core.
+ */
 const CROWD_TIMES = { ...QUICK_TIMES, metadataAgeMs: 60_000 }
 const RECORDS = 2
 

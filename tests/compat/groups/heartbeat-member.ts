@@ -1,6 +1,6 @@
 /**
- * A member of a KIP-848 group that subscribes and accepts its assignment, but consumes no records. It covers features that no third-party
- * client in these tests supports, such as pattern subscriptions that the broker evaluates.
+ * A member of a KIP-848 group that subscribes and accepts its assignment, but consumes no records. It covers features
+ * that no third-party client in these tests supports, such as pattern subscriptions that the broker evaluates.
  */
 import { randomUUID } from 'node:crypto'
 import { systemTimers, type Timer } from '@ottla/base/time'

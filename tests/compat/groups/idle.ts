@@ -1,6 +1,6 @@
 /**
- * Tests that idle groups do not rebalance: `npm run interop -- groups-idle [SECONDS]` (default 600). Members of all clients
- * share groups. They use their client's default intervals, but refresh metadata every second. No group may
+ * Tests that idle groups do not rebalance: `npm run interop -- groups-idle [SECONDS]` (default 600). Members of all
+ * clients share groups. They use their client's default intervals, but refresh metadata every second. No group may
  * rebalance. Prints the generation or epoch of each group before and after, and every rebalance in the coordinator's
  * log. The exit code is 1 if a group rebalanced, or if records do not arrive afterwards.
  */

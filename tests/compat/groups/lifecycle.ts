@@ -1,7 +1,7 @@
 /**
- * The lifecycle of one client's group under continuous load: members join, leave, change their subscriptions and are killed, and partitions
- * are added. After each change, the group must stabilize in the minimum number of rounds. The group must receive every record, and no
- * record may be redelivered after it was committed.
+ * The lifecycle of one client's group under continuous load: members join, leave, change their subscriptions and are
+ * killed, and partitions are added. After each change, the group must stabilize in the minimum number of rounds. The
+ * group must receive every record, and no record may be redelivered after it was committed.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
@@ -29,11 +29,11 @@ const RECORDS = 3
 /** How long the load runs before each group change, in ms. */
 const BEFORE_MS = 200
 /**
- * The minimum and maximum number of rounds for each change, by rebalance protocol. A round is a generation, or a KIP-848 group epoch.
- * Moving a partition between members takes a second generation in a cooperative group, but no second epoch with KIP-848. When two members
- * are killed together, a classic group detects both failures at once, or detects the second during the rebalance, whereas KIP-848 uses one
- * epoch per failure. Members of classic groups discover new partitions themselves, so a member that refreshes its metadata later causes
- * another rebalance.
+ * The minimum and maximum number of rounds for each change, by rebalance protocol. A round is a generation, or a
+ * KIP-848 group epoch. Moving a partition between members takes a second generation in a cooperative group, but no
+ * second epoch with KIP-848. When two members are killed together, a classic group detects both failures at once, or
+ * detects the second during the rebalance, whereas KIP-848 uses one epoch per failure. Members of classic groups
+ * discover new partitions themselves, so a member that refreshes its metadata later causes another rebalance.
  */
 const ONE = { least: 1, most: 1 }
 const ONE_OR_TWO = { least: 1, most: 2 }
@@ -90,7 +90,8 @@ export class GroupLifecycle implements AsyncDisposable {
     const { client, observer, bootstrap, group } = this.#options
     const topics = [`${group}.main`, `${group}.other`]
     const [main = '', other = ''] = topics
-    // All members subscribe to the topic that gets more partitions, because in a classic group only the leader watches for new partitions.
+    // All members subscribe to the topic that gets more partitions, because in a classic group only the leader watches
+    // for new partitions.
     await createTopic(observer.connection, { name: main, partitions: PARTITIONS })
     await createTopic(observer.connection, { name: other, partitions: OTHER_PARTITIONS })
     const first = this.#testGroup.start(client.program(bootstrap))

@@ -1,8 +1,9 @@
 /**
- * Soak test of all third-party clients with all their assignors: `npm run interop -- groups-long [SECONDS] [NAME]` (default 600). In the
- * first half, each group repeats its lifecycle (lifecycle.ts). In the second half, the last group of each kind consumes records and must not
- * rebalance. Members heartbeat and refresh metadata five times per second, 15 times as often as by default, so 40 s here correspond to ten
- * minutes with defaults. Prints a line per lifecycle, and exits with 1 if one failed.
+ * Soak test of all third-party clients with all their assignors: `npm run interop -- groups-long [SECONDS] [NAME]`
+ * (default 600). In the first half, each group repeats its lifecycle (lifecycle.ts). In the second half, the last group
+ * of each kind consumes records and must not rebalance. Members heartbeat and refresh metadata five times per second,
+ * 15 times as often as by default, so 40 s here correspond to ten minutes with defaults. Prints a line per lifecycle,
+ * and exits with 1 if one failed.
  */
 import { systemClock } from '@ottla/base/time'
 import { needs } from '../../support/debian.ts'

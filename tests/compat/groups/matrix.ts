@@ -1,9 +1,10 @@
 /**
- * Tests every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Runs only the rows whose names contain a NAME.
- * In each row, twenty members share a hundred partitions, a group runs its lifecycle under load (lifecycle.ts), and a group with a pattern
- * subscription tracks topics that are created and deleted (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table, and
- * exits with 1 if anything failed. Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need
- * them are skipped with a notice.
+ * Tests every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Runs only the rows whose
+ * names contain a NAME. In each row, twenty members share a hundred partitions, a group runs its lifecycle under load
+ * (lifecycle.ts), and a group with a pattern subscription tracks topics that are created and deleted
+ * (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table, and exits with 1 if anything failed.
+ * Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need them are
+ * skipped with a notice.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'

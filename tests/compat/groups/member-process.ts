@@ -1,6 +1,6 @@
 /**
- * A client process that runs group members, with the records that they received. The process reads commands and prints records as JSON
- * lines (clients/member-commands.ts).
+ * A client process that runs group members, with the records that they received. The process reads commands and prints
+ * records as JSON lines (clients/member-commands.ts).
  */
 import { systemClock } from '@ottla/base/time'
 import { Child } from '../../support/child.ts'

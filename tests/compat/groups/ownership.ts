@@ -1,11 +1,14 @@
 /**
- * Derives from the coordinator's log which member owned each partition of a group, and from which offset. This bounds how often a member
- * may receive a record: once for each time it took over the partition while the record was uncommitted. Also detects partitions with two
- * owners.
+ * Derives from the coordinator's log which member owned each partition of a group, and from which offset. This bounds
+ * how often a member may receive a record: once for each time it took over the partition while the record was
+ * uncommitted. Also detects partitions with two owners.
  */
 import type { GroupEvent } from './coordinator-log.ts'
 
-/** A period in which a member owned a partition. The member may receive any record that was uncommitted at the start of the period. */
+/**
+ * A period in which a member owned a partition. The member may receive any record that was uncommitted at the start of
+ * the period.
+ */
 interface Span {
   readonly clientId: string
   readonly fromOffset: number
@@ -26,7 +29,10 @@ export class Ownership {
   /** The generations or epochs, with their timestamps from the coordinator's log. */
   readonly rounds: { readonly round: number; readonly timestampMs: number }[] = []
 
-  /** If `rereads` is set, members rewind to the committed offsets at each rebalance, even in partitions that they retain. */
+  /**
+   * If `rereads` is set, members rewind to the committed offsets at each rebalance, even in partitions that they
+   * retain.
+   */
   constructor(options: { rereads: boolean }) {
     this.#rereads = options.rereads
   }

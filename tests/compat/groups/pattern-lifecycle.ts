@@ -1,6 +1,6 @@
 /**
- * The lifecycle of a group with a pattern subscription under continuous load: one matching topic is created, and another is deleted. The
- * group must adapt to each change in the minimum number of rounds, and receive every record.
+ * The lifecycle of a group with a pattern subscription under continuous load: one matching topic is created, and
+ * another is deleted. The group must adapt to each change in the minimum number of rounds, and receive every record.
  */
 import { systemClock } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
@@ -13,13 +13,15 @@ import { TopicFeed } from './topic-feed.ts'
 
 const PARTITIONS = 2
 /**
- * Members of classic groups discover topics themselves. In the worst case the group rebalances once for each of the two members, and a
- * cooperative group rebalances once more to hand over partitions. With KIP-848 the broker detects the topic.
+ * Members of classic groups discover topics themselves. In the worst case the group rebalances once for each of the two
+ * members, and a cooperative group rebalances once more to hand over partitions. With KIP-848 the broker detects the
+ * topic.
  */
 const ROUNDS_MAX: Readonly<Record<Rebalance, number>> = { eager: 2, cooperative: 3, consumer: 1 }
 /**
- * With KIP-848, deleting a topic changes the group's metadata immediately. The topic is removed from the resolved pattern only when the
- * broker resolves the pattern again, which happens after any topic creation, at most every 10 s. That removal takes a second epoch.
+ * With KIP-848, deleting a topic changes the group's metadata immediately. The topic is removed from the resolved
+ * pattern only when the broker resolves the pattern again, which happens after any topic creation, at most every 10 s.
+ * That removal takes a second epoch.
  */
 export const DELETION_EPOCHS_MAX = 2
 

@@ -1,8 +1,9 @@
 /**
- * Shows the offset from which @platformatic/kafka consumes a newly assigned partition: `npm run interop -- groups-takeover [ottla|kafka]
- * [consumer|classic] [LIVES]`. The groups run their lifecycles (lifecycle.ts) through a proxy. If a member receives a record that it should
- * not have received, the program prints all frames that the member and the broker exchanged about the partition, and exits with 1. Running
- * against Apache Kafka needs `java` and Kafka's jars.
+ * Shows the offset from which @platformatic/kafka consumes a newly assigned partition: `npm run interop --
+ * groups-takeover [ottla|kafka] [consumer|classic] [LIVES]`. The groups run their lifecycles (lifecycle.ts) through a
+ * proxy. If a member receives a record that it should not have received, the program prints all frames that the member
+ * and the broker exchanged about the partition, and exits with 1. Running against Apache Kafka needs `java` and Kafka's
+ * jars.
  */
 
 import type { RequestOf, ResponseOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * One group of third-party members under test. Checks that the right members own the right partitions, that the group stabilizes in the
- * expected number of rounds, and that it receives every record exactly once.
+ * One group of third-party members under test. Checks that the right members own the right partitions, that the group
+ * stabilizes in the expected number of rounds, and that it receives every record exactly once.
  */
 import assert from 'node:assert/strict'
 import type { JoinCommand, MemberTimes } from '../../support/clients/member-commands.ts'
@@ -11,7 +11,10 @@ import { type Delivery, MemberProcess, type Program } from './member-process.ts'
 import type { Ownership } from './ownership.ts'
 import type { TopicFeed } from './topic-feed.ts'
 
-/** The session timeout is long enough that a busy machine does not cause session timeouts, and short enough to keep the test fast. */
+/**
+ * The session timeout is long enough that a busy machine does not cause session timeouts, and short enough to keep the
+ * test fast.
+ */
 export const SESSION_MS = 6000
 export const HEARTBEAT_MS = 200
 const METADATA_AGE_MS = 200
@@ -43,7 +46,10 @@ export interface Settled {
   readonly partitions: readonly string[]
   /** The exact number of rounds since the group was last stable. Default: not checked. */
   readonly rounds?: number
-  /** The maximum number of rebalances, for changes that members detect independently at different times. Default: `rounds`. */
+  /**
+   * The maximum number of rebalances, for changes that members detect independently at different times. Default:
+   * `rounds`.
+   */
   readonly roundsMax?: number
   /** The client ids of all members. Default: the members that joined through this object. */
   readonly clients?: readonly string[]
@@ -138,7 +144,10 @@ export class TestGroup implements AsyncDisposable {
     return view
   }
 
-  /** Checks that the group has not rebalanced since it stabilized. Late rebalances that the last change caused are allowed. */
+  /**
+   * Checks that the group has not rebalanced since it stabilized. Late rebalances that the last change caused are
+   * allowed.
+   */
   async rests(): Promise<GroupView> {
     const { group } = this.#options
     const mayStillRebalance = this.#roundMax > this.#round
@@ -153,9 +162,9 @@ export class TestGroup implements AsyncDisposable {
   }
 
   /**
-   * Resolves when every record written so far has been delivered and committed. Throws if a partition had two owners, if a record was
-   * delivered to a member that did not own its partition, or if a record was redelivered after its offset was committed. An uncommitted
-   * record may be redelivered after a rebalance.
+   * Resolves when every record written so far has been delivered and committed. Throws if a partition had two owners,
+   * if a record was delivered to a member that did not own its partition, or if a record was redelivered after its
+   * offset was committed. An uncommitted record may be redelivered after a rebalance.
    */
   async hasAll(feeds: readonly TopicFeed[]): Promise<void> {
     const values = feeds.flatMap((feed) => feed.values)
@@ -232,8 +241,8 @@ interface Account {
 }
 
 /**
- * Tracks the records that the members of a group received, and detects violations: missing records, and records that were delivered
- * although the member did not own the partition or the record was already committed.
+ * Tracks the records that the members of a group received, and detects violations: missing records, and records that
+ * were delivered although the member did not own the partition or the record was already committed.
  */
 class Deliveries {
   readonly #taken = new Map<MemberProcess, number>()

@@ -1,6 +1,6 @@
 /**
- * Runs an image's own command and health check in a chroot, as a random user and with a read-only root. run.ts starts this program in new
- * mount and network namespaces, so its mounts and ports end with it.
+ * Runs an image's own command and health check in a chroot, as a random user and with a read-only root. run.ts starts
+ * this program in new mount and network namespaces, so its mounts and ports end with it.
  *
  *   container.ts IMAGE WORK_DIRECTORY
  */

@@ -1,6 +1,7 @@
 /**
- * Builds deploy/Dockerfile with Buildah, from a clone of the last commit that is checked out as on Windows, and has container.ts run the
- * image. It needs no image registry: the base is a Debian system from `debootstrap --variant=minbase`, with this machine's Node and npm.
+ * Builds deploy/Dockerfile with Buildah, from a clone of the last commit that is checked out as on Windows, and has
+ * container.ts run the image. It needs no image registry: the base is a Debian system from
+ * `debootstrap --variant=minbase`, with this machine's Node and npm.
  *
  *   run.ts DEBIAN_DIRECTORY
  */

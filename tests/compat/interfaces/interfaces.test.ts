@@ -1,6 +1,7 @@
 /**
- * Checks that this version keeps the interfaces of the last release (docs/reference/stability.md). They are read from the release's commit,
- * so no change of a file in this version can make a removal pass. To rename something, keep the old name as a deprecated alias.
+ * Checks that this version keeps the interfaces of the last release (docs/reference/stability.md). They are read from
+ * the release's commit, so no change of a file in this version can make a removal pass. To rename something, keep the
+ * old name as a deprecated alias.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Reads and compares the interfaces that a version lists in its generated reference, its JSON schemas and its manifests. `npm run check`
- * keeps the reference equal to the code.
+ * Reads and compares the interfaces that a version lists in its generated reference, its JSON schemas and its
+ * manifests. `npm run check` keeps the reference equal to the code.
  */
 import { parse } from 'yaml'
 import { type Checkout, read } from './checkout.ts'

@@ -1,13 +1,14 @@
 /**
- * Finds the differences between two versions of a type that can break a program. Assignability is not enough: it accepts the removal of an
- * optional field, and rejects every class with a private one.
+ * Finds the differences between two versions of a type that can break a program. Assignability is not enough: it
+ * accepts the removal of an optional field, and rejects every class with a private one.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Shape, Signature, Slot, Structure, Variant } from './shapes.ts'
 
 /**
- * What a program does with a value of the type. A type that it only `names` must keep its members. One that it `passes` must also demand
- * nothing new, and one that it `receives` must hold nothing new. JSON that it `parses` is like the latter, but may hold new strings.
+ * What a program does with a value of the type. A type that it only `names` must keep its members. One that it `passes`
+ * must also demand nothing new, and one that it `receives` must hold nothing new. JSON that it `parses` is like the
+ * latter, but may hold new strings.
  */
 export type Use = 'names' | 'passes' | 'receives' | 'parses'
 

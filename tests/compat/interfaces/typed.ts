@@ -1,4 +1,7 @@
-/** Reads and compares the interfaces that the compiler knows: the exports of the packages, and what commands print with `--json`. */
+/**
+ * Reads and compares the interfaces that the compiler knows: the exports of the packages, and what commands print with
+ * `--json`.
+ */
 import { join, relative } from 'node:path'
 import { isCallExpression, isFunctionDeclaration, isReturnStatement, type Node } from 'typescript/unstable/ast'
 import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
@@ -125,8 +128,8 @@ function outputsOf({ checkout, project, shapes }: Reading): Output[] {
 }
 
 /**
- * Returns the expressions that are printed as JSON: the argument of `json()`, that of a `JSON.stringify()` that ends a line, and the
- * results of a function that has "json" in its name and hides their type.
+ * Returns the expressions that are printed as JSON: the argument of `json()`, that of a `JSON.stringify()` that ends a
+ * line, and the results of a function that has "json" in its name and hides their type.
  */
 function printedIn(statement: Node): Node[] {
   const hidesType =

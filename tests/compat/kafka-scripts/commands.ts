@@ -1,4 +1,6 @@
-/** The command lines on which the image's scripts are compared with Kafka's. They run in this order, on one new broker. */
+/**
+ * The command lines on which the image's scripts are compared with Kafka's. They run in this order, on one new broker.
+ */
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { GroupConsumer } from '@ottla/client/consumer'
@@ -170,7 +172,10 @@ export async function runCommands(run: ScriptRunner): Promise<Record<string, Out
   return outcomes
 }
 
-/** Also removes the intended differences: notices of deprecation, the descriptions of error codes, and the order of Java's hash maps. */
+/**
+ * Also removes the intended differences: notices of deprecation, the descriptions of error codes, and the order of
+ * Java's hash maps.
+ */
 function masked(text: string): string {
   return text
     .replaceAll(/(?<=STATUS|(?:due to:|Error:) org\S+Exception).*/g, '')

@@ -1,6 +1,6 @@
 /**
- * Packs `ottla-kafkajs`, installs it under the name `kafkajs`, and uses it on a listener with TLS and SASL. OTTLA_KAFKAJS_PACKAGE names a
- * packed file to test instead.
+ * Packs `ottla-kafkajs`, installs it under the name `kafkajs`, and uses it on a listener with TLS and SASL.
+ * OTTLA_KAFKAJS_PACKAGE names a packed file to test instead.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, globSync, readFileSync, rmSync } from 'node:fs'

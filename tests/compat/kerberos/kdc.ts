@@ -39,7 +39,8 @@ export class Kdc implements AsyncDisposable {
     directory.write('krb5.conf', [
       ...['[libdefaults]', `default_realm = ${REALM}`, 'udp_preference_limit = 1'],
       ...['dns_lookup_kdc = false', 'dns_lookup_realm = false', 'dns_canonicalize_hostname = false', 'rdns = false'],
-      // The reservation holds the UDP port. Clients fall back to it, so a stopped KDC looks like one that does not respond.
+      // The reservation holds the UDP port. Clients fall back to it, so a stopped KDC looks like one that does not
+      // respond.
       ...['[kdcdefaults]', 'kdc_listen = ""', `kdc_tcp_listen = ${address}`],
       ...['[realms]', `${REALM} = {`, `kdc = ${address}`, `database_name = ${directory.of('database')}`],
       ...[`key_stash_file = ${directory.of('stash')}`, '}', '[logging]', `default = FILE:${directory.of('kdc.log')}`],

@@ -1,4 +1,6 @@
-/** Kerberos with MIT's KDC and the system's library: Ottla's client, the command line, librdkafka, brokers and a link. */
+/**
+ * Kerberos with MIT's KDC and the system's library: Ottla's client, the command line, librdkafka, brokers and a link.
+ */
 import assert from 'node:assert/strict'
 import { copyFileSync, cpSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'

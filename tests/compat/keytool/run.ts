@@ -1,7 +1,7 @@
 /**
- * Tests keystores and truststores that keytool has made, on three brokers with mutual TLS. Java's own TLS is the client, so it also shows
- * that Java selects and accepts these certificates. Kafka's producer must get an authentication error with a certificate that is rejected.
- * Needs Java, Kafka's jars, openssl and etcd.
+ * Tests keystores and truststores that keytool has made, on three brokers with mutual TLS. Java's own TLS is the
+ * client, so it also shows that Java selects and accepts these certificates. Kafka's producer must get an
+ * authentication error with a certificate that is rejected. Needs Java, Kafka's jars, openssl and etcd.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -1,10 +1,11 @@
 /**
- * Migrates ten times from Apache Kafka with the commands of docs/operate/migration.md: `npm run interop -- links-cutover [MIGRATIONS]`. Both
- * clusters have three brokers, TLS, SCRAM and ACLs, and close idle connections. Each migration runs under load and includes a quiet time.
- * During the first, each Kafka broker restarts, and during the second each Ottla broker.
+ * Migrates ten times from Apache Kafka with the commands of docs/operate/migration.md:
+ * `npm run interop -- links-cutover [MIGRATIONS]`. Both clusters have three brokers, TLS, SCRAM and ACLs, and close
+ * idle connections. Each migration runs under load and includes a quiet time. During the first, each Kafka broker
+ * restarts, and during the second each Ottla broker.
  *
- * Passes if every promotion ends, each acknowledged record is in the new cluster once, and the group resumes where it stopped. Prints the
- * time from the last acknowledgement in the source to the first in the new cluster.
+ * Passes if every promotion ends, each acknowledged record is in the new cluster once, and the group resumes where it
+ * stopped. Prints the time from the last acknowledgement in the source to the first in the new cluster.
  */
 import assert from 'node:assert/strict'
 import { systemClock, systemTimers } from '@ottla/base/time'

@@ -1,9 +1,10 @@
 /**
- * Runs the commands of docs/operate/migration.md verbatim: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
- * and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It starts without local state each time,
- * and half of the orders are paid only after the next migration.
+ * Runs the commands of docs/operate/migration.md verbatim: `npm run interop -- links-guide`. Both clusters have three
+ * brokers, TLS, SCRAM and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It
+ * starts without local state each time, and half of the orders are paid only after the next migration.
  *
- * Passes if each paid order appears in the result exactly once, and the totals of each customer increase without a gap or a duplicate.
+ * Passes if each paid order appears in the result exactly once, and the totals of each customer increase without a gap
+ * or a duplicate.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -89,7 +90,9 @@ async function follow(expected: string, environments: readonly Record<string, st
   }
 }
 
-/** Creates the prerequisites of the first step: users, their credential files, and the application's topics and ACLs. */
+/**
+ * Creates the prerequisites of the first step: users, their credential files, and the application's topics and ACLs.
+ */
 async function prepare(): Promise<void> {
   directory.write('shop.password', [USERS.shop])
   for (const [file, user] of Object.entries({ old: ADMIN.username, new: ADMIN.username, link: 'link', shop: 'shop' })) {

@@ -1,10 +1,11 @@
 /**
- * Migrates a live cluster: `npm run interop -- links [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with `ottla` another Ottla
- * cluster. With `kills`, brokers are killed with `kill -9` every few seconds, in both clusters if both are Ottla. Topics with all kinds of
- * records are mirrored under load while groups of several clients consume them. Then the mirrors are promoted, and producers and groups
- * continue on the new cluster.
+ * Migrates a live cluster: `npm run interop -- links [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with
+ * `ottla` another Ottla cluster. With `kills`, brokers are killed with `kill -9` every few seconds, in both clusters if
+ * both are Ottla. Topics with all kinds of records are mirrored under load while groups of several clients consume
+ * them. Then the mirrors are promoted, and producers and groups continue on the new cluster.
  *
- * Passes if both logs are byte-identical, each group received each record, and read_committed consumers read exactly the committed records.
+ * Passes if both logs are byte-identical, each group received each record, and read_committed consumers read exactly
+ * the committed records.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'

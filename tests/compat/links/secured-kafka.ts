@@ -2,7 +2,10 @@
 import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
 import { KafkaCluster, type Settings } from '../../support/kafka-cluster.ts'
 
-/** `moreBootstrap` has TLS and SCRAM. On `bootstrap`, every client is a superuser. `more` is called for each startup of a broker. */
+/**
+ * `moreBootstrap` has TLS and SCRAM. On `bootstrap`, every client is a superuser. `more` is called for each startup of
+ * a broker.
+ */
 export function startSecuredKafka(keyStore: string, more?: (dataDirectory: string) => Settings): Promise<KafkaCluster> {
   const settings = (id: number, data: string): Settings => ({ ...securedSettings(id, keyStore), ...more?.(data) })
   return KafkaCluster.start({ brokers: 3, moreListener: 'SECURED', settings })

@@ -1,4 +1,7 @@
-/** The clients in the authentication tests: how each produces and consumes a record, and how it reports an authentication failure. */
+/**
+ * The clients in the authentication tests: how each produces and consumes a record, and how it reports an
+ * authentication failure.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deferred } from '@ottla/base'
@@ -27,7 +30,10 @@ export interface SaslClient {
   readonly authError: (credentials: Credentials) => Promise<string>
   /** Matches this client's message for an authentication failure. */
   readonly errorPattern: RegExp
-  /** A mechanism for which the client misses authentication failures, even against Apache Kafka, and fails later with a different error. */
+  /**
+   * A mechanism for which the client misses authentication failures, even against Apache Kafka, and fails later with a
+   * different error.
+   */
   readonly isBlindTo?: Mechanism
 }
 

@@ -1,5 +1,6 @@
 /**
- * Tests one client with one mechanism, with or without TLS: authenticates with valid and invalid credentials, and checks the broker's log.
+ * Tests one client with one mechanism, with or without TLS: authenticates with valid and invalid credentials, and
+ * checks the broker's log.
  */
 import type { BrokerProcess } from '../../support/broker-process.ts'
 import type { SaslClient } from './login-clients.ts'

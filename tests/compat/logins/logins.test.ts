@@ -1,5 +1,6 @@
 /**
- * librdkafka authenticates with each mechanism, alternately with and without TLS. The manual run.ts covers all combinations and clients.
+ * librdkafka authenticates with each mechanism, alternately with and without TLS. The manual run.ts covers all
+ * combinations and clients.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

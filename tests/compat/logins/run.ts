@@ -1,7 +1,7 @@
 /**
- * Authenticates each client with each mechanism that it supports, with and without TLS: `npm run interop -- logins [NAME…]`. Runs only the
- * trials whose names contain a NAME. Prints a Markdown table. Exits with 1 if a trial failed, or if a client reported its error more than a
- * second after the broker rejected it.
+ * Authenticates each client with each mechanism that it supports, with and without TLS:
+ * `npm run interop -- logins [NAME…]`. Runs only the trials whose names contain a NAME. Prints a Markdown table. Exits
+ * with 1 if a trial failed, or if a client reported its error more than a second after the broker rejected it.
  */
 import { chosenParts, SkipError } from '../../support/run-parts.ts'
 import { SASL_CLIENTS } from './login-clients.ts'

@@ -1,6 +1,6 @@
 /**
- * A broker that requires SASL on both of its listeners, one with TLS and one without, and an identity provider. Creates both the broker's
- * configuration and the clients' credentials.
+ * A broker that requires SASL on both of its listeners, one with TLS and one without, and an identity provider. Creates
+ * both the broker's configuration and the clients' credentials.
  */
 import type { BrokerProcess } from '../../support/broker-process.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'

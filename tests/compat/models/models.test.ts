@@ -1,4 +1,6 @@
-/** Searches each Spin model exhaustively. It must hold with all its mechanisms, and must fail without any one of them. */
+/**
+ * Searches each Spin model exhaustively. It must hold with all its mechanisms, and must fail without any one of them.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,8 +1,10 @@
 /**
- * One instance of `ottla/streams`, which runs until it is killed. Arguments: a query or `state`, the brokers, the application id, the input
- * topic, the state directory, and the commit interval in ms. It writes to the topic `ID-results`.
+ * One instance of `ottla/streams`, which runs until it is killed. Arguments: a query or `state`, the brokers, the
+ * application id, the input topic, the state directory, and the commit interval in ms. It writes to the topic
+ * `ID-results`.
  *
- * `state` appends each value to its key's state, emits the states that end in a question mark, and prints its role twice a second.
+ * `state` appends each value to its key's state, emits the states that end in a question mark, and prints its role
+ * twice a second.
  */
 import { formats, TypedTopic } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'

@@ -1,6 +1,7 @@
 /**
- * Generates the events of an auction site with the proportions of Nexmark: 2% persons, 6% auctions and 92% bids, in order, at 10,000 events
- * per second of event time. Bids and auctions refer to recent auctions and persons, and mostly to a few hot ids.
+ * Generates the events of an auction site with the proportions of Nexmark: 2% persons, 6% auctions and 92% bids, in
+ * order, at 10,000 events per second of event time. Bids and auctions refer to recent auctions and persons, and mostly
+ * to a few hot ids.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { ProducerRecord } from '@ottla/client/producer'
@@ -38,8 +39,8 @@ export interface Event {
 /** The id of the person and the auction in the closing events. A query is complete when a result has this key. */
 export const CLOSING_ID = 0
 /**
- * The number of rounds of closing events. Round two closes the windows of round one, and round three closes the windows of a downstream
- * aggregation.
+ * The number of rounds of closing events. Round two closes the windows of round one, and round three closes the windows
+ * of a downstream aggregation.
  */
 const CLOSING_ROUNDS = 3
 export const CLOSING_EVENT_COUNT = 3 * CLOSING_ROUNDS

@@ -1,4 +1,7 @@
-/** The two measurements: a query, and the recovery of state. Each uses a new application id, and deletes its topics afterwards. */
+/**
+ * The two measurements: a query, and the recovery of state. Each uses a new application id, and deletes its topics
+ * afterwards.
+ */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
@@ -129,7 +132,10 @@ class Application implements AsyncDisposable {
     ])
   }
 
-  /** Reads the committed results up to the first result for a closing event. The digest does not depend on the order of the results. */
+  /**
+   * Reads the committed results up to the first result for a closing event. The digest does not depend on the order of
+   * the results.
+   */
   async digest(isTable: boolean): Promise<string> {
     const closingKey = new RegExp(`^${CLOSING_ID}(/|$)`)
     const latest = new Map<string, number>()
@@ -155,7 +161,10 @@ class Application implements AsyncDisposable {
     throw new Error('The reader of the results was closed')
   }
 
-  /** Queries a key's state by appending a question mark to it, and waits for the committed result, which must contain the stored value. */
+  /**
+   * Queries a key's state by appending a question mark to it, and waits for the committed result, which must contain
+   * the stored value.
+   */
   async probe(input: string, index: number): Promise<void> {
     const { key, value } = row(index)
     await using producer = await this.#setting.kafka.producer()

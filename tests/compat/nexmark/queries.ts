@@ -1,4 +1,7 @@
-/** Seven Nexmark queries in `ottla/streams`. ../foreign/jvm/Nexmark.java implements the same queries, with byte-identical results. */
+/**
+ * Seven Nexmark queries in `ottla/streams`. ../foreign/jvm/Nexmark.java implements the same queries, with
+ * byte-identical results.
+ */
 import { hopping, max, min, type Stream, session, sum, tumbling, type Windowed } from '@ottla/streams'
 import type { Bid, Event } from './events.ts'
 
@@ -55,7 +58,10 @@ function q5(events: Events): Results {
   return winners(scores, ADVANCE_MS)
 }
 
-/** Finds the highest bid in each tumbling window: first for each auction, as a partitioned application must, and then overall. */
+/**
+ * Finds the highest bid in each tumbling window: first for each auction, as a partitioned application must, and then
+ * overall.
+ */
 function q7(events: Events): Results {
   const scores = bidsOf(events)
     .keyBy(({ auction }) => auction)

@@ -1,4 +1,7 @@
-/** Measures `ottla/streams` and Kafka Streams on the same input, and compares their results. tests/README.md describes the method. */
+/**
+ * Measures `ottla/streams` and Kafka Streams on the same input, and compares their results. tests/README.md describes
+ * the method.
+ */
 import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

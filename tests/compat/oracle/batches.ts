@@ -1,6 +1,7 @@
 /**
- * Builds the record batches that the scenarios produce: valid batches, and batches with a single deliberate defect. The timestamps are
- * fixed, so that every run sends the same bytes. This module also decodes fetched batches into the form that the oracle compares.
+ * Builds the record batches that the scenarios produce: valid batches, and batches with a single deliberate defect. The
+ * timestamps are fixed, so that every run sends the same bytes. This module also decodes fetched batches into the form
+ * that the oracle compares.
  */
 import {
   BatchBuilder,
@@ -20,7 +21,8 @@ import {
 /** The base timestamp of scenario records: 2024-01-01. */
 export const TIME_MS = 1_704_067_200_000
 /**
- * The timestamps of scenario records lie within this interval after the base timestamp. A broker's clock is always beyond that interval.
+ * The timestamps of scenario records lie within this interval after the base timestamp. A broker's clock is always
+ * beyond that interval.
  */
 const YEAR_MS = 31_536_000_000
 

@@ -1,4 +1,7 @@
-/** Compares the responses of two brokers and reports the differences. List elements are matched by name if they have one. */
+/**
+ * Compares the responses of two brokers and reports the differences. List elements are matched by name if they have
+ * one.
+ */
 import { isObject } from '@ottla/base'
 
 export interface Difference {

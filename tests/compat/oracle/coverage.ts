@@ -1,6 +1,6 @@
 /**
- * Reports how well the scenarios cover the rules in rules.md. `npm run interop -- oracle-coverage` prints the counts for each API, and the
- * rules without a scenario.
+ * Reports how well the scenarios cover the rules in rules.md. `npm run interop -- oracle-coverage` prints the counts
+ * for each API, and the rules without a scenario.
  */
 import { readFileSync } from 'node:fs'
 import { SCENARIOS, versionsOf } from './scenarios/index.ts'

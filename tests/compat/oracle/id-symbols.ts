@@ -2,7 +2,10 @@
 import type { At } from './scenario.ts'
 
 const TOPIC_OF_A_RUN = /^o-\d+-/
-/** The random member ids that brokers generate. There are two formats, and ids of the first format are often prefixed with a name. */
+/**
+ * The random member ids that brokers generate. There are two formats, and ids of the first format are often prefixed
+ * with a name.
+ */
 const MADE_ID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g
 const MADE_SHORT_ID = /^[\w-]{22}$/
 /** An id that is unknown to every broker. */

@@ -1,6 +1,7 @@
 /**
- * The intended differences from Apache Kafka. docs/internals/kafka-differences.md explains each difference under its `reason`. The test
- * fails if it finds a difference that is not listed here, or if a listed difference no longer occurs.
+ * The intended differences from Apache Kafka. docs/internals/kafka-differences.md explains each difference under its
+ * `reason`. The test fails if it finds a difference that is not listed here, or if a listed difference no longer
+ * occurs.
  */
 import { OWN_SETTINGS } from '@ottla/config/testing/own-settings.ts'
 import type { Difference } from './compare.ts'
@@ -346,7 +347,9 @@ const WAITING: readonly IntendedDifference[] = [
   { reason: 'The first records of a share group', path: /heartbeatIntervalMs$/, kafka: [5000], ottla: [100] },
 ]
 
-/** All records of the partition have been deleted, and the scenario waits only for the retention of another partition. */
+/**
+ * All records of the partition have been deleted, and the scenario waits only for the retention of another partition.
+ */
 const EMPTIED_PARTITION: IntendedDifference = {
   reason: 'When old segments are deleted',
   api: 'DescribeLogDirs',

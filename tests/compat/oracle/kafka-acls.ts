@@ -1,6 +1,7 @@
 /**
- * The permissions that Apache Kafka 4.4's request handlers require, by API. For APIs that Ottla serves, each permission is denied once in a
- * scenario (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without permissions serves every authenticated client.
+ * The permissions that Apache Kafka 4.4's request handlers require, by API. For APIs that Ottla serves, each permission
+ * is denied once in a scenario (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without
+ * permissions serves every authenticated client.
  */
 import type { AclOperationName, AclResourceType } from '@ottla/protocol'
 

@@ -1,6 +1,7 @@
 /**
- * Defines everything that may differ between two brokers: ids, times, addresses, the wording of messages, and the order of some lists.
- * Converts a response to JSON in which symbols replace these values, so that any remaining inequality is a real difference.
+ * Defines everything that may differ between two brokers: ids, times, addresses, the wording of messages, and the order
+ * of some lists. Converts a response to JSON in which symbols replace these values, so that any remaining inequality is
+ * a real difference.
  */
 import { type AnyApi, errorName, ZERO_UUID } from '@ottla/protocol'
 import { shownBatches, TIME_MS } from './batches.ts'
@@ -88,7 +89,10 @@ const saslMessage: Rule = (value) =>
   (value as Buffer)
     .toString('latin1')
     .replaceAll(/(?<=^|,)([rsv])=[^,]+/g, (_, letter: string) => `${letter}=<${letter}>`)
-/** Normalizes delegation token times. Decoded batches have fields with the same names, but their values are small, relative timestamps. */
+/**
+ * Normalizes delegation token times. Decoded batches have fields with the same names, but their values are small,
+ * relative timestamps.
+ */
 const tokenTime: Rule = (value) => ((value as number) > OWN_TIMES_MS ? '<time>' : value)
 
 /** Fields whose values are replaced by a symbol. */
@@ -129,7 +133,10 @@ const RULES: Readonly<Record<string, Rule>> = {
   producerId: (value, symbols) => symbols.producerSymbol(value as number),
 }
 
-/** Ottla's additional inter-broker fields, with the values that Kafka clients may receive. Kafka clients skip such fields. */
+/**
+ * Ottla's additional inter-broker fields, with the values that Kafka clients may receive. Kafka clients skip such
+ * fields.
+ */
 const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   cleanOffset: [-1],
   compactedOffset: [-1],
@@ -188,7 +195,10 @@ function isOfThisRun(value: unknown, { api, path, learnt }: Place): boolean {
   return api === 'ListGroups' && path === 'groups' ? learnt.isOwn((value as { groupId: string }).groupId) : true
 }
 
-/** Compares elements by their text, because any deterministic order works. Most elements begin with their topic name and partition. */
+/**
+ * Compares elements by their text, because any deterministic order works. Most elements begin with their topic name and
+ * partition.
+ */
 function byText(left: unknown, right: unknown): number {
   const [a, b] = [sortKey(left), sortKey(right)]
   return a < b ? -1 : a > b ? 1 : 0

@@ -22,7 +22,9 @@ import { type ServedVersions, servedByBoth, versionsTested } from './version-cov
 
 const DIFFERENCES = new URL('../../../docs/internals/kafka-differences.md', import.meta.url)
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
-/** This case cannot be tested on a single broker, because Kafka would unregister the broker that handles the request. */
+/**
+ * This case cannot be tested on a single broker, because Kafka would unregister the broker that handles the request.
+ */
 const UNTESTABLE = ['UnregisterBroker v0 well']
 /** The limit on rules without a scenario. This limit must never be raised. */
 const UNCOVERED_MAX = 32
@@ -186,9 +188,9 @@ function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: u
 }
 
 /**
- * Chooses the versions in which Ottla is tested; Kafka's responses were recorded in all versions. The chosen versions are the first and
- * last version, and each version in which Kafka's response changes. The remaining versions are distributed round-robin over the scenarios
- * of an API. `turn` is the scenario's index among those scenarios.
+ * Chooses the versions in which Ottla is tested; Kafka's responses were recorded in all versions. The chosen versions
+ * are the first and last version, and each version in which Kafka's response changes. The remaining versions are
+ * distributed round-robin over the scenarios of an API. `turn` is the scenario's index among those scenarios.
  */
 function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
   const versions = versionsOf(scenario)

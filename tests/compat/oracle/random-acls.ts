@@ -1,7 +1,7 @@
 /**
- * Sends the same requests to Apache Kafka and Ottla as clients with random ACLs, and prints the differences: `npm run interop --
- * oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios in scenarios/rights.ts deny one
- * permission at a time; this program tests combinations.
+ * Sends the same requests to Apache Kafka and Ottla as clients with random ACLs, and prints the differences:
+ * `npm run interop -- oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The
+ * scenarios in scenarios/rights.ts deny one permission at a time; this program tests combinations.
  */
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
@@ -70,8 +70,8 @@ function entry(type: AclResourceType, resourceName: string, more: Partial<Creati
 }
 
 /**
- * The client that connects from the alternate address has all permissions on some resource types, plus or minus a few. Other clients are
- * unrestricted.
+ * The client that connects from the alternate address has all permissions on some resource types, plus or minus a few.
+ * Other clients are unrestricted.
  */
 function randomEntries(random: Random): Creation[] {
   const everything = (type: AclResourceType, host: string) =>

@@ -1,6 +1,7 @@
 /**
- * Re-records Apache Kafka's responses: `npm run interop -- oracle-record [--new] [API …]`. Without names, records the scenarios of all
- * APIs; with --new, only those without a recording from this Kafka version. Needs Java and, the first time, Maven; see kafka.ts.
+ * Re-records Apache Kafka's responses: `npm run interop -- oracle-record [--new] [API …]`. Without names, records the
+ * scenarios of all APIs; with --new, only those without a recording from this Kafka version. Needs Java and, the first
+ * time, Maven; see kafka.ts.
  */
 import type { AnyApi } from '@ottla/protocol'
 import { KAFKA_VERSION } from '../../support/apache-kafka.ts'
@@ -38,7 +39,9 @@ function writeInOrder(api: AnyApi, recorded: readonly Recorded[]): void {
   )
 }
 
-/** A scenario is treated as recorded only if all of its versions are recorded. A scenario that failed has no outcomes. */
+/**
+ * A scenario is treated as recorded only if all of its versions are recorded. A scenario that failed has no outcomes.
+ */
 function alreadyRecorded(scenario: Scenario): Recorded[] {
   const recording = Recording.of(scenario.api)
   if (recording.kafkaVersion !== KAFKA_VERSION) return []

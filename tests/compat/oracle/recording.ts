@@ -1,6 +1,6 @@
 /**
- * Reads and writes `recorded/`, the responses of Apache Kafka. Each API has a file. The first line contains Kafka's version. Each further
- * line contains one scenario, with the versions that had identical responses:
+ * Reads and writes `recorded/`, the responses of Apache Kafka. Each API has a file. The first line contains Kafka's
+ * version. Each further line contains one scenario, with the versions that had identical responses:
  * `{"scenario":"…","versions":[3,4],"outcomes":[…]}`. Each step has an outcome.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

@@ -7,7 +7,10 @@ import { OLD_KAFKA_VERSION, OLD_SCENARIOS, removedVersions, withOldVersions } fr
 import { runScenario } from './run.ts'
 import type { Scenario } from './scenario.ts'
 
-/** The intended differences, which docs/internals/kafka-differences.md explains under "Versions that Kafka 4 has removed". */
+/**
+ * The intended differences, which docs/internals/kafka-differences.md explains under "Versions that Kafka 4 has
+ * removed".
+ */
 const INTENDED: readonly RegExp[] = [
   /^Offset(Commit|Fetch) v0 /,
   /^ListOffsets v0 .*oldStyleOffsets: Kafka \[\], Ottla \[\d+\]$/,
@@ -29,7 +32,8 @@ for (const [profile, scenarios] of Map.groupBy(OLD_SCENARIOS, ({ profile = 'plai
       test(`${scenario.api.name}: ${scenario.name}`, async () => {
         const found = []
         for (const version of removedVersions(scenario)) found.push(...(await differencesAt(scenario, version, broker)))
-        // oracle.test.ts compares the kept version with the current Kafka, so its differences from Kafka 3.9 are explained.
+        // oracle.test.ts compares the kept version with the current Kafka, so its differences from Kafka 3.9 are
+        // explained.
         const kept = await differencesAt(scenario, scenario.api.versions[0], broker)
         const unexplained = found.filter(({ path, line }) => {
           return !kept.some((one) => one.path === path) && !INTENDED.some((pattern) => pattern.test(line))

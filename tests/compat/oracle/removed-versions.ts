@@ -1,6 +1,7 @@
 /**
- * The scenarios for the request versions that Kafka 4 has removed (KIP-896) and Ottla serves. Their oracle is Kafka 3.9. Each scenario also
- * runs in the first version that Kafka 4 has kept, which shows where Kafka itself has changed since 3.9.
+ * The scenarios for the request versions that Kafka 4 has removed (KIP-896) and Ottla serves. Their oracle is Kafka
+ * 3.9. Each scenario also runs in the first version that Kafka 4 has kept, which shows where Kafka itself has changed
+ * since 3.9.
  */
 import type { ProfileName } from './profiles.ts'
 import type { Target } from './run.ts'

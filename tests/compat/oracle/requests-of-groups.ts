@@ -1,6 +1,6 @@
 /**
- * Group requests as a simple client sends them. Defaults: group `@g`, and member `#0`, which is the first member id that the broker
- * generated.
+ * Group requests as a simple client sends them. Defaults: group `@g`, and member `#0`, which is the first member id
+ * that the broker generated.
  */
 
 import { ConsumerProtocolSubscription, encodeVersioned, type RequestInputOf } from '@ottla/protocol'
@@ -23,8 +23,8 @@ const LONG_MS = 30_000
 
 export interface JoinText extends Partial<Omit<RequestInputOf<typeof JoinGroup>, 'protocols'>> {
   /**
-   * The protocol names and their metadata. For consumers, string metadata is wrapped in a subscription, because Kafka hangs without a
-   * subscription.
+   * The protocol names and their metadata. For consumers, string metadata is wrapped in a subscription, because Kafka
+   * hangs without a subscription.
    */
   readonly protocols?: readonly (readonly [name: string, metadata: string | ((at: At) => Buffer)])[]
 }
@@ -65,7 +65,8 @@ export interface SyncText extends Partial<Omit<RequestInputOf<typeof SyncGroup>,
 
 export function sync(text: SyncText = {}, options: StepOptions = {}): RequestStep {
   const { assignments = {}, ...fields } = text
-  // Placeholders are substituted only in field values, so the member ids that are used as keys must be substituted here.
+  // Placeholders are substituted only in field values, so the member ids that are used as keys must be substituted
+  // here.
   const request = (at: At): RequestInputOf<typeof SyncGroup> => ({
     groupId: '@g',
     generationId: 1,

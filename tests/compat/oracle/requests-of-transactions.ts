@@ -1,6 +1,6 @@
 /**
- * Transaction requests as a simple client sends them. Defaults: transactional id `@t`, the first producer id that the broker assigned, and
- * epoch 0.
+ * Transaction requests as a simple client sends them. Defaults: transactional id `@t`, the first producer id that the
+ * broker assigned, and epoch 0.
  */
 
 import { errorCode, type RequestInputOf } from '@ottla/protocol'
@@ -33,8 +33,8 @@ export interface ProducerText {
 
 const GIVEN_MAX = 1000
 /**
- * The settings of topics with transactions. A marker has the broker's timestamp, years after the records' fixed timestamp. Kafka would roll
- * a new segment at the marker, and a fetch does not cross segment boundaries.
+ * The settings of topics with transactions. A marker has the broker's timestamp, years after the records' fixed
+ * timestamp. Kafka would roll a new segment at the marker, and a fetch does not cross segment boundaries.
  */
 export const ONE_SEGMENT = { 'segment.ms': '3153600000000' }
 

@@ -28,21 +28,24 @@ export interface Target {
   readonly versionsMax?: Readonly<Record<string, number>>
 }
 
-/** The versions for setup and verification requests. For APIs that switched to topic ids, this is the last version with topic names. */
+/**
+ * The versions for setup and verification requests. For APIs that switched to topic ids, this is the last version with
+ * topic names.
+ */
 const AUXILIARY_VERSIONS: Readonly<Record<string, number>> = { Produce: 12, Fetch: 12 }
 /** After these requests, the broker may need up to `propagationMs` to apply the change. */
 const CHANGES = [19, 20, 30, 31, 33, 37, 38, 39, 40, 44, 51]
 /**
- * The timeout for a broker to respond or close the connection. It guards against hangs; it is expected to expire only for incomplete
- * frames.
+ * The timeout for a broker to respond or close the connection. It guards against hangs; it is expected to expire only
+ * for incomplete frames.
  */
 const WAIT_MS_MAX = 5_000
 const RAW_WAIT_MS_MAX = 2_000
 const RETRIES_MAX = 100
 const RETRY_MS = 20
 /**
- * The minimum pause after a request whose response is not awaited, so that the broker can read it. Half of `propagationMs` is used
- * instead if that is longer.
+ * The minimum pause after a request whose response is not awaited, so that the broker can read it. Half of
+ * `propagationMs` is used instead if that is longer.
  */
 const TAKEN_IN_MS = 8
 
@@ -182,7 +185,10 @@ class Run implements Disposable {
     return AUXILIARY_VERSIONS[api.name] ?? api.versions[1] - (api.unstableLast ? 1 : 0)
   }
 
-  /** Sends a second request that requires a response. The first response shows whether the broker responded to the earlier request. */
+  /**
+   * Sends a second request that requires a response. The first response shows whether the broker responded to the
+   * earlier request.
+   */
   async #checkNoResponse(connection: RawConnection, options: StepOptions): Promise<string> {
     const probe = ++this.#correlationId
     const text = { api: ApiVersions, version: 0, correlationId: probe, clientId: options.clientId ?? 'oracle' }

@@ -1,11 +1,11 @@
 /**
  * The scenario DSL. A scenario is a list of steps. A step is one request, or raw bytes, on a connection.
- * Apache Kafka and Ottla get the same steps, for every version of the scenario's API. Steps for other APIs, which perform setup or
- * verification, use a fixed version.
+ * Apache Kafka and Ottla get the same steps, for every version of the scenario's API. Steps for other APIs, which
+ * perform setup or verification, use a fixed version.
  *
  * In requests, a string that begins with '@' is a topic of the scenario: `@a` becomes its name, or its id in fields for
- * ids. Groups and their members are named in the same way. `#0` is the first member id that the broker generated. Every run
- * has its own topics and groups, so that runs do not affect each other. Fields that a version lacks are omitted, so
+ * ids. Groups and their members are named in the same way. `#0` is the first member id that the broker generated. Every
+ * run has its own topics and groups, so that runs do not affect each other. Fields that a version lacks are omitted, so
  * one value fits all versions.
  */
 import type { AnyApi, RequestInputOf, VersionRange } from '@ottla/protocol'
@@ -37,13 +37,19 @@ export interface StepOptions {
   /** The version of the request. Default: the scenario's version. */
   readonly version?: number
   /**
-   * Kafka sends no response to this request. The test compares whether a response arrived, and whether the connection stays
-   * open.
+   * Kafka sends no response to this request. The test compares whether a response arrived, and whether the connection
+   * stays open.
    */
   readonly silent?: boolean
-  /** With `later`, the step does not wait for the response. With `earlier`, it sends nothing and receives that pending response. */
+  /**
+   * With `later`, the step does not wait for the response. With `earlier`, it sends nothing and receives that pending
+   * response.
+   */
   readonly reply?: 'later' | 'earlier'
-  /** Retries the request, up to a limit, until this predicate returns true. Used for changes that become visible a moment later. */
+  /**
+   * Retries the request, up to a limit, until this predicate returns true. Used for changes that become visible a
+   * moment later.
+   */
   readonly until?: (reply: never) => boolean
 }
 
@@ -64,8 +70,8 @@ export interface RawStep {
 export interface RawOptions {
   readonly on?: string
   /**
-   * The APIs used to decode the responses, by default in the scenario's version. If omitted, the outcome is only whether a response
-   * arrived or the connection was closed.
+   * The APIs used to decode the responses, by default in the scenario's version. If omitted, the outcome is only
+   * whether a response arrived or the connection was closed.
    */
   readonly replies?: readonly { readonly api: AnyApi; readonly version?: number }[]
 }
@@ -99,7 +105,10 @@ export function scenario(api: AnyApi, name: string, text: ScenarioText): Scenari
   return { ...text, api, name, steps: text.steps.flat() }
 }
 
-/** Creates a request step. If the request is a function, it is called with the version and the values from earlier responses. */
+/**
+ * Creates a request step. If the request is a function, it is called with the version and the values from earlier
+ * responses.
+ */
 export function call<A extends AnyApi>(
   api: A,
   request: RequestInputOf<A> | ((at: At) => RequestInputOf<A>),

@@ -1,6 +1,7 @@
 /**
- * Determines whether each version of an API was tested with both a valid and an invalid request, based on Apache Kafka's responses. A
- * response without an error means a valid request. An error or a closed connection means an invalid request.
+ * Determines whether each version of an API was tested with both a valid and an invalid request, based on Apache
+ * Kafka's responses. A response without an error means a valid request. An error or a closed connection means an
+ * invalid request.
  */
 import type { AnyApi } from '@ottla/protocol'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
@@ -54,7 +55,10 @@ export function versionsTested(api: AnyApi, scenarios: readonly Scenario[], outc
   return { well, badly }
 }
 
-/** Returns the outcomes of the steps for the scenario's API, including raw steps. Setup and verification steps are excluded. */
+/**
+ * Returns the outcomes of the steps for the scenario's API, including raw steps. Setup and verification steps are
+ * excluded.
+ */
 function ownOutcomes(api: AnyApi, { steps }: Scenario, outcomes: readonly unknown[]): unknown[] {
   return outcomes.flatMap((outcome, i) => {
     const step = steps[i]!

@@ -1,7 +1,7 @@
 /**
- * Clones the last commit as Git for Windows does, with `core.autocrlf=true`, and runs the README's commands there on an emulated platform.
- * The install is split into `npm install --ignore-scripts` and `npm run prepare`, because the Node that it downloads must be adapted to the
- * emulator in between.
+ * Clones the last commit as Git for Windows does, with `core.autocrlf=true`, and runs the README's commands there on an
+ * emulated platform. The install is split into `npm install --ignore-scripts` and `npm run prepare`, because the Node
+ * that it downloads must be adapted to the emulator in between.
  *
  *   clone.ts [--keep] wine|arm64 [COMMAND…]     by default the quick start and a sample of the unit tests
  */
@@ -74,7 +74,9 @@ async function wine(npm: string): Promise<Launch> {
   return launch
 }
 
-/** npm itself is not emulated. scripts/node26 looks for arm64's loader, which is added to /usr/lib in a mount namespace. */
+/**
+ * npm itself is not emulated. scripts/node26 looks for arm64's loader, which is added to /usr/lib in a mount namespace.
+ */
 async function arm64(): Promise<Launch> {
   const args = ['install', '--ignore-scripts', '--prefer-offline', '--os=linux', '--cpu=arm64', '--libc=glibc']
   await succeed('npm', args, { cwd: clone, timeoutMs: STEP_MS_MAX })

@@ -21,8 +21,8 @@ export async function install(project: TempDirectory, args: readonly string[]): 
 }
 
 /**
- * Creates a Windows in the directory, and returns its variables. Wine 8 lacks bcryptprimitives.dll, from which programs in Rust and Go get
- * random bytes, so a library that forwards that one function is added.
+ * Creates a Windows in the directory, and returns its variables. Wine 8 lacks bcryptprimitives.dll, from which programs
+ * in Rust and Go get random bytes, so a library that forwards that one function is added.
  */
 export async function createWindows(directory: TempDirectory): Promise<Record<string, string>> {
   const env = { WINEPREFIX: directory.of('wine'), WINEDLLOVERRIDES: 'mscoree,mshtml=', WINEDEBUG: '-all' }
@@ -33,14 +33,20 @@ export async function createWindows(directory: TempDirectory): Promise<Record<st
   return env
 }
 
-/** Wine 8's `VirtualAlloc2` has no placeholders. This hides it from V8, which then reserves memory as on older versions of Windows. */
+/**
+ * Wine 8's `VirtualAlloc2` has no placeholders. This hides it from V8, which then reserves memory as on older versions
+ * of Windows.
+ */
 export function adaptToWine(node: string): void {
   const program = readFileSync(node)
   program.write('VirtualAllocX', program.indexOf('VirtualAlloc2\0'))
   writeFileSync(node, program)
 }
 
-/** Replaces arm64's Node by a script that emulates it. Child processes need the emulator too, so `process.execPath` names that script. */
+/**
+ * Replaces arm64's Node by a script that emulates it. Child processes need the emulator too, so `process.execPath`
+ * names that script.
+ */
 export function adaptToQemu(node: string): void {
   renameSync(node, `${node}.arm64`)
   writeFileSync(`${node}.cjs`, `process.execPath = ${JSON.stringify(node)}\n`)
@@ -48,7 +54,10 @@ export function adaptToQemu(node: string): void {
   writeFileSync(node, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 })
 }
 
-/** Runs a program, and returns whether it has succeeded. Its output goes through a file, because Node under Wine cannot use a Unix pipe. */
+/**
+ * Runs a program, and returns whether it has succeeded. Its output goes through a file, because Node under Wine cannot
+ * use a Unix pipe.
+ */
 export function runOn(
   { node: [command, ...flags], env }: Launch,
   args: readonly string[],

@@ -1,7 +1,7 @@
 /**
- * Compares `kafka.queue` with BullMQ, one server at a time. It measures the rate at which 1 and 10 workers drain a backlog, and the
- * latency from `add` to the handler. Handlers do nothing, or sleep for `--handler-ms` in the backlog measurement. All clients run in this
- * process, each with its own connections.
+ * Compares `kafka.queue` with BullMQ, one server at a time. It measures the rate at which 1 and 10 workers drain a
+ * backlog, and the latency from `add` to the handler. Handlers do nothing, or sleep for `--handler-ms` in the backlog
+ * measurement. All clients run in this process, each with its own connections.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'

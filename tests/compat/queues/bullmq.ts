@@ -1,5 +1,6 @@
 /**
- * BullMQ on Debian's `redis-server`, as a process with its own data and port. BullMQ is installed into a cache outside the repository.
+ * BullMQ on Debian's `redis-server`, as a process with its own data and port. BullMQ is installed into a cache outside
+ * the repository.
  */
 import { Child } from '../../support/child.ts'
 import { installedModule } from '../../support/installed-module.ts'
@@ -26,7 +27,10 @@ interface BullMq {
   ) => { close(): Promise<void> }
 }
 
-/** If `synced` is set, Redis fsyncs before each response. Otherwise Redis takes a snapshot every few minutes, as it does by default. */
+/**
+ * If `synced` is set, Redis fsyncs before each response. Otherwise Redis takes a snapshot every few minutes, as it does
+ * by default.
+ */
 export async function startBullMq(directory: string, { synced }: { synced: boolean }): Promise<JobServer> {
   const { Queue, Worker } = await installedModule<BullMq>('bullmq', { version: BULLMQ_VERSION, peers: [IOREDIS] })
   const port = await reservePort()

@@ -1,7 +1,7 @@
 /**
- * A process with share consumers, each with its own client and network. They accept, release and reject records, hang past the lock
- * duration, leave and rejoin, and lose their connections. Every step is logged to standard output before it takes effect, so that a kill
- * loses no entry. After a line on standard input, the consumers accept every record.
+ * A process with share consumers, each with its own client and network. They accept, release and reject records, hang
+ * past the lock duration, leave and rejoin, and lose their connections. Every step is logged to standard output before
+ * it takes effect, so that a kill loses no entry. After a line on standard input, the consumers accept every record.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -20,8 +20,8 @@ const HANGS_ONE_IN = 300
 /** How long a consumer hangs, as a multiple of the lock duration. */
 const HANGS_FOR = 1.5
 /**
- * A commit that takes longer than this fraction of the lock duration may lose locks. The client renews locks after a third of the lock
- * duration.
+ * A commit that takes longer than this fraction of the lock duration may lose locks. The client renews locks after a
+ * third of the lock duration.
  */
 const LATE_AFTER = 1 / 3
 /** A record that arrives within this time was already buffered, so its lock started earlier. */
@@ -86,7 +86,10 @@ class Sayings {
     record[decision]()
   }
 
-  /** Commits the acknowledgements and measures the latency, because a slow response means that acquisition locks may have expired. */
+  /**
+   * Commits the acknowledgements and measures the latency, because a slow response means that acquisition locks may
+   * have expired.
+   */
   async commit(): Promise<void> {
     const stored = this.#open
     this.#open = []
@@ -143,7 +146,10 @@ async function handleEach({ random, consumer, sayings, signal }: ConsumerSession
   }
 }
 
-/** Acknowledges each record explicitly, even after its acquisition lock has expired. The broker must reject such acknowledgements. */
+/**
+ * Acknowledges each record explicitly, even after its acquisition lock has expired. The broker must reject such
+ * acknowledgements.
+ */
 async function decideOnEach({ random, consumer, sayings, signal }: ConsumerSession): Promise<void> {
   const records = consumer.records({ signal })
   let takenMs = 0

@@ -1,4 +1,6 @@
-/** A queue made of a topic and a share group, on any Kafka-compatible broker. Producers and workers use Ottla's client. */
+/**
+ * A queue made of a topic and a share group, on any Kafka-compatible broker. Producers and workers use Ottla's client.
+ */
 import { Kafka } from '@ottla/client/kafka'
 import type { JobQueue } from './job-queue.ts'
 

@@ -1,8 +1,9 @@
 /**
- * Fault test of a queue: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 share consumers process three partitions under
- * continuous writes. The consumers accept, release and reject records, hang past the lock duration, lose their connections and are killed;
- * three brokers are killed and restarted. Then all faults heal. Fails if a record is lost, finished twice, redelivered after it was
- * finished, or held by two consumers at once, or if the queue does not drain.
+ * Fault test of a queue: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 share consumers process three
+ * partitions under continuous writes. The consumers accept, release and reject records, hang past the lock duration,
+ * lose their connections and are killed; three brokers are killed and restarted. Then all faults heal. Fails if a
+ * record is lost, finished twice, redelivered after it was finished, or held by two consumers at once, or if the queue
+ * does not drain.
  */
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
@@ -42,7 +43,10 @@ const ABSENCE_MS_MAX = 2_000
 /** After this time, a killed broker has been removed from the ISRs. */
 const NOTICED_MS_MAX = 5_000
 const STORIES_MAX = 5
-/** The drain timeout, from the last fault. A killed member is removed after 45 s, but its records are released immediately. */
+/**
+ * The drain timeout, from the last fault. A killed member is removed after 45 s, but its records are released
+ * immediately.
+ */
 const EMPTY_MS_MAX = 60_000
 
 const { values } = parseArgs({

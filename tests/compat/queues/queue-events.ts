@@ -20,7 +20,10 @@ export type QueueEvent =
   | { readonly said: string; readonly decision: Decision; readonly atMs: number }
   /** The acknowledgements of these deliveries were stored. Without this line, the outcome is unknown. */
   | { readonly stored: readonly string[]; readonly atMs: number }
-  /** At some time since `sinceMs`, the consumer may have lost its records: a connection closed, or a broker responded too late. */
+  /**
+   * At some time since `sinceMs`, the consumer may have lost its records: a connection closed, or a broker responded
+   * too late.
+   */
   | { readonly cut: string; readonly sinceMs: number; readonly atMs: number }
   /** A human-readable note. */
   | { readonly note: string }

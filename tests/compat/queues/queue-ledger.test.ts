@@ -5,7 +5,9 @@ import { type Letter, QueueLedger } from './queue-ledger.ts'
 
 const PLACE = { partition: 0, offset: 7 }
 
-/** A ledger with one record. Its partition has leader epoch 0 until `leaderChangeMs`, and a different epoch afterwards. */
+/**
+ * A ledger with one record. Its partition has leader epoch 0 until `leaderChangeMs`, and a different epoch afterwards.
+ */
 function fixture({ leaderChangeMs = Infinity } = {}) {
   const ledger = new QueueLedger({ deliveriesMax: 5 })
   for (let atMs = 0; atMs < 60_000; atMs += 200) ledger.leaders([atMs < leaderChangeMs ? 0 : 1], atMs)

@@ -1,9 +1,9 @@
 /**
- * Tracks the deliveries and acknowledgements of a share group's consumers, and detects violations: a record that is lost, finished twice,
- * redelivered after it was finished, or held by two consumers at once.
+ * Tracks the deliveries and acknowledgements of a share group's consumers, and detects violations: a record that is
+ * lost, finished twice, redelivered after it was finished, or held by two consumers at once.
  *
- * Only the partition leader knows which consumer holds a record. A new leader therefore redelivers held records, so deliveries are compared
- * only while the leader does not change.
+ * Only the partition leader knows which consumer holds a record. A new leader therefore redelivers held records, so
+ * deliveries are compared only while the leader does not change.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Decision, QueueEvent, QueuePlace } from './queue-events.ts'
@@ -16,7 +16,10 @@ interface Delivery {
   readonly untilMs: number
   decision: Decision | null
   acknowledgedMs: number
-  /** The time at which the broker's confirmation of the acknowledgement reached the consumer, or Infinity if it never did. */
+  /**
+   * The time at which the broker's confirmation of the acknowledgement reached the consumer, or Infinity if it never
+   * did.
+   */
   storedMs: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * RabbitMQ on this machine, from Debian's package `rabbitmq-server`, as a process with its own data and ports. Its client for Node is
- * installed into a cache outside the repository.
+ * RabbitMQ on this machine, from Debian's package `rabbitmq-server`, as a process with its own data and ports. Its
+ * client for Node is installed into a cache outside the repository.
  */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -3,9 +3,9 @@
  *
  *   npm run interop -- queues-compare [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
  *
- * A new queue is created for each worker count. All jobs are added, and then processed. Each worker takes one job at a time, and
- * acknowledges it without doing any work. The workers and the producer share one Node process. A run fails if a job runs twice or not at
- * all.
+ * A new queue is created for each worker count. All jobs are added, and then processed. Each worker takes one job at a
+ * time, and acknowledges it without doing any work. The workers and the producer share one Node process. A run fails if
+ * a job runs twice or not at all.
  */
 import { parseArgs } from 'node:util'
 import { deferred, seededRandom } from '@ottla/base'

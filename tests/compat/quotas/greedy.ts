@@ -1,4 +1,7 @@
-/** Produces 50 MB per second with Ottla's client, or as much as the broker accepts, until it is killed. Arguments: BOOTSTRAP TOPIC. */
+/**
+ * Produces 50 MB per second with Ottla's client, or as much as the broker accepts, until it is killed. Arguments:
+ * BOOTSTRAP TOPIC.
+ */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'

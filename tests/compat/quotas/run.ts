@@ -1,8 +1,8 @@
 /**
- * A producer that attempts 50 MB/s runs under a quota of 1 MB/s, first with Ottla's client and then with librdkafka. Prints the producer's
- * rate, and the latency of another client that produces a record every 10 ms with acks=all and consumes it. Exits with 1 if the rate
- * deviates from the quota by more than 10%. A run shorter than a minute exceeds that tolerance because, as in Kafka, a burst of ten
- * seconds' worth is allowed.
+ * A producer that attempts 50 MB/s runs under a quota of 1 MB/s, first with Ottla's client and then with librdkafka.
+ * Prints the producer's rate, and the latency of another client that produces a record every 10 ms with acks=all and
+ * consumes it. Exits with 1 if the rate deviates from the quota by more than 10%. A run shorter than a minute exceeds
+ * that tolerance because, as in Kafka, a burst of ten seconds' worth is allowed.
  *
  * npm run interop -- quotas [--seconds 120]
  */

@@ -1,4 +1,7 @@
-/** Runs examples/nextjs with `next dev` and `next start`, on the built package and a real PostgreSQL. Next.js is installed outside the clone. */
+/**
+ * Runs examples/nextjs with `next dev` and `next start`, on the built package and a real PostgreSQL. Next.js is
+ * installed outside the clone.
+ */
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

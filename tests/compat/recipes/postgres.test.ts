@@ -1,4 +1,7 @@
-/** Runs the examples of an outbox and of stored offsets on the built package and a real PostgreSQL, and stops them at their worst moments. */
+/**
+ * Runs the examples of an outbox and of stored offsets on the built package and a real PostgreSQL, and stops them at
+ * their worst moments.
+ */
 import assert from 'node:assert/strict'
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { test } from 'node:test'
@@ -91,7 +94,8 @@ test(
     await duringBatch(disconnect)
     await untilApplied(300)
 
-    // The frozen member finishes its batch only after the next owner has read the stored offset, and has received the same records.
+    // The frozen member finishes its batch only after the next owner has read the stored offset, and has received the
+    // same records.
     await duringBatch(() => first.signal('SIGSTOP'))
     await using second = await shop.start('stored-offsets.ts')
     await shop.untilSelected('SELECT count(*) > 0 FROM pg_locks WHERE NOT granted', true)

@@ -1,4 +1,6 @@
-/** What the recipes of docs/develop/recipes.md run against: a broker, a PostgreSQL, and a directory for the application. */
+/**
+ * What the recipes of docs/develop/recipes.md run against: a broker, a PostgreSQL, and a directory for the application.
+ */
 import { Broker } from '@ottla/broker'
 import { Kafka } from '@ottla/client/kafka'
 import pg from 'pg'

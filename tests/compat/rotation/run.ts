@@ -1,7 +1,7 @@
 /**
- * Replaces the CA and all certificates of three brokers with Kafka's `kafka-configs.sh`, under load, and then restarts the brokers. Broker 1
- * gets PKCS#12 stores, broker 2 JKS, and broker 3 inline PEM. Both listeners require client certificates. Needs Java, Maven, openssl, kcat
- * and etcd.
+ * Replaces the CA and all certificates of three brokers with Kafka's `kafka-configs.sh`, under load, and then restarts
+ * the brokers. Broker 1 gets PKCS#12 stores, broker 2 JKS, and broker 3 inline PEM. Both listeners require client
+ * certificates. Needs Java, Maven, openssl, kcat and etcd.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
@@ -116,7 +116,10 @@ async function onEachBroker(what: string, stores: (id: number) => Promise<Settin
 const acknowledged: string[] = []
 let visits = 0
 
-/** Opens new connections to a broker with our client, with librdkafka, and through the schema registry, which connects to the brokers. */
+/**
+ * Opens new connections to a broker with our client, with librdkafka, and through the schema registry, which connects
+ * to the brokers.
+ */
 async function visit(): Promise<void> {
   const [app, round] = [current, visits++]
   await using client = await open(app)

@@ -1,4 +1,7 @@
-/** Makes a broker's stores, and returns their settings: PKCS#12 for broker 1, JKS for broker 2, and inline PEM for broker 3. */
+/**
+ * Makes a broker's stores, and returns their settings: PKCS#12 for broker 1, JKS for broker 2, and inline PEM for
+ * broker 3.
+ */
 import { readFileSync, renameSync } from 'node:fs'
 import type { CertifiedKey } from '../../support/certificates.ts'
 import { succeed } from '../../support/processes.ts'

@@ -142,7 +142,10 @@ export async function recoverMetadata(page: ManualPage): Promise<void> {
   await page.run('--without-leader')
 }
 
-/** The number of changes depends on how the controller has batched them, and any broker may be the first to notice the loss. */
+/**
+ * The number of changes depends on how the controller has batched them, and any broker may be the first to notice the
+ * loss.
+ */
 function maskRecovery(page: ManualPage): void {
   page.omit(/^Waiting for (a )?broker/)
   maskEach(page, /(?<=, change |disk of broker |copy of broker )\d+/g)

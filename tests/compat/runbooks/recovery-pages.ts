@@ -14,7 +14,8 @@ export async function backup(page: ManualPage): Promise<void> {
   const ownerObject = (): string => readFileSync(globSync(page.directory.of('kafka/leases/*'))[0]!, 'utf8')
   const versions = new Set([ownerObject()])
   await using continued = await startBroker(page, { settings })
-  // The first write only adds the new process. The next one is a renewal, which advances the position beyond that of the backup.
+  // The first write only adds the new process. The next one is a renewal, which advances the position beyond that of
+  // the backup.
   await waitUntil('the original to pass the backup', () => versions.add(ownerObject()).size >= 3)
   await continued.stop()
 

@@ -1,4 +1,7 @@
-/** Lists the pages of the manual whose output a test compares with a real run. CONTRIBUTING.md describes how to add and update one. */
+/**
+ * Lists the pages of the manual whose output a test compares with a real run. CONTRIBUTING.md describes how to add and
+ * update one.
+ */
 import { describe, test } from 'node:test'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs, type ToolName } from '../../support/debian.ts'

@@ -26,7 +26,9 @@ export function setArguments(settings: readonly string[]): string[] {
   return settings.flatMap((setting) => ['--set', setting])
 }
 
-/** Starts a standalone broker, to which the page's commands then connect. `data` is relative to the page's directory. */
+/**
+ * Starts a standalone broker, to which the page's commands then connect. `data` is relative to the page's directory.
+ */
 export async function startBroker(
   page: ManualPage,
   { data = 'data', settings = [] as readonly string[] } = {},
@@ -125,8 +127,9 @@ export interface PartitionView {
 }
 
 /**
- * Waits until all running brokers have the same metadata, in which they are the only brokers, and each partition meets the condition. By
- * default, its ISR must consist of its running replicas. A command may ask any broker, so asking one would not be enough.
+ * Waits until all running brokers have the same metadata, in which they are the only brokers, and each partition meets
+ * the condition. By default, its ISR must consist of its running replicas. A command may ask any broker, so asking one
+ * would not be enough.
  */
 export async function untilSettled(
   cluster: BrokerCluster,

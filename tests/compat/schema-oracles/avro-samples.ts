@@ -1,4 +1,6 @@
-/** Generates random Avro schemas and mutations of them. Names come from small sets, so that they often match or collide. */
+/**
+ * Generates random Avro schemas and mutations of them. Names come from small sets, so that they often match or collide.
+ */
 import type { Random } from '@ottla/base'
 
 type Json = unknown

@@ -1,6 +1,7 @@
 /**
- * Compares Ottla with Apache Avro's Java library on random pairs of schemas: the validity and printed text of both schemas, and their
- * compatibility in both directions. Prints the shortest differences, and exits with 1 if there are any.
+ * Compares Ottla with Apache Avro's Java library on random pairs of schemas: the validity and printed text of both
+ * schemas, and their compatibility in both directions. Prints the shortest differences, and exits with 1 if there are
+ * any.
  */
 import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
 /**
- * Runs the soundness test of the JSON Schema check with many pairs, and the test of `$ref` resolution. Prints the shortest counterexamples,
- * and exits with 1 if there are any.
+ * Runs the soundness test of the JSON Schema check with many pairs, and the test of `$ref` resolution. Prints the
+ * shortest counterexamples, and exits with 1 if there are any.
  */
 import { parseArgs } from 'node:util'
 import { checkResolution } from '@ottla/schemas/testing/json-references.ts'

@@ -91,7 +91,10 @@ export const SCHEMA_CASES: readonly SchemaCase[] = [
   },
 ]
 
-/** Cases with references and well-known imports. They are not recorded, because they need more than one registry response. */
+/**
+ * Cases with references and well-known imports. They are not recorded, because they need more than one registry
+ * response.
+ */
 export const REFERRING_CASES: readonly SchemaCase[] = [
   {
     name: 'avro-reference',

@@ -26,7 +26,10 @@ export interface ForeignResult {
 export interface ForeignSerializer {
   readonly name: string
   readonly ready: (steps: Step[]) => Promise<Command>
-  /** Whether this is a Confluent package. Such packages also support a schema id in a header, and their bytes are recorded. */
+  /**
+   * Whether this is a Confluent package. Such packages also support a schema id in a header, and their bytes are
+   * recorded.
+   */
   readonly isConfluent: boolean
   /** The cases that the package does not support with any registry. */
   readonly skips?: readonly string[]
@@ -42,7 +45,8 @@ export const FOREIGN_SERIALIZERS: readonly ForeignSerializer[] = [
   {
     name: 'kafkajs @kafkajs/confluent-schema-registry',
     isConfluent: false,
-    // This package accepts only named Avro schemas, uses only the first message of a file, and cannot resolve a well-known import.
+    // This package accepts only named Avro schemas, uses only the first message of a file, and cannot resolve a
+    // well-known import.
     skips: ['avro-text', 'protobuf', 'protobuf-nested', 'protobuf-well-known'],
     ready: (steps) => npmProgram('kafkajs-registry', 'schemas.js', { steps, env: {} }),
   },

@@ -1,7 +1,7 @@
 /**
- * Compares the registry's Protobuf compiler with protoc: `npm run interop -- protoc`. protoc must accept exactly the files without
- * errors or warnings, and produce equal descriptors. The printed text must compile to the same descriptor, and protoc's descriptor must be identified as the same schema as the
- * source text.
+ * Compares the registry's Protobuf compiler with protoc: `npm run interop -- protoc`. protoc must accept exactly the
+ * files without errors or warnings, and produce equal descriptors. The printed text must compile to the same
+ * descriptor, and protoc's descriptor must be identified as the same schema as the source text.
  */
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,7 @@
 /**
- * Tests the built-in registry with third-party serializers. Each serializer registers its schemas and writes records that Ottla's client
- * reads, and reads the records that Ottla's client has written. `npm run interop -- schemas [--record] [NAME…]`; `--record` saves bytes for
- * recorded.test.ts.
+ * Tests the built-in registry with third-party serializers. Each serializer registers its schemas and writes records
+ * that Ottla's client reads, and reads the records that Ottla's client has written.
+ * `npm run interop -- schemas [--record] [NAME…]`; `--record` saves bytes for recorded.test.ts.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

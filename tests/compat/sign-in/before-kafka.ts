@@ -1,4 +1,7 @@
-/** Runs the three services with `ottla serve` in front of Apache Kafka, whose listener accepts only the provider's tokens. */
+/**
+ * Runs the three services with `ottla serve` in front of Apache Kafka, whose listener accepts only the provider's
+ * tokens.
+ */
 import assert from 'node:assert/strict'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'

@@ -1,6 +1,6 @@
 /**
- * A company's setup, as the manual describes it: three broker processes with TLS, behind nginx with its default limits, which alternates
- * between them. Also what its people do in Chromium, which is the same for every identity provider.
+ * A company's setup, as the manual describes it: three broker processes with TLS, behind nginx with its default limits,
+ * which alternates between them. Also what its people do in Chromium, which is the same for every identity provider.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'

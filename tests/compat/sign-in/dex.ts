@@ -1,5 +1,6 @@
 /**
- * Signs in and out with Dex, which Go builds on first use. This version issues opaque access tokens, and has no address for signing out.
+ * Signs in and out with Dex, which Go builds on first use. This version issues opaque access tokens, and has no address
+ * for signing out.
  */
 import assert from 'node:assert/strict'
 import { dirname, join } from 'node:path'

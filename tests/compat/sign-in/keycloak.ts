@@ -1,6 +1,7 @@
 /**
- * Runs the setup of docs/operate/single-sign-on.md with Keycloak, whose client and settings it takes from that page: the stories of
- * company.ts, Confluent's serializers, and the services in front of Apache Kafka. Maven fetches Keycloak into `~/.cache/ottla` on first use.
+ * Runs the setup of docs/operate/single-sign-on.md with Keycloak, whose client and settings it takes from that page:
+ * the stories of company.ts, Confluent's serializers, and the services in front of Apache Kafka. Maven fetches Keycloak
+ * into `~/.cache/ottla` on first use.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'

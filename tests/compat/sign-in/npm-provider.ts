@@ -1,4 +1,7 @@
-/** The certified provider `oidc-provider`, with TLS. Its pages are replaced, because its own load a font from another host. */
+/**
+ * The certified provider `oidc-provider`, with TLS. Its pages are replaced, because its own load a font from another
+ * host.
+ */
 import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** People sign in to the console with OpenID Connect, in Chromium. `npm run interop -- keycloak` tells the same stories with Keycloak. */
+/**
+ * People sign in to the console with OpenID Connect, in Chromium. `npm run interop -- keycloak` tells the same stories
+ * with Keycloak.
+ */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { Page } from 'playwright-core'

@@ -1,6 +1,6 @@
 /**
- * Compares `ottla sql` on JSON, Avro and Protobuf topics with DuckDB on a file of the same orders. The queries for each format run
- * in one interactive session, so the first query scans the topic and later queries reuse its scan.
+ * Compares `ottla sql` on JSON, Avro and Protobuf topics with DuckDB on a file of the same orders. The queries for each
+ * format run in one interactive session, so the first query scans the topic and later queries reuse its scan.
  */
 import assert from 'node:assert/strict'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'
@@ -13,7 +13,10 @@ import { ottlaAt } from '../../support/ottla-command.ts'
 import type { TempDirectory } from '../../support/temp-directory.ts'
 import { FORMATS, PARTITIONS, START_MS, writeOrders } from './orders.ts'
 
-/** `ORDERS` and `LATEST` are placeholders for a topic and its latest values. Results contain no commas or quotes that CSV would escape. */
+/**
+ * `ORDERS` and `LATEST` are placeholders for a topic and its latest values. Results contain no commas or quotes that
+ * CSV would escape.
+ */
 const QUERIES = {
   count: 'select count(*), sum(id) from ORDERS',
   'group by': 'select country, sum(total), count(coupon) from ORDERS where paid group by 1 order by 1',

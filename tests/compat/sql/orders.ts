@@ -1,4 +1,7 @@
-/** The data of the SQL comparison: the same orders as a file of JSON lines and as three topics, encoded by third-party libraries. */
+/**
+ * The data of the SQL comparison: the same orders as a file of JSON lines and as three topics, encoded by third-party
+ * libraries.
+ */
 import { appendFileSync } from 'node:fs'
 import type { Client } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
@@ -50,7 +53,10 @@ function orderOf(id: number) {
   }
 }
 
-/** Order N is at offset N / 8 of partition N % 8, is keyed by its customer, and has a timestamp N × 10 ms after the start. */
+/**
+ * Order N is at offset N / 8 of partition N % 8, is keyed by its customer, and has a timestamp N × 10 ms after the
+ * start.
+ */
 export async function writeOrders(
   client: Client,
   { count, file, registry }: { count: number; file: string; registry: string },

@@ -1,6 +1,7 @@
 /**
- * An application that stalls in one of the ways of ways.ts, with the default timeouts of its library. Arguments: the library, the
- * index of the way, the bootstrap address, and the name of the group and the input topic. It reports to run.ts, which ends it.
+ * An application that stalls in one of the ways of ways.ts, with the default timeouts of its library. Arguments: the
+ * library, the index of the way, the bootstrap address, and the name of the group and the input topic. It reports to
+ * run.ts, which ends it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { report, type Step, WAYS } from './ways.ts'

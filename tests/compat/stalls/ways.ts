@@ -1,4 +1,7 @@
-/** The ways in which an application stalls. Each has a consumer whose handler sends one result for each record, without awaiting it. */
+/**
+ * The ways in which an application stalls. Each has a consumer whose handler sends one result for each record, without
+ * awaiting it.
+ */
 import { execFileSync } from 'node:child_process'
 import { writeSync } from 'node:fs'
 import { Session } from 'node:inspector'

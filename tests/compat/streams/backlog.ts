@@ -1,6 +1,6 @@
 /**
- * Measures a batch job of each stateful operator over backlogs of several sizes, each in a process of its own. It fails if a record of the
- * last backlog costs over 1.5 times the CPU time of one of the first.
+ * Measures a batch job of each stateful operator over backlogs of several sizes, each in a process of its own. It fails
+ * if a record of the last backlog costs over 1.5 times the CPU time of one of the first.
  *
  * The events have no keys, and one of their two partitions has a tenth of them.
  */

@@ -1,4 +1,7 @@
-/** The operators that the oracle compares, as Ottla defines them. foreign/streams-oracle/Operators.java has their Java equivalents. */
+/**
+ * The operators that the oracle compares, as Ottla defines them. foreign/streams-oracle/Operators.java has their Java
+ * equivalents.
+ */
 import { formats, TypedTopic } from '@ottla/client'
 import {
   type Aggregator,
@@ -22,7 +25,8 @@ export interface Operator {
   readonly name: string
   /**
    * - `sequence`: the same records with the same timestamps, in the same order.
-   * - `table`: the same last value for each key. Kafka Streams emits duplicate tombstones, and orders window updates differently.
+   * - `table`: the same last value for each key. Kafka Streams emits duplicate tombstones, and orders window updates
+   *   differently.
    * - `final`: the same records in any order, whose timestamps differ by design.
    * - `pairs`: the same records with the same timestamps, in any order.
    */

@@ -1,7 +1,8 @@
 /**
- * Compares each operator of `ottla/streams` with Kafka Streams on random inputs: `npm run interop -- streams-oracle [OPERATOR…] [--cases N]
- * [--seed TEXT]`. One JVM runs all cases in Kafka's TopologyTestDriver. The inputs are out of order, and have late records, tombstones and
- * null keys. Each "Allowance" comment below marks a known difference that is documented in docs/develop/migrate-from-kafka-streams.md.
+ * Compares each operator of `ottla/streams` with Kafka Streams on random inputs: `npm run interop -- streams-oracle
+ * [OPERATOR…] [--cases N] [--seed TEXT]`. One JVM runs all cases in Kafka's TopologyTestDriver. The inputs are out of
+ * order, and have late records, tombstones and null keys. Each "Allowance" comment below marks a known difference that
+ * is documented in docs/develop/migrate-from-kafka-streams.md.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -47,7 +48,8 @@ function randomCase(operator: Operator, random: Random): Case {
     const value = random.below(7) === 0 ? null : letter
     nowMs += random.below(5)
     const timestampMs = Math.max(0, nowMs - (random.below(3) === 0 ? random.below(25) : 0))
-    // Allowance: a skipped record advances event time only in Ottla, so a record without a key never gets the newest timestamp.
+    // Allowance: a skipped record advances event time only in Ottla, so a record without a key never gets the newest
+    // timestamp.
     if (key === null) return { topic, key, value, timestampMs: Math.min(timestampMs, highest[topic]) }
     if (value !== null) highest[topic] = Math.max(highest[topic], timestampMs)
     return { topic, key, value, timestampMs }
@@ -58,7 +60,8 @@ function randomCase(operator: Operator, random: Random): Case {
 }
 
 /**
- * Allowance: if a record's own sliding window is closed but later windows are open, Kafka Streams adds the record only to existing windows.
+ * Allowance: if a record's own sliding window is closed but later windows are open, Kafka Streams adds the record only
+ * to existing windows.
  */
 function withoutPartlyLate(inputs: readonly Input[], { size, grace }: Sizes): Input[] {
   let highestMs = 0
@@ -70,8 +73,8 @@ function withoutPartlyLate(inputs: readonly Input[], { size, grace }: Sizes): In
 }
 
 /**
- * Allowance: a stream-stream join has its own rule for late records, so Kafka Streams receives only the records that are not late, and
- * drops none of them.
+ * Allowance: a stream-stream join has its own rule for late records, so Kafka Streams receives only the records that
+ * are not late, and drops none of them.
  */
 function forKafka(one: Case): Case {
   if (one.operator.compare !== 'pairs') return one

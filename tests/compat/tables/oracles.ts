@@ -1,4 +1,7 @@
-/** Installs Iceberg's Java library, pyiceberg and the S3 server moto into a cache outside the repository, once for each list of versions. */
+/**
+ * Installs Iceberg's Java library, pyiceberg and the S3 server moto into a cache outside the repository, once for each
+ * list of versions.
+ */
 import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'

@@ -1,6 +1,7 @@
 /**
- * Three `ottla table sync` race for one table while a producer writes, and are killed in turn. Iceberg's Java library rewrites the table
- * and expires its snapshots meanwhile. Then that library and pyiceberg must read exactly the committed records.
+ * Three `ottla table sync` race for one table while a producer writes, and are killed in turn. Iceberg's Java library
+ * rewrites the table and expires its snapshots meanwhile. Then that library and pyiceberg must read exactly the
+ * committed records.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -108,7 +109,10 @@ async function race(topic: string, place: string, flags: readonly string[]): Pro
   }
 }
 
-/** Returns "partition offset id" for each committed record. Some transactions abort, some values do not fit, and some times are old. */
+/**
+ * Returns "partition offset id" for each committed record. Some transactions abort, some values do not fit, and some
+ * times are old.
+ */
 async function produce(client: Client, topic: string, signal: AbortSignal): Promise<string[]> {
   await using producer = new Producer(client, { transactionalId: topic })
   const committed: string[] = []

@@ -1,4 +1,6 @@
-/** Starts the programs around a table: an S3 server, two REST catalogs, and Spark. All of them listen on 127.0.0.1 only. */
+/**
+ * Starts the programs around a table: an S3 server, two REST catalogs, and Spark. All of them listen on 127.0.0.1 only.
+ */
 import assert from 'node:assert/strict'
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,7 +1,8 @@
 /**
- * Measures the CPU time and peak memory with which `ottla table sync` and Iceberg's Connect sink copy a backlog of JSON records of 1 KB into
- * a directory. Both figures include the start of the process. The sink has the JVM options of `connect-standalone.sh`, and one task. It has
- * less to do: it writes neither keys nor offsets, and does not partition the table.
+ * Measures the CPU time and peak memory with which `ottla table sync` and Iceberg's Connect sink copy a backlog of JSON
+ * records of 1 KB into a directory. Both figures include the start of the process. The sink has the JVM options of
+ * `connect-standalone.sh`, and one task. It has less to do: it writes neither keys nor offsets, and does not partition
+ * the table.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

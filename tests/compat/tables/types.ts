@@ -1,9 +1,10 @@
 /**
- * Writes every type and each kind of schema change with `ottla table sync`, and requires that pyiceberg and Iceberg's Java library read the
- * values that were sent, also after Ottla has merged the files. Both then compare filtered scans with a full one.
+ * Writes every type and each kind of schema change with `ottla table sync`, and requires that pyiceberg and Iceberg's
+ * Java library read the values that were sent, also after Ottla has merged the files. Both then compare filtered scans
+ * with a full one.
  *
- * The readers print JSON. A 64-bit integer or a time is its number with the suffix `n`, bytes are `0x01ff`, a decimal, NaN and the
- * infinities are text, a map is a list of pairs, and a struct omits its nulls.
+ * The readers print JSON. A 64-bit integer or a time is its number with the suffix `n`, bytes are `0x01ff`, a decimal,
+ * NaN and the infinities are text, a map is a list of pairs, and a struct omits its nulls.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -1,4 +1,7 @@
-/** The checks with Kafka's tools that need one broker's files or processes, and so are no part of the comparison (actions.ts). */
+/**
+ * The checks with Kafka's tools that need one broker's files or processes, and so are no part of the comparison
+ * (actions.ts).
+ */
 import assert from 'node:assert/strict'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { COMPACTED_LOG_CHECKS } from './compacted-log-checks.ts'

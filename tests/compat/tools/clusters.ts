@@ -1,6 +1,6 @@
 /**
- * The two clusters of the comparison, with the same settings: three brokers with two log directories each, and an authorizer. The tools use a
- * listener with TLS and SCRAM. The brokers and the fixtures use a plaintext one.
+ * The two clusters of the comparison, with the same settings: three brokers with two log directories each, and an
+ * authorizer. The tools use a listener with TLS and SCRAM. The brokers and the fixtures use a plaintext one.
  */
 import { BrokerProcess } from '../../support/broker-process.ts'
 import type { CertificateAuthority } from '../../support/certificates.ts'

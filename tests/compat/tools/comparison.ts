@@ -4,8 +4,8 @@
 export interface Difference {
   readonly reason: string
   /**
-   * The text that differs, which is removed from both outputs. Omit it if whole commands differ; the action then states what each cluster
-   * prints (`Side.differently`).
+   * The text that differs, which is removed from both outputs. Omit it if whole commands differ; the action then states
+   * what each cluster prints (`Side.differently`).
    */
   readonly text?: RegExp
 }
@@ -13,7 +13,10 @@ export interface Difference {
 export interface Printed {
   readonly command: string
   readonly code: number | null
-  /** The output, without what differs between two runs on one cluster. Null if the command is known to differ as a whole. */
+  /**
+   * The output, without what differs between two runs on one cluster. Null if the command is known to differ as a
+   * whole.
+   */
   readonly comparable: string | null
 }
 
@@ -33,7 +36,9 @@ export function normalized(output: string): string {
   return VARYING.reduce((text, [pattern, replacement]) => text.replaceAll(pattern, replacement), output)
 }
 
-/** Returns each difference that is not listed, and each listed one that does not occur. The order of lines is ignored. */
+/**
+ * Returns each difference that is not listed, and each listed one that does not occur. The order of lines is ignored.
+ */
 export function problemsOf(
   { kafka, ottla }: { readonly kafka: readonly Printed[]; readonly ottla: readonly Printed[] },
   listed: readonly Difference[],

@@ -20,7 +20,10 @@ export const DIRECTORY_MOVE_CHECKS: readonly ToolCheck[] = [
   { name: 'kafka-reassign-partitions: log directories', run: moveBetweenDirectories },
 ]
 
-/** Moves a replica to another log directory while a producer writes to it, and kills the broker during and after the move. */
+/**
+ * Moves a replica to another log directory while a producer writes to it, and kills the broker during and after the
+ * move.
+ */
 async function moveBetweenDirectories(shared: ToolSession): Promise<void> {
   const [from, to] = [shared.directory.of('disk-1'), shared.directory.of('disk-2')]
   const listen = await reserveAddress()

@@ -71,8 +71,8 @@ export class IdempotentProducer {
 }
 
 /**
- * Skips the producer ids that a log copied from another cluster already contains. Each cluster assigns ids from 0, so a new producer could
- * otherwise be mistaken for an old producer, and its batches would be out of sequence.
+ * Skips the producer ids that a log copied from another cluster already contains. Each cluster assigns ids from 0, so a
+ * new producer could otherwise be mistaken for an old producer, and its batches would be out of sequence.
  */
 export async function passForeignIds(connection: BrokerConnection, count: number): Promise<void> {
   for (let passed = 0; passed < count; passed++) await newProducerId(connection)

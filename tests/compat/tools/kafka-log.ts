@@ -1,6 +1,6 @@
 /**
- * Makes Apache Kafka write a log file. The Maven jars have a logging facade without a backend, so a backend is fetched, prepended to the
- * class path, and configured to write to a file. Also extracts warnings and errors from that log.
+ * Makes Apache Kafka write a log file. The Maven jars have a logging facade without a backend, so a backend is fetched,
+ * prepended to the class path, and configured to write to a file. Also extracts warnings and errors from that log.
  */
 import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * Old records are deleted by time-based retention, by size-based retention and by topic deletion. Kafka's tools change the settings and
- * show the result.
+ * Old records are deleted by time-based retention, by size-based retention and by topic deletion. Kafka's tools change
+ * the settings and show the result.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -20,7 +20,10 @@ const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', '
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
 /** The timeout for a deleted topic's files to be removed, which happens asynchronously. */
 const GONE_MS_MAX = 10_000
-/** Starting a tool takes longer than the broker's retention check interval, so retries are needed only on a busy machine. */
+/**
+ * Starting a tool takes longer than the broker's retention check interval, so retries are needed only on a busy
+ * machine.
+ */
 const TRIES_MAX = 10
 
 export const RETENTION_CHECKS: readonly ToolCheck[] = [{ name: 'kafka-configs: what retention keeps', run: retention }]

@@ -1,7 +1,7 @@
 /**
- * `npm run interop -- tools [NAME…] [--transcript FILE]` runs each action of Kafka's tools on three brokers of Apache Kafka and of Ottla, and
- * fails on a difference that the action does not list. It then checks Ottla's files with those tools. Only parts whose names contain a NAME
- * run. See tests/README.md for the requirements.
+ * `npm run interop -- tools [NAME…] [--transcript FILE]` runs each action of Kafka's tools on three brokers of Apache
+ * Kafka and of Ottla, and fails on a difference that the action does not list. It then checks Ottla's files with those
+ * tools. Only parts whose names contain a NAME run. See tests/README.md for the requirements.
  */
 import { parseArgs } from 'node:util'
 import { KAFKA_VERSION } from '../../support/apache-kafka.ts'

@@ -1,7 +1,7 @@
 /**
  * Ottla and Apache Kafka share a log. Kafka serves the files that Ottla wrote, and appends to them. Then Ottla serves
- * them again. The check compares the fetched batches byte for byte. It also checks that each broker accepts further writes from an
- * idempotent producer that started on the other broker.
+ * them again. The check compares the fetched batches byte for byte. It also checks that each broker accepts further
+ * writes from an idempotent producer that started on the other broker.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'

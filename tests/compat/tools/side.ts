@@ -1,4 +1,7 @@
-/** One cluster in the comparison. Runs an action's commands against it, checks what each must print, and records the output. */
+/**
+ * One cluster in the comparison. Runs an action's commands against it, checks what each must print, and records the
+ * output.
+ */
 import assert from 'node:assert/strict'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -102,12 +105,16 @@ export class Side implements AsyncDisposable {
     return this.#expect(command, { ...options, shown, fails: true })
   }
 
-  /** Like `run`, for a command that only reads. It is repeated until the broker that it asks knows of the last change. */
+  /**
+   * Like `run`, for a command that only reads. It is repeated until the broker that it asks knows of the last change.
+   */
   until(command: string, shown: Shown, options: CommandOptions = {}): Promise<string> {
     return this.#expect(command, { ...options, shown, retries: true })
   }
 
-  /** Runs a command whose outcome is known to differ. Its exit code is the last line of its output, as `(exit code 1)`. */
+  /**
+   * Runs a command whose outcome is known to differ. Its exit code is the last line of its output, as `(exit code 1)`.
+   */
   differently(command: string, shown: Record<Cluster['name'], Shown>, options: CommandOptions = {}): Promise<string> {
     return this.#expect(command, { ...options, shown: shown[this.name], fails: null })
   }
@@ -150,7 +157,10 @@ export class Side implements AsyncDisposable {
     ]
   }
 
-  /** `replicas` has the form of `--replica-assignment`. Each partition gets the values, with the timestamps 1,000, 2,000, … after `epochMs`. */
+  /**
+   * `replicas` has the form of `--replica-assignment`. Each partition gets the values, with the timestamps 1,000,
+   * 2,000, … after `epochMs`.
+   */
   async topic(
     name: string,
     {

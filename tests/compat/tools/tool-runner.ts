@@ -1,4 +1,7 @@
-/** Runs Kafka's tools. Most share one JVM (ToolHost.java), because starting one costs ten times as much as a typical run. */
+/**
+ * Runs Kafka's tools. Most share one JVM (ToolHost.java), because starting one costs ten times as much as a typical
+ * run.
+ */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { delimiter, join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * The Kafka Connect test: a worker with `exactly.once.source.support=enabled` writes the lines of a file to a topic, and is killed and
- * restarted meanwhile.
+ * The Kafka Connect test: a worker with `exactly.once.source.support=enabled` writes the lines of a file to a topic,
+ * and is killed and restarted meanwhile.
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, writeFileSync } from 'node:fs'

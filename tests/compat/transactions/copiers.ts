@@ -1,4 +1,7 @@
-/** Starts, kills and replaces the applications that copy a topic in transactions, with one process per application at a time. */
+/**
+ * Starts, kills and replaces the applications that copy a topic in transactions, with one process per application at a
+ * time.
+ */
 import { join } from 'node:path'
 import { kafkaJars } from '../../support/apache-kafka.ts'
 import { Child } from '../../support/child.ts'
@@ -10,7 +13,10 @@ const SOURCES = join(REPOSITORY, 'tests/compat/transactions')
 
 export interface CopierProgram {
   readonly name: string
-  /** The command-line arguments that precede and follow the standard arguments: bootstrap, source, target and the copier's name. */
+  /**
+   * The command-line arguments that precede and follow the standard arguments: bootstrap, source, target and the
+   * copier's name.
+   */
   readonly ready: () => Promise<{ readonly before: Command; readonly after?: readonly string[] }>
 }
 
@@ -57,8 +63,8 @@ export class Copier implements AsyncDisposable {
   }
 
   /**
-   * Kills the process, which is restarted immediately. Returns false if the newest process was already killed and has not exited
-   * yet.
+   * Kills the process, which is restarted immediately. Returns false if the newest process was already killed and has
+   * not exited yet.
    */
   kill(): boolean {
     const newest = this.#children.at(-1)!

@@ -1,6 +1,6 @@
 /**
- * Copies one topic to another in transactions until it is killed. Arguments: bootstrap, source, target, and the name used as group id and
- * transactional id. Prints a line for each error, and exits if its producer fails fatally.
+ * Copies one topic to another in transactions until it is killed. Arguments: bootstrap, source, target, and the name
+ * used as group id and transactional id. Prints a line for each error, and exits if its producer fails fatally.
  */
 import { endProcess } from '@ottla/base/process'
 import { openClient } from '@ottla/client'

@@ -1,7 +1,8 @@
 /**
- * Runs rounds of transactional copying while processes are killed. In each round, records are written to a topic that an application
- * copies, and one or two of the following are killed at random times: the application, a partition leader, the group coordinator, or the
- * transaction coordinator. The committed output must then equal the input, in order.
+ * Runs rounds of transactional copying while processes are killed. In each round, records are written to a topic that
+ * an application copies, and one or two of the following are killed at random times: the application, a partition
+ * leader, the group coordinator, or the transaction coordinator. The committed output must then equal the input, in
+ * order.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -80,8 +81,8 @@ interface Fixture {
 }
 
 /**
- * The first program copies the source, and each later program copies the previous program's output. Throws if a round produces wrong
- * output; the error names the file with the logs of all processes.
+ * The first program copies the source, and each later program copies the previous program's output. Throws if a round
+ * produces wrong output; the error names the file with the logs of all processes.
  */
 export async function copyUnderKills(
   programs: readonly CopierProgram[],
@@ -201,8 +202,9 @@ interface TransactionTimes {
 }
 
 /**
- * Reads the start, end and outcome of transactions from the coordinator's log. The log has a record of each transaction's commit or abort
- * decision, but may lack records of its start and completion. Returns the ended transactions of one transactional id, in order.
+ * Reads the start, end and outcome of transactions from the coordinator's log. The log has a record of each
+ * transaction's commit or abort decision, but may lack records of its start and completion. Returns the ended
+ * transactions of one transactional id, in order.
  */
 async function transactionTimes(client: Client, transactionalId: string): Promise<TransactionTimes[]> {
   const ended: TransactionTimes[] = []

@@ -1,8 +1,8 @@
 /**
- * Copies records in transactions while processes are killed: `npm run interop -- transactions-kills [--rounds N | --minutes N]
- * [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]`. killed-copying.ts defines a round. With `--together` the second
- * client copies the first client's output, and so on; otherwise the clients run one at a time. Exit code 1 if a round produces incorrect
- * output.
+ * Copies records in transactions while processes are killed: `npm run interop -- transactions-kills [--rounds
+ * N | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose]
+ * [CLIENT…]`. killed-copying.ts defines a round. With `--together` the second client copies the first client's output,
+ * and so on; otherwise the clients run one at a time. Exit code 1 if a round produces incorrect output.
  */
 import { parseArgs } from 'node:util'
 import { chosenParts } from '../../support/run-parts.ts'

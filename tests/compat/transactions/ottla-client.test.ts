@@ -1,6 +1,6 @@
 /**
- * Ottla's client copies records in transactions, with both versions of the protocol. If OTTLA_KAFKA_JARS names the directory of
- * Kafka's jars, the tests also run against Apache Kafka, which takes a minute.
+ * Ottla's client copies records in transactions, with both versions of the protocol. If OTTLA_KAFKA_JARS names the
+ * directory of Kafka's jars, the tests also run against Apache Kafka, which takes a minute.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -42,7 +42,10 @@ const CLUSTERS = {
 } as const
 const started = new Map<string, Promise<{ readonly bootstrap: string }>>()
 
-/** Waits for the transaction markers, which are written after the commit is acknowledged and make the records visible to consumers. */
+/**
+ * Waits for the transaction markers, which are written after the commit is acknowledged and make the records visible to
+ * consumers.
+ */
 async function untilMarked(client: Client, topic: string): Promise<void> {
   const queries = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, at: 'end' }) as const)
   const isMarked = async (): Promise<boolean> => {

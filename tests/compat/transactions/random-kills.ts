@@ -8,11 +8,13 @@ import type { Copier } from './copiers.ts'
 
 /** Kills occur within this time from the start of a round. */
 const KILLS_WITHIN_MS = 700
-/** The outage lasts longer than the delivery timeout of the applications' producers (`DELIVERY_MS` in their programs). */
+/**
+ * The outage lasts longer than the delivery timeout of the applications' producers (`DELIVERY_MS` in their programs).
+ */
 const OUTAGE_MS = 9_000
 /**
- * For the victim `newer application`, nothing is killed: a second process takes over from the first. In an outage, all brokers but one are
- * paused, and no transaction can commit.
+ * For the victim `newer application`, nothing is killed: a second process takes over from the first. In an outage, all
+ * brokers but one are paused, and no transaction can commit.
  */
 export const VICTIMS = ['application', 'newer application', 'leader', 'group', 'transaction', 'outage'] as const
 export type Victim = (typeof VICTIMS)[number]

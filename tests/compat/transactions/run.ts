@@ -1,6 +1,6 @@
 /**
- * Tests the transactions of third-party clients: `npm run interop -- transactions [NAME…] [--transcript FILE]`. A NAME selects the parts
- * whose names contain it. See tests/README.md for their requirements.
+ * Tests the transactions of third-party clients: `npm run interop -- transactions [NAME…] [--transcript FILE]`. A NAME
+ * selects the parts whose names contain it. See tests/README.md for their requirements.
  */
 import { parseArgs } from 'node:util'
 import { ApacheKafka, KAFKA_VERSION } from '../../support/apache-kafka.ts'

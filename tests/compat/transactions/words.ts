@@ -1,6 +1,6 @@
 /**
- * The Kafka Streams test: application instances count words and join lines with names under `exactly_once_v2`, while lines are produced.
- * One instance is killed and restarted. Another instance joins later, and then stops.
+ * The Kafka Streams test: application instances count words and join lines with names under `exactly_once_v2`, while
+ * lines are produced. One instance is killed and restarted. Another instance joins later, and then stops.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'

@@ -1,4 +1,7 @@
-/** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
+/**
+ * Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it
+ * rejects.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { hash } from 'node:crypto'
@@ -207,7 +210,8 @@ test('retrying bucket attach restores the start offset of an empty partition, an
   writeFileSync(`${folder}/manifest.ndjson`, `${JSON.stringify({ ...manifest, startOffset: 9 })}\n`)
   assert.match(await ottla(attach, { code: 1 }), /without offsets 4 to 8 of partition 0/)
 
-  // Simulate a topic that was deleted before the controller wrote its descriptor, and whose objects have not been swept yet.
+  // Simulate a topic that was deleted before the controller wrote its descriptor, and whose objects have not been swept
+  // yet.
   const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]
   const content = readFileSync(origin)
   await deleteTopics(client, ['empty'])

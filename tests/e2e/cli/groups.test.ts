@@ -23,7 +23,8 @@ import { waitUntil } from '../../support/wait-until.ts'
 
 const PARTITIONS = 3
 /**
- * Shortens the defaults, with which a new group waits three seconds for more members, and members detect changes after five seconds.
+ * Shortens the defaults, with which a new group waits three seconds for more members, and members detect changes after
+ * five seconds.
  */
 const SETTINGS = {
   'group.initial.rebalance.delay.ms': '0',
@@ -53,7 +54,10 @@ async function fixture() {
   return { client, bootstrap, produce, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
 }
 
-/** A member that collects the records that it consumes. `nextAssignment` resolves when the member is assigned partitions. */
+/**
+ * A member that collects the records that it consumes. `nextAssignment` resolves when the member is assigned
+ * partitions.
+ */
 async function member(client: Client, options: Partial<GroupConsumerOptions>, seen: string[]) {
   let assigned = deferred<void>()
   const consumer = await GroupConsumer.join(client, {
@@ -182,7 +186,9 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-/** Runs a command in this process against the broker. `interrupt` simulates Ctrl-C. After `fillDisk` every write fails. */
+/**
+ * Runs a command in this process against the broker. `interrupt` simulates Ctrl-C. After `fillDisk` every write fails.
+ */
 function command(bootstrap: string, args: readonly string[], files: Readonly<Record<string, string>> = {}) {
   const out: string[] = []
   const err: string[] = []

@@ -1,7 +1,7 @@
 /**
- * Compares the answers of `ottla sql` with DuckDB's for random records and queries. For JSON, DuckDB reads the same lines as a file. For
- * Avro and Protobuf, other libraries encode the records, and DuckDB gets the same values as typed literals. `SQL_RUNS` sets the number of
- * topics of each kind, and `SQL_SEED` the seed.
+ * Compares the answers of `ottla sql` with DuckDB's for random records and queries. For JSON, DuckDB reads the same
+ * lines as a file. For Avro and Protobuf, other libraries encode the records, and DuckDB gets the same values as typed
+ * literals. `SQL_RUNS` sets the number of topics of each kind, and `SQL_SEED` the seed.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -158,7 +158,8 @@ test('a query on messy JSON gives the answer of DuckDB on the same lines, or fai
       const [own, reference] = await answersOf(query, topic)
       if (reference instanceof Error) counts.failedInDuckDb++
       else if (own instanceof Error) {
-        // A column of only NULLs is VARCHAR, and the arithmetic of BIGINT and DECIMAL overflows earlier than that of DuckDB's types.
+        // A column of only NULLs is VARCHAR, and the arithmetic of BIGINT and DECIMAL overflows earlier than that of
+        // DuckDB's types.
         assert.match(own.message, /^(Binder|Out of Range) Error/, query)
         counts.failed++
       } else {
@@ -253,7 +254,10 @@ for (const [index, texts] of TIME_TEXTS.entries()) {
 
 const ZONES = ['UTC', 'Asia/Tokyo', 'America/St_Johns', 'Pacific/Kiritimati']
 const TIME_TYPE = /^(TIMESTAMP(TZ)?|DATE)$/
-/** Each query has these expressions for each column `X` whose type matches. Only those for times depend on the time zone. */
+/**
+ * Each query has these expressions for each column `X` whose type matches. Only those for times depend on the time
+ * zone.
+ */
 const TYPED_QUERIES = [
   { types: /./, cells: ['X', 'typeof(X)'], zones: ['UTC'] },
   { types: /./, cells: ['min(X)', 'max(X)'], zones: ['UTC'] },

@@ -1,4 +1,7 @@
-/** Compares narrowed scans with full scans, for random queries on a topic whose records have different fields in different orders. */
+/**
+ * Compares narrowed scans with full scans, for random queries on a topic whose records have different fields in
+ * different orders.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
@@ -56,8 +59,8 @@ async function openSession(scan: 'full' | 'default' | 'partial'): Promise<SqlSes
 }
 
 /**
- * The columns and the sorted rows, or the kind of error. `named` has the rows without NULLs and without the order of their columns, because
- * in a partial scan `*` lacks the columns that are NULL in every fetched record.
+ * The columns and the sorted rows, or the kind of error. `named` has the rows without NULLs and without the order of
+ * their columns, because in a partial scan `*` lacks the columns that are NULL in every fetched record.
  */
 async function outcomeOf(session: SqlSession, script: readonly string[]): Promise<{ exact: unknown; named: unknown }> {
   try {

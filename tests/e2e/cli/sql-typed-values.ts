@@ -1,4 +1,6 @@
-/** Random values of every Avro and Protobuf type: each as the input of another library's encoder, and as a SQL literal. */
+/**
+ * Random values of every Avro and Protobuf type: each as the input of another library's encoder, and as a SQL literal.
+ */
 import avro from 'avsc'
 import fc from 'fast-check'
 import protobuf from 'protobufjs'
@@ -55,7 +57,10 @@ function decimal(digits: bigint): Samples {
 
 const MIDNIGHT_SECONDS = BigInt(Date.UTC(2026, 4, 2) / 1000)
 
-/** A time with `digits` fractional digits: near a midnight, or up to `secondsMax` from the epoch. `make` gets microseconds. */
+/**
+ * A time with `digits` fractional digits: near a midnight, or up to `secondsMax` from the epoch. `make` gets
+ * microseconds.
+ */
 function timestamp(digits: bigint, make: string, secondsMax = 9_000_000_000n): Samples {
   const seconds = fc.oneof(
     fc.bigInt(MIDNIGHT_SECONDS - 50_000n, MIDNIGHT_SECONDS + 50_000n),

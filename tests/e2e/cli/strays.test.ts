@@ -1,4 +1,7 @@
-/** An operator finds and removes the strays that an earlier release has left. The simulator's `strays` covers those that remove themselves. */
+/**
+ * An operator finds and removes the strays that an earlier release has left. The simulator's `strays` covers those that
+ * remove themselves.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'

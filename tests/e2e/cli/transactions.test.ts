@@ -93,7 +93,10 @@ async function untilEnd(topic: string, offset: number): Promise<void> {
   await waitUntil(`offset ${offset} of ${topic}`, async () => (await listOffsets(client, [query]))[0]!.offset >= offset)
 }
 
-/** Writes committed, aborted and plain records, with gaps between them. Returns the values of the committed and plain records. */
+/**
+ * Writes committed, aborted and plain records, with gaps between them. Returns the values of the committed and plain
+ * records.
+ */
 async function mixedRecords(topic: string): Promise<string[]> {
   await createTopic(topic)
   await using producer = new Producer(client, { transactionalId: topic })

@@ -31,7 +31,8 @@ async function join(command: Extract<Command, { do: 'join' }>): Promise<void> {
   consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
     if (restart) return
     printReport({ member, failed: error.stack ?? error.message })
-    // kafkajs stops permanently if its connection breaks during FindCoordinator (kafkajs issue 1630), so an application must restart it.
+    // kafkajs stops permanently if its connection breaks during FindCoordinator (kafkajs issue 1630), so an application
+    // must restart it.
     if (error.name === 'KafkaJSGroupCoordinatorNotFound') void consume(consumer, member)
   })
   await consumer.connect()

@@ -1,14 +1,15 @@
 /**
  * Runs kcat group members, one kcat process per member. Argument: bootstrap. tests/compat/groups/member-process.ts
- * describes commands and output. To change its subscription, a member leaves and joins again. Record values must not require JSON escaping.
+ * describes commands and output. To change its subscription, a member leaves and joins again. Record values must not
+ * require JSON escaping.
  */
 import { Child } from '../child.ts'
 import { commandsOfInput, type JoinCommand, printReport } from './member-commands.ts'
 
 const [bootstrap = ''] = process.argv.slice(2)
 /**
- * If this process is killed, the kcat processes exit too. They write directly to this process's output, line by line, so that no record
- * that they have printed and committed is lost.
+ * If this process is killed, the kcat processes exit too. They write directly to this process's output, line by line,
+ * so that no record that they have printed and committed is lost.
  */
 const KCAT = ['--pdeathsig', 'KILL', 'stdbuf', '--output=L', 'kcat']
 

@@ -1,7 +1,7 @@
 /**
  * Runs any number of @platformatic/kafka group members in one process. Arguments: bootstrap, protocol (classic, or
- * consumer for KIP-848), and `fresh-metadata` if members must refresh metadata at the interval that the command specifies.
- * tests/compat/groups/member-process.ts describes commands and output.
+ * consumer for KIP-848), and `fresh-metadata` if members must refresh metadata at the interval that the command
+ * specifies. tests/compat/groups/member-process.ts describes commands and output.
  */
 import { Consumer, cooperativeStickyAssigner, roundRobinAssigner } from '@platformatic/kafka'
 import { type Command, commandsOfInput, type JoinCommand, printReport } from './member-commands.ts'
@@ -10,8 +10,9 @@ const [bootstrap = '', protocol = '', metadata = ''] = process.argv.slice(2)
 const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooperativeStickyAssigner } as const
 
 /**
- * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, the stream reads that partition from
- * the beginning and ignores the committed offset. As a workaround, the client fetches metadata only once.
+ * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, the stream reads
+ * that partition from the beginning and ignores the committed offset. As a workaround, the client fetches metadata only
+ * once.
  */
 const FIXED_METADATA_MS = 300_000
 const hasFixedMetadata = metadata !== 'fresh-metadata'
@@ -88,8 +89,9 @@ async function consume(name: string, { consumer, streams }: Member, topics: read
 }
 
 /**
- * `close` unsubscribes from a stream's topics before it waits for the stream's last commit. A heartbeat during that wait would have no
- * topics, and cause a rebalance of its own. An extra reference keeps the subscription until the member has left.
+ * `close` unsubscribes from a stream's topics before it waits for the stream's last commit. A heartbeat during that
+ * wait would have no topics, and cause a rebalance of its own. An extra reference keeps the subscription until the
+ * member has left.
  */
 async function leave(name: string, { consumer }: Member): Promise<void> {
   consumer.topics.trackAll(...consumer.topics.current)

@@ -1,5 +1,6 @@
 /**
- * Arguments: bootstrap, topic, codec, file. Sends the lines of the file with kafkajs and acks=all, one request at a time.
+ * Arguments: bootstrap, topic, codec, file. Sends the lines of the file with kafkajs and acks=all, one request at a
+ * time.
  */
 import kafkajs from 'kafkajs'
 import { registerCodecs } from './kafkajs-codecs.ts'

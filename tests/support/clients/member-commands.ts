@@ -1,7 +1,10 @@
 /** The line protocol between a test and its group member processes: see tests/compat/groups/member-process.ts. */
 import { createInterface } from 'node:readline'
 
-/** A group member's timeouts and intervals. With KIP-848, the broker sets the session timeout and the heartbeat interval. */
+/**
+ * A group member's timeouts and intervals. With KIP-848, the broker sets the session timeout and the heartbeat
+ * interval.
+ */
 export interface MemberTimes {
   readonly sessionTimeoutMs: number
   readonly heartbeatMs: number

@@ -1,5 +1,6 @@
 /**
- * Arguments: bootstrap, topic, codec, file. Sends the lines of the file with @platformatic/kafka and acks=all, one request at a time.
+ * Arguments: bootstrap, topic, codec, file. Sends the lines of the file with @platformatic/kafka and acks=all, one
+ * request at a time.
  */
 import { ProduceAcks, Producer } from '@platformatic/kafka'
 import { groupsOfLines } from './lines-of-file.ts'

@@ -1,4 +1,7 @@
-/** The plans of the continuous balancer, one for each of its aims after healing. They are pure functions on the steps of the planner. */
+/**
+ * The plans of the continuous balancer, one for each of its aims after healing. They are pure functions on the steps of
+ * the planner.
+ */
 import { bytesText } from '@ottla/base'
 import type { LogDirectory } from '@ottla/client/admin'
 import { type ClusterState, keyOf } from '../cluster-state.ts'
@@ -13,9 +16,15 @@ import type { ReasonedMove } from './status.ts'
 
 /** Bytes are evened out if a broker is further from the mean than this. The planner then aims for half that share. */
 const UNEVEN_SHARE = 0.1
-/** Smaller differences come and go with a few records, so they count only when a broker has joined or the balancer has started. */
+/**
+ * Smaller differences come and go with a few records, so they count only when a broker has joined or the balancer has
+ * started.
+ */
 const UNEVEN_BYTES_MIN = 2 ** 20
-/** Only the replicas of a failed broker may fill a disk beyond this share, or beyond the cluster's mean if that is higher. */
+/**
+ * Only the replicas of a failed broker may fill a disk beyond this share, or beyond the cluster's mean if that is
+ * higher.
+ */
 const DISK_CEILING = 0.8
 /** A disk is relieved if it is this far above the ceiling. The distance keeps replicas from moving back and forth. */
 const DISK_MARGIN = 0.05
@@ -56,8 +65,9 @@ export function belowCeiling(state: ClusterState, directories: readonly LogDirec
 }
 
 /**
- * Moves replicas out of the directories that are filling up, largest first, until they are back at the ceiling. A replica may have left the
- * ISR for lack of space, and still moves. The other replicas must be in sync, or the move would not end.
+ * Moves replicas out of the directories that are filling up, largest first, until they are back at the ceiling. A
+ * replica may have left the ISR for lack of space, and still moves. The other replicas must be in sync, or the move
+ * would not end.
  */
 export function relieve(state: ClusterState, directories: readonly LogDirectory[], ceiling: number): Repair {
   const full = directories.filter((one) => hasSize(one) && usedShare(one) > ceiling + DISK_MARGIN)

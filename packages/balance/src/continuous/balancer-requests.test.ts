@@ -28,8 +28,8 @@ const moveOf = (partition: number, to = [2]) => ({
 })
 
 /**
- * Takes one step with this decision. The broker rejects whatever concerns the partition REJECTED. Partition 9, and those that are to be
- * cancelled, are moving to broker 1.
+ * Takes one step with this decision. The broker rejects whatever concerns the partition REJECTED. Partition 9, and
+ * those that are to be cancelled, are moving to broker 1.
  */
 async function stepWith(decision: Partial<Decision>, settings = SETTINGS) {
   const { time, broker, open } = await fakeCluster()

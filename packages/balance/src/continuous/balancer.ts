@@ -1,7 +1,7 @@
 /**
- * One step of the continuous balancer: reads the cluster, lets the policy decide, and sends the requests. Its caller repeats the step: the
- * controller's `ottla start`, or `ottla cluster balance --continuous`. Nothing is retried within a step, because the next one starts from
- * what the cluster shows then.
+ * One step of the continuous balancer: reads the cluster, lets the policy decide, and sends the requests. Its caller
+ * repeats the step: the controller's `ottla start`, or `ottla cluster balance --continuous`. Nothing is retried within
+ * a step, because the next one starts from what the cluster shows then.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -24,7 +24,10 @@ const IDLE_PAUSE_MS = 5_000
 /** In a large cluster, the pause is this many times as long as reading it took, up to PAUSE_MS_MAX. */
 const PAUSE_PER_READ = 4
 const PAUSE_MS_MAX = 30_000
-/** How long a step waits for one broker. A longer wait for a broker that has died would leave the previous status in place. */
+/**
+ * How long a step waits for one broker. A longer wait for a broker that has died would leave the previous status in
+ * place.
+ */
 const RESPONSE_MS_MAX = 10_000
 /** Nothing is started or cancelled on older observations, as after a suspension of the process. */
 const OBSERVATION_AGE_MS_MAX = 60_000
@@ -133,7 +136,10 @@ export class Balancer {
     }
   }
 
-  /** Reading takes several requests, and one may wait for a broker that has failed since the first. So the brokers are listed again. */
+  /**
+   * Reading takes several requests, and one may wait for a broker that has failed since the first. So the brokers are
+   * listed again.
+   */
   async #observe(signal: AbortSignal): Promise<Observation> {
     const client = this.#client
     const options = { signal, timeoutMs: RESPONSE_MS_MAX }
@@ -150,7 +156,10 @@ export class Balancer {
     return { nowMs, snapshot, traffic, isOwn: (move) => this.#throttle.owns(move) }
   }
 
-  /** Kafka's protocol has no conditional reassignment, so this leaves out the partitions that an operator has just reassigned. */
+  /**
+   * Kafka's protocol has no conditional reassignment, so this leaves out the partitions that an operator has just
+   * reassigned.
+   */
   async #confirmed(
     { start, cancel }: Requests,
     { signal, beginMs }: { signal: AbortSignal; beginMs: number },

@@ -5,7 +5,10 @@ import { NO_CAPACITY } from '../snapshot.ts'
 import { alterBroker } from '../throttle.ts'
 import { hasBalancer } from './status.ts'
 
-/** Cordons those of the brokers that are running, if the cluster's balancer is on. Returns the ids of the newly cordoned ones. */
+/**
+ * Cordons those of the brokers that are running, if the cluster's balancer is on. Returns the ids of the newly cordoned
+ * ones.
+ */
 export async function cordonDrained(
   client: Client,
   { brokers }: ClusterState,

@@ -1,4 +1,7 @@
-/** The balancer replaces a lost replica, and so deletes it. A replica is lost only if every observation for the failure time found it offline. */
+/**
+ * The balancer replaces a lost replica, and so deletes it. A replica is lost only if every observation for the failure
+ * time found it offline.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

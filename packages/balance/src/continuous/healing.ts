@@ -27,8 +27,8 @@ export function heal(state: ClusterState, isLost: IsLost): Repair {
 }
 
 /**
- * Gives moves a target without the lost replicas, so that they can end with what they have copied. An in-sync replica that was to leave
- * stays instead, which copies nothing. Omits the moves for which no broker is available.
+ * Gives moves a target without the lost replicas, so that they can end with what they have copied. An in-sync replica
+ * that was to leave stays instead, which copies nothing. Omits the moves for which no broker is available.
  */
 export function redirect(state: ClusterState, moves: readonly RunningMove[], isLost: IsLost): ReasonedMove[] {
   if (moves.length === 0) return []
@@ -56,7 +56,10 @@ export function redirect(state: ClusterState, moves: readonly RunningMove[], isL
   })
 }
 
-/** Returns the new replicas of the partitions whose move could end, by their keys. The largest partitions get the space first. */
+/**
+ * Returns the new replicas of the partitions whose move could end, by their keys. The largest partitions get the space
+ * first.
+ */
 function replacements(state: ClusterState, isLost: IsLost): Map<string, readonly number[]> {
   const placement = new Placement(state)
   const targets = new Map<string, readonly number[]>()

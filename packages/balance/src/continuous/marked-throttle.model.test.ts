@@ -1,6 +1,6 @@
 /**
- * The balancer throttles the moves of two topics on two brokers, among the operator's own settings. It restarts, and topics reject its
- * changes. The two known issues are left out: marked-throttle.test.ts reproduces them.
+ * The balancer throttles the moves of two topics on two brokers, among the operator's own settings. It restarts, and
+ * topics reject its changes. The two known issues are left out: marked-throttle.test.ts reproduces them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -58,7 +58,8 @@ test('every run owns and throttles the moves of the balancer, and in the end onl
             const earlier = moving
             moving = walk.some(moving)
             await balance()
-            // This could also be the throttle of a second balancer that is about to start its move, so it stays for one step.
+            // This could also be the throttle of a second balancer that is about to start its move, so it stays for one
+            // step.
             assertThrottled(earlier)
           },
         ],

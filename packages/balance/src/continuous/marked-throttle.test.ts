@@ -52,7 +52,10 @@ async function readInto(throttle: MarkedThrottle, { isRunning }: { readonly isRu
   await throttle.read({ state, running, directories: [] } satisfies Snapshot, {})
 }
 
-/** In each step, the partition is moved by the balancer at 5,000 bytes per second, by one that is off, by another client, or not at all. */
+/**
+ * In each step, the partition is moved by the balancer at 5,000 bytes per second, by one that is off, by another
+ * client, or not at all.
+ */
 type Step = 'own' | 'off' | 'other' | 'none'
 
 const CASES: readonly (readonly [rule: string, before: Settings, steps: readonly Step[], after: Settings])[] = [

@@ -1,10 +1,15 @@
 /**
- * The continuous balancer's throttle. It carries marks, so that a later run can distinguish its own moves and settings from an operator's:
+ * The continuous balancer's throttle. It carries marks, so that a later run can distinguish its own moves and settings
+ * from an operator's:
  *
- * - Each of its partitions has the entry `PARTITION:2147483647` in the lists of throttled replicas. No broker has that id.
- * - An entry `PARTITION:B` that the operator had set before gets the companion `PARTITION:2147483646-B`, and stays when the move has ended.
- * - A topic with `*` in both lists accepts no mark. Only the run that has started its moves knows them, and any run keeps the rates for them.
- * - Its rates end in the digits 777, and are set for single brokers. Any other rate is the operator's, and stays in force.
+ * - Each of its partitions has the entry `PARTITION:2147483647` in the lists of throttled replicas. No broker has that
+ *   id.
+ * - An entry `PARTITION:B` that the operator had set before gets the companion `PARTITION:2147483646-B`, and stays when
+ *   the move has ended.
+ * - A topic with `*` in both lists accepts no mark. Only the run that has started its moves knows them, and any run
+ *   keeps the rates for them.
+ * - Its rates end in the digits 777, and are set for single brokers. Any other rate is the operator's, and stays in
+ *   force.
  *
  * As in throttle.ts, the rates are set first and removed last.
  */
@@ -17,9 +22,15 @@ import { alterTopicConfigs, type OnTopicError } from '../topic-configs.ts'
 import { isMarkedRate, markedRate } from './rate-mark.ts'
 
 const MARK_BROKER = 2 ** 31 - 1
-/** A rate is changed only if it is off by more than this share, because each change is written to the metadata and the audit trail. */
+/**
+ * A rate is changed only if it is off by more than this share, because each change is written to the metadata and the
+ * audit trail.
+ */
 const RATE_TOLERANCE = 0.2
-/** A copy gets this multiple of its partition's traffic on top of the throttle, so that it catches up even if the traffic rises. */
+/**
+ * A copy gets this multiple of its partition's traffic on top of the throttle, so that it catches up even if the
+ * traffic rises.
+ */
 const TRAFFIC_HEADROOM = 2
 
 export interface WantedThrottle {
@@ -40,8 +51,9 @@ export class MarkedThrottle {
   /** The new replicas of the copies that this run has last throttled. */
   #throttled = new Map<string, readonly number[]>()
   /**
-   * The marked partitions that had no move in the previous step, and whether the rates had no use. Something is removed only if it is unused
-   * twice in a row, because a second balancer may be between setting its throttle and starting its move.
+   * The marked partitions that had no move in the previous step, and whether the rates had no use. Something is removed
+   * only if it is unused twice in a row, because a second balancer may be between setting its throttle and starting its
+   * move.
    */
   #unused: ReadonlySet<string> = new Set()
   #wereRatesUnused = false
@@ -80,8 +92,8 @@ export class MarkedThrottle {
   }
 
   /**
-   * Throttles these copies, and removes the rest of the balancer's throttle. Must be called before new moves start. Returns the errors of
-   * the topics whose lists could not be changed.
+   * Throttles these copies, and removes the rest of the balancer's throttle. Must be called before new moves start.
+   * Returns the errors of the topics whose lists could not be changed.
    */
   async apply({ copies, rateOf }: WantedThrottle): Promise<ReadonlyMap<string, Error>> {
     const errors = new Map<string, Error>()
@@ -158,8 +170,8 @@ export class MarkedThrottle {
 }
 
 /**
- * Returns the bandwidth that a broker needs to keep these copies from falling behind their partitions' own traffic. Apache Kafka also
- * charges what a throttled leader sends to its followers in the ISR.
+ * Returns the bandwidth that a broker needs to keep these copies from falling behind their partitions' own traffic.
+ * Apache Kafka also charges what a throttled leader sends to its followers in the ISR.
  */
 export function catchUpRate(
   id: number,

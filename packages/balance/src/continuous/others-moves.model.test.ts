@@ -1,4 +1,7 @@
-/** The balancer and an operator both move three partitions, too quickly to be seen in progress. The balancer must not undo the operator's moves. */
+/**
+ * The balancer and an operator both move three partitions, too quickly to be seen in progress. The balancer must not
+ * undo the operator's moves.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

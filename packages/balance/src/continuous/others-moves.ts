@@ -1,6 +1,6 @@
 /**
- * Finds the partitions that another client moves. The move of a small partition begins and ends between two observations, so it shows only
- * as a change of replicas that the balancer has not asked for.
+ * Finds the partitions that another client moves. The move of a small partition begins and ends between two
+ * observations, so it shows only as a change of replicas that the balancer has not asked for.
  */
 
 import { keyOf } from '../cluster-state.ts'

@@ -1,4 +1,7 @@
-/** Decides whether so much of the cluster is gone that copying would only add load and fill the remaining disks. No side effects. */
+/**
+ * Decides whether so much of the cluster is gone that copying would only add load and fill the remaining disks. No side
+ * effects.
+ */
 
 export interface Member {
   readonly id: number
@@ -7,7 +10,10 @@ export interface Member {
   readonly isGone: boolean
 }
 
-/** Returns what is gone, or null if the outage is small. `members` are the running brokers, and the others that have replicas. */
+/**
+ * Returns what is gone, or null if the outage is small. `members` are the running brokers, and the others that have
+ * replicas.
+ */
 export function largeOutage(members: readonly Member[]): string | null {
   const isGone = (group: readonly Member[]): boolean => group.every((member) => member.isGone)
   const hostOf = ({ host, id }: Member): string => host ?? `broker ${id}`

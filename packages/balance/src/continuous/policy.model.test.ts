@@ -1,6 +1,7 @@
 /**
- * The policy balances two topics over seven brokers, of which three are empty at first. Brokers and logs fail and return, moves take time
- * and are rejected, an operator moves partitions and changes the settings, and the balancer loses sight of the cluster.
+ * The policy balances two topics over seven brokers, of which three are empty at first. Brokers and logs fail and
+ * return, moves take time and are rejected, an operator moves partitions and changes the settings, and the balancer
+ * loses sight of the cluster.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

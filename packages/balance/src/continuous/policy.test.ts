@@ -114,7 +114,10 @@ class Model {
   }
 }
 
-/** Runs a week, or two days outside the long tier, with a rolling restart each day. Returns the bytes that were copied on each day. */
+/**
+ * Runs a week, or two days outside the long tier, with a rolling restart each day. Returns the bytes that were copied
+ * on each day.
+ */
 function week(model: Model): number[] {
   return Array.from({ length: IS_LONG_RUN ? 7 : 2 }, (_, day) => {
     const before = model.copiedBytes

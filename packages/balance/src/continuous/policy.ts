@@ -1,6 +1,6 @@
 /**
- * Decides what the continuous balancer does in each step, from what the cluster shows. It performs no I/O. Its memory consists of timers,
- * averages and the rest of a plan. A new instance continues from the cluster's state (README.md).
+ * Decides what the continuous balancer does in each step, from what the cluster shows. It performs no I/O. Its memory
+ * consists of timers, averages and the rest of a plan. A new instance continues from the cluster's state (README.md).
  */
 import { DAY_MS } from '@ottla/base/time'
 import { type BalancedPartition, type ClusterState, keyOf } from '../cluster-state.ts'
@@ -25,7 +25,10 @@ const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
 /** After a longer gap between two observations, a missing broker may have been back in between. */
 const GAP_MS_MAX = 2 * MINUTE_MS
-/** How long the brokers must be the same before anything but healing starts. Brokers that start together then share one plan. */
+/**
+ * How long the brokers must be the same before anything but healing starts. Brokers that start together then share one
+ * plan.
+ */
 const SETTLE_MS = 20_000
 /** The pause after another client's reassignments, which may be one batch of many. */
 const OTHERS_MS = MINUTE_MS
@@ -33,7 +36,9 @@ const OTHERS_MS = MINUTE_MS
 const PLAN_INTERVAL_MS = 30_000
 /** The rest of an older plan is replaced, so that a more urgent aim does not wait for it. */
 const PLAN_AGE_MS_MAX = 10 * MINUTE_MS
-/** The least interval between two rounds of leadership changes, and the time constant of the traffic that they follow. */
+/**
+ * The least interval between two rounds of leadership changes, and the time constant of the traffic that they follow.
+ */
 const LEADERSHIP_MS = 5 * MINUTE_MS
 /** How long a broker may take to delete a replica that has moved away. */
 const DELETION_MS = 5 * MINUTE_MS
@@ -68,7 +73,10 @@ type Verdict = Pick<BalancerStatus, 'state' | 'message'>
 interface View {
   readonly nowMs: number
   readonly snapshot: Snapshot
-  /** Excluded and skipped partitions count as moving, excluded brokers as cordoned, and the moves in progress have taken their space. */
+  /**
+   * Excluded and skipped partitions count as moving, excluded brokers as cordoned, and the moves in progress have taken
+   * their space.
+   */
   readonly state: ClusterState
   readonly own: readonly RunningMove[]
   /** The brokers that have replicas and are not running, and those among them that have been gone for too long. */
@@ -138,7 +146,9 @@ export class Policy {
     return { start, cancel, elect, status: this.#statusOf(view, { verdict: this.#verdictOf(view, wait), start }) }
   }
 
-  /** Takes the cluster's response to a move or a cancellation. A rejected one is tried again later, and stops no other. */
+  /**
+   * Takes the cluster's response to a move or a cancellation. A rejected one is tried again later, and stops no other.
+   */
   noteOutcome(key: string, rejection: string | null): void {
     if (rejection === null) this.#setbacks.noteAccepted(key)
     else {
@@ -148,7 +158,10 @@ export class Policy {
     }
   }
 
-  /** Takes back moves of the last decision that have not started. They are tried again, and do not count as the day's copy. */
+  /**
+   * Takes back moves of the last decision that have not started. They are tried again, and do not count as the day's
+   * copy.
+   */
   putBack(moves: readonly ReasonedMove[]): void {
     this.#queue = [...moves.filter(({ replaces }) => replaces === undefined), ...this.#queue]
     if (this.#aim === 'evenness') for (const move of moves) this.#copiedMs.delete(keyOf(move))
@@ -279,8 +292,9 @@ export class Policy {
   }
 
   /**
-   * Takes the next moves of the plan that still fit the cluster. A plan is made in one step and started in the next, so a move starts only
-   * if two observations agree on its replicas. A single one can show the old and the new replicas of a move that has just ended.
+   * Takes the next moves of the plan that still fit the cluster. A plan is made in one step and started in the next, so
+   * a move starts only if two observations agree on its replicas. A single one can show the old and the new replicas of
+   * a move that has just ended.
    */
   #take({ nowMs, state, own, gone, isLost }: View, room: Room): ReasonedMove[] {
     const partitions = new Map(state.partitions.map((one) => [keyOf(one), one]))
@@ -396,7 +410,10 @@ function hasLosses({ failed, logs }: View): boolean {
   return failed.length > 0 || logs.lost.size > 0
 }
 
-/** Returns the brokers that count toward an outage. If disks are healed, these include the brokers without one, unless it is only one. */
+/**
+ * Returns the brokers that count toward an outage. If disks are healed, these include the brokers without one, unless
+ * it is only one.
+ */
 function downBrokers({ snapshot, gone, logs }: View): readonly number[] {
   if (logs.lost.size === 0 && logs.next === null) return gone
   const diskless = [...Map.groupBy(snapshot.directories, ({ nodeId }) => nodeId)]
@@ -415,7 +432,8 @@ function usableState(
 ): ClusterState {
   const sizes = new Map(state.partitions.map((one) => [keyOf(one), one.bytes]))
   const brokers = state.brokers.map((broker) => {
-    // Brokers with the same `disk` have one capacity in a plan, so an excluded broker must have none, like a cordoned one.
+    // Brokers with the same `disk` have one capacity in a plan, so an excluded broker must have none, like a cordoned
+    // one.
     const { disk: _, ...alone } = broker
     if (settings.excludedBrokers.includes(broker.id)) return { ...alone, freeBytes: NO_CAPACITY }
     if (broker.freeBytes === undefined || broker.freeBytes === NO_CAPACITY) return broker

@@ -1,4 +1,7 @@
-/** Marks the throttle rates of the continuous balancer (marked-throttle.ts). It imports nothing, because every `ottla start` loads it. */
+/**
+ * Marks the throttle rates of the continuous balancer (marked-throttle.ts). It imports nothing, because every
+ * `ottla start` loads it.
+ */
 
 const MARK = 777
 

@@ -1,6 +1,7 @@
 /**
- * Finds the balancer's moves in progress that cannot end, or are no longer needed. A move is cancelled if its copy is of no use, and that
- * weakens nothing. Otherwise it gets a new target, or continues until a broker is available. No side effects.
+ * Finds the balancer's moves in progress that cannot end, or are no longer needed. A move is cancelled if its copy is
+ * of no use, and that weakens nothing. Otherwise it gets a new target, or continues until a broker is available. No
+ * side effects.
  */
 import { type ClusterState, keyOf } from '../cluster-state.ts'
 import type { RunningMove } from '../moves.ts'

@@ -1,4 +1,7 @@
-/** Moves of one step compete for three disks, each of which is limited by its broker's free space or by one log directory. */
+/**
+ * Moves of one step compete for three disks, each of which is limited by its broker's free space or by one log
+ * directory.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

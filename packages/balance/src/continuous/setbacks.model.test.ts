@@ -1,4 +1,7 @@
-/** Three partitions meet each kind of setback in turn. What happens to one of them must never hold up, or excuse, another. */
+/**
+ * Three partitions meet each kind of setback in turn. What happens to one of them must never hold up, or excuse,
+ * another.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
@@ -73,7 +76,8 @@ test('a move stalls after two minutes in which its brokers run and its copies co
     const setbacks = new Setbacks()
     let nowMs = 0
     let down: number[] = []
-    // Broker 1 leads, and broker 2 lags. Each of the two new replicas lacks `lag` bytes, and has never lacked fewer than `best`.
+    // Broker 1 leads, and broker 2 lags. Each of the two new replicas lacks `lag` bytes, and has never lacked fewer
+    // than `best`.
     const moves = KEYS.map((name) => ({
       name,
       ...partitionOf(name),

@@ -1,13 +1,16 @@
 /**
- * Remembers the moves that the cluster has rejected, that make no progress, or that have filled a disk. The balancer goes on with the other
- * partitions, and is blocked while one of these remains.
+ * Remembers the moves that the cluster has rejected, that make no progress, or that have filled a disk. The balancer
+ * goes on with the other partitions, and is blocked while one of these remains.
  */
 import { bytesText, getOrInsert } from '@ottla/base'
 import { type BalancedBroker, type ClusterState, isRunning, keyOf } from '../cluster-state.ts'
 import type { RunningMove } from '../moves.ts'
 import { NO_CAPACITY, type Snapshot, sizesOn } from '../snapshot.ts'
 
-/** The rejected partitions are planned again this long after the last rejection. One plan in between serves the later aims. */
+/**
+ * The rejected partitions are planned again this long after the last rejection. One plan in between serves the later
+ * aims.
+ */
 const RETRY_MS = 10_000
 /** A move has stalled if its new replicas have come no closer to the old ones for this long. */
 const STALL_MS = 120_000

@@ -10,7 +10,9 @@ export interface BalancerSettings {
   readonly isEnabled: boolean
   /** How long a broker must be gone before its replicas are recreated on others. */
   readonly brokerFailureMs: number
-  /** The same for a replica that is offline on a running broker, as on a failed disk. Default: it is never recreated. */
+  /**
+   * The same for a replica that is offline on a running broker, as on a failed disk. Default: it is never recreated.
+   */
   readonly diskFailureMs?: number
   /** The throttle of each broker, on top of what is produced to the partitions that it copies. */
   readonly bytesPerSecond: number
@@ -48,7 +50,10 @@ export async function hasBalancer(client: Client, nodeId: number): Promise<boole
   return (await ask(client, nodeId, {}))?.isEnabled === true
 }
 
-/** Asks the controller's broker, which hosts the balancer. Returns null if the cluster has no balancer, as Apache Kafka has none. */
+/**
+ * Asks the controller's broker, which hosts the balancer. Returns null if the cluster has no balancer, as Apache Kafka
+ * has none.
+ */
 export async function describeBalancer(client: Client, options: AdminOptions = {}): Promise<BalancerStatus | null> {
   const { controllerId: nodeId } = await describeCluster(client, options)
   if (nodeId < 0) return idleStatus('waiting', 'The cluster has no controller')

@@ -1,4 +1,7 @@
-/** An exponential moving average of each partition's traffic. Until it is as old as its time constant, it is the plain mean. */
+/**
+ * An exponential moving average of each partition's traffic. Until it is as old as its time constant, it is the plain
+ * mean.
+ */
 import type { Traffic } from '../cluster-state.ts'
 import { NO_TRAFFIC, type TrafficByPartition } from '../traffic.ts'
 

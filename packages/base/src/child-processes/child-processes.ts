@@ -1,6 +1,7 @@
 /**
- * The interface for child processes that run an Ottla module and exchange messages with this process. It is used for components that need
- * their own event loop, heap and file descriptors, and whose crash must not take down this process.
+ * The interface for child processes that run an Ottla module and exchange messages with this process. It is used for
+ * components that need their own event loop, heap and file descriptors, and whose crash must not take down this
+ * process.
  *
  * The child's module calls `parentChannel` at its top level.
  */
@@ -13,7 +14,10 @@ export interface ChildProcess {
   /** The process id, or undefined if the process could not be started. */
   readonly pid: number | undefined
   readonly channel: MessageChannel
-  /** Resolves with a description of the exit, once the process has exited and its last message has been read. Never rejects. */
+  /**
+   * Resolves with a description of the exit, once the process has exited and its last message has been read. Never
+   * rejects.
+   */
   readonly ended: Promise<string>
   /** Kills the process immediately. */
   kill(): void

@@ -1,4 +1,6 @@
-/** Implements ChildProcesses with `node:child_process`. This file contains both the parent's side and the child's side. */
+/**
+ * Implements ChildProcesses with `node:child_process`. This file contains both the parent's side and the child's side.
+ */
 import { fork } from 'node:child_process'
 import { assert } from '../assert.ts'
 import type { ChildProcess, ChildProcesses, ParentChannel } from './child-processes.ts'
@@ -35,8 +37,8 @@ class NodeChildProcesses implements ChildProcesses {
 export const nodeChildProcesses: ChildProcesses = new NodeChildProcesses()
 
 /**
- * Returns the channel to the parent process. Called by the child's module. If the parent exits for any reason, the child is killed, so that
- * it is never orphaned.
+ * Returns the channel to the parent process. Called by the child's module. If the parent exits for any reason, the
+ * child is killed, so that it is never orphaned.
  */
 export function parentChannel(): ParentChannel {
   const sendNow = process.send?.bind(process)

@@ -1,6 +1,6 @@
 /**
- * Determines the unit of the block counts that statfs returns. That unit is `frsize`. `bsize` is the preferred transfer size, which is 256
- * times as large on virtiofs, the file system of the bind mounts of Docker Desktop and Lima.
+ * Determines the unit of the block counts that statfs returns. That unit is `frsize`. `bsize` is the preferred transfer
+ * size, which is 256 times as large on virtiofs, the file system of the bind mounts of Docker Desktop and Lima.
  */
 import { fs } from '../node-modules.ts'
 
@@ -16,7 +16,10 @@ const PLAIN_BLOCK_BYTES_MAX = 4096
 const DF_MS_MAX = 10_000
 
 export class BlockSizes {
-  /** The units that were derived from `df`, by device. It runs once for each file system, usually when the broker starts. */
+  /**
+   * The units that were derived from `df`, by device. It runs once for each file system, usually when the broker
+   * starts.
+   */
   readonly #derived = new Map<number, number>()
 
   /** Returns the unit in bytes, or `bsize` until `df` has ended. Throws if the path does not exist. */
@@ -26,14 +29,18 @@ export class BlockSizes {
     const { dev } = fs.statSync(path)
     if (!this.#derived.has(dev)) {
       this.#derived.set(dev, bsize)
-      // The unit is a power of two. Rounding is needed, because the size of a pool may change between the two measurements.
+      // The unit is a power of two. Rounding is needed, because the size of a pool may change between the two
+      // measurements.
       measureByDf(path, (totalBytes) => this.#derived.set(dev, 2 ** Math.round(Math.log2(totalBytes / blocks))))
     }
     return this.#derived.get(dev)!
   }
 }
 
-/** Reports nothing if `df` is missing or fails. BusyBox's `stat` would be simpler to parse, but it does not report `frsize`. */
+/**
+ * Reports nothing if `df` is missing or fails. BusyBox's `stat` would be simpler to parse, but it does not report
+ * `frsize`.
+ */
 function measureByDf(path: string, onSize: (totalBytes: number) => void): void {
   const onEnd = (error: Error | null, output: string): void => {
     const kibibytes = Number(/ (\d+) +\d+ +-?\d+ +\d+% /.exec(output)?.[1])

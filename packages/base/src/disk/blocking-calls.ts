@@ -1,6 +1,6 @@
 /**
- * Shows another thread which synchronous disk call is in progress (process/disk-watchdog.ts). Marking a call takes a few stores to shared
- * memory, and a copy of its path if the previous call had another.
+ * Shows another thread which synchronous disk call is in progress (process/disk-watchdog.ts). Marking a call takes a
+ * few stores to shared memory, and a copy of its path if the previous call had another.
  *
  * The memory has three 32-bit slots, followed by the path in UTF-8.
  */

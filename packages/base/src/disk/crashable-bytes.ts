@@ -1,10 +1,11 @@
 /**
  * The content of a simulated file, including the earlier versions that it may revert to in a crash.
  *
- * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation, and at randomly
- * chosen writes, because the kernel may write back data at any time. A generation records the file size at its start, and the old content
- * of each 512-byte sector that it changes. So a sector has one version per generation, plus the current one, and a crash picks one version
- * for each sector. When an fsync completes, the generations before it are dropped, because their versions cannot reappear.
+ * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation,
+ * and at randomly chosen writes, because the kernel may write back data at any time. A generation records the file size
+ * at its start, and the old content of each 512-byte sector that it changes. So a sector has one version per
+ * generation, plus the current one, and a crash picks one version for each sector. When an fsync completes, the
+ * generations before it are dropped, because their versions cannot reappear.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -21,7 +22,9 @@ const WRITES_PER_WRITE_BACK = 8
 
 export interface Generation {
   readonly sizeBefore: number
-  /** The previous content of each changed sector, by sector number. A sector at or after `sizeBefore` had no content. */
+  /**
+   * The previous content of each changed sector, by sector number. A sector at or after `sizeBefore` had no content.
+   */
   readonly sectorsBefore: Map<number, Buffer>
 }
 
@@ -74,8 +77,8 @@ export class CrashableBytes {
   }
 
   /**
-   * After a failed sync, Linux treats the lost pages as clean. They can still be read, but a second, successful sync does not make
-   * them durable unless they were written again.
+   * After a failed sync, Linux treats the lost pages as clean. They can still be read, but a second, successful sync
+   * does not make them durable unless they were written again.
    */
   syncFailed(): void {
     for (const sector of this.#unsyncedSectors()) {
@@ -132,8 +135,8 @@ export class CrashableBytes {
   }
 
   /**
-   * Returns the content of the sector at the start of the given generation, or its current content if the index is past the last
-   * generation.
+   * Returns the content of the sector at the start of the given generation, or its current content if the index is past
+   * the last generation.
    */
   #version(sector: number, generation: number): Buffer {
     for (const { sizeBefore, sectorsBefore } of this.#generations.slice(generation)) {
@@ -148,7 +151,10 @@ export class CrashableBytes {
     this.#rewrite(this.#sizes()[generation]!, () => generation)
   }
 
-  /** Simulates a torn write: sectors before `tornSector` keep their newest content, and the others revert to their oldest content. */
+  /**
+   * Simulates a torn write: sectors before `tornSector` keep their newest content, and the others revert to their
+   * oldest content.
+   */
   #tearAt(tornSector: number): void {
     const sizes = this.#sizes()
     const newest = sizes.length - 1

@@ -1,12 +1,13 @@
 /**
  * Locks a directory for one process. The kernel releases the lock when the process exits.
  *
- * Node has no file locking API, but its built-in SQLite uses file locks: an exclusive transaction on `<directory>/.lock` takes a POSIX
- * record lock on the file. SQLite sees an empty database and writes nothing, so the file stays empty. Kafka locks the whole `.lock` file,
- * so Ottla and Kafka cannot use the same directory at the same time.
+ * Node has no file locking API, but its built-in SQLite uses file locks: an exclusive transaction on
+ * `<directory>/.lock` takes a POSIX record lock on the file. SQLite sees an empty database and writes nothing, so the
+ * file stays empty. Kafka locks the whole `.lock` file, so Ottla and Kafka cannot use the same directory at the same
+ * time.
  *
- * 1. A record lock belongs to the process, and is lost if any other code in the process opens and closes `.lock`. SQLite tracks its open
- *    files, and rejects a second lock in the same process.
+ * 1. A record lock belongs to the process, and is lost if any other code in the process opens and closes `.lock`.
+ *    SQLite tracks its open files, and rejects a second lock in the same process.
  * 2. `journal_mode = MEMORY` must come first. Otherwise SQLite creates the file `.lock-journal`.
  */
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * The simulated device of a MemoryDisk, through which every operation passes. Owns the injected faults, the operation count, the crash
- * point, the pending fsyncs, and the free space. It is unaware of file names and contents.
+ * The simulated device of a MemoryDisk, through which every operation passes. Owns the injected faults, the operation
+ * count, the crash point, the pending fsyncs, and the free space. It is unaware of file names and contents.
  */
 import { assert } from '../assert.ts'
 import { type Deferred, deferred } from '../deferred.ts'
@@ -8,7 +8,10 @@ import type { Random } from '../random.ts'
 import type { Timers } from '../time/timers.ts'
 import { DiskError } from './disk.ts'
 
-/** Whether each type of operation can affect the post-crash state. Such operations are counted, and a read-only disk rejects them. */
+/**
+ * Whether each type of operation can affect the post-crash state. Such operations are counted, and a read-only disk
+ * rejects them.
+ */
 const IS_CHANGING = {
   create: true,
   write: true,
@@ -35,7 +38,10 @@ export interface DiskFault {
   readonly code: string
 }
 
-/** Signals the simulated crash scheduled by `crashAtOperation`. Every disk operation throws this error until `crash()` is called. */
+/**
+ * Signals the simulated crash scheduled by `crashAtOperation`. Every disk operation throws this error until `crash()`
+ * is called.
+ */
 export class CrashError extends DiskError {
   constructor(operation: DiskOperation, path: string) {
     super(`Cannot ${operation} "${path}": the machine has crashed`, 'ECRASHED')
@@ -57,7 +63,9 @@ export class MemoryDevice {
   readOnly = false
   capacityBytes: number
   usedBytes = 0
-  /** The boot number, which increases with each crash. Files that were opened under an earlier boot number are stale. */
+  /**
+   * The boot number, which increases with each crash. Files that were opened under an earlier boot number are stale.
+   */
   boot = 0
   /** The number of mutating operations so far. */
   operations = 0
@@ -182,7 +190,10 @@ export class MemoryDevice {
     throw new DiskError(`Cannot ${operation} "${path}": injected ${fault!.code}`, fault!.code)
   }
 
-  /** Crashes during an operation. Whether the operation takes effect is chosen at random, and is not reported to the caller. */
+  /**
+   * Crashes during an operation. Whether the operation takes effect is chosen at random, and is not reported to the
+   * caller.
+   */
   #crashDuring(operation: DiskOperation, path: string, run: () => unknown): never {
     if (this.#random?.below(2) === 0) run()
     this.#crashed = true

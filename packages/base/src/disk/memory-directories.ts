@@ -1,10 +1,13 @@
 /**
- * The directories of a MemoryDisk: the current entries, and those that survive a crash. File contents are stored elsewhere.
+ * The directories of a MemoryDisk: the current entries, and those that survive a crash. File contents are stored
+ * elsewhere.
  *
- * A change to an entry is pending until its directory is fsynced. The fsync also makes all earlier changes in the same directories durable,
- * as a file system journal does. A crash preserves either all pending changes up to a random point, or a random subset.
+ * A change to an entry is pending until its directory is fsynced. The fsync also makes all earlier changes in the same
+ * directories durable, as a file system journal does. A crash preserves either all pending changes up to a random
+ * point, or a random subset.
  *
- * Fsyncing a file does not make its directory entry durable, and fsyncing a directory does not make its entry in the parent durable.
+ * Fsyncing a file does not make its directory entry durable, and fsyncing a directory does not make its entry in the
+ * parent durable.
  */
 import type { Random } from '../random.ts'
 import { DiskError } from './disk.ts'
@@ -154,7 +157,10 @@ export class MemoryDirectories<File extends object> {
     this.#changed([directory], () => directory.durable.set(name, node))
   }
 
-  /** Updates the modification time of the directories. If crash simulation is enabled, also records the change as unsynced. */
+  /**
+   * Updates the modification time of the directories. If crash simulation is enabled, also records the change as
+   * unsynced.
+   */
   #changed(directories: NameDirectory<File>[], apply: () => void): void {
     for (const directory of directories) {
       directory.modifiedMs = this.#nowMs()

@@ -1,12 +1,12 @@
 /**
  * An in-memory Disk, for tests and for ephemeral brokers.
  *
- * With `random` it models a machine crash as described in disk.ts. `crash()` randomly chooses which unsynced sectors and directory entries
- * survive, and releases all locks. Files that were open before the crash become stale: their operations and pending fsyncs fail with
- * ESTALE.
+ * With `random` it models a machine crash as described in disk.ts. `crash()` randomly chooses which unsynced sectors
+ * and directory entries survive, and releases all locks. Files that were open before the crash become stale: their
+ * operations and pending fsyncs fail with ESTALE.
  *
- * Tests inject faults with `failNext`, `readOnly`, `capacityBytes` and `holdSyncs`. `crashAtOperation` crashes the machine at an exact
- * operation.
+ * Tests inject faults with `failNext`, `readOnly`, `capacityBytes` and `holdSyncs`. `crashAtOperation` crashes the
+ * machine at an exact operation.
  *
  * Without `random` it keeps no history of changes and cannot crash.
  */
@@ -206,8 +206,8 @@ export class MemoryDisk implements BlockingDisk {
   }
 
   /**
-   * Simulates killing and restarting the process that uses the disk. Open files become stale. All written data remains, but unsynced data
-   * can still be lost in a later `crash`.
+   * Simulates killing and restarting the process that uses the disk. Open files become stale. All written data remains,
+   * but unsynced data can still be lost in a later `crash`.
    */
   killProcess(): void {
     this.#beginProcess()
@@ -230,7 +230,10 @@ export class MemoryDisk implements BlockingDisk {
     for (const file of this.#names.files()) file.beginSync()()
   }
 
-  /** Injects a fault: the next matching operation fails with the given error code. Several faults can be pending at once. */
+  /**
+   * Injects a fault: the next matching operation fails with the given error code. Several faults can be pending at
+   * once.
+   */
   failNext(fault: DiskFault): void {
     this.#device.failNext(fault)
   }
@@ -246,8 +249,9 @@ export class MemoryDisk implements BlockingDisk {
   }
 
   /**
-   * Makes the operation with this number throw CrashError, whether or not it has taken effect. All later operations also throw CrashError,
-   * until `crash()`. `onCrash` is called before the first error is thrown, and must not use the disk. Infinity cancels the planned crash.
+   * Makes the operation with this number throw CrashError, whether or not it has taken effect. All later operations
+   * also throw CrashError, until `crash()`. `onCrash` is called before the first error is thrown, and must not use the
+   * disk. Infinity cancels the planned crash.
    */
   crashAtOperation(operation: number, onCrash?: () => void): void {
     this.#device.crashAtOperation(operation, onCrash)

@@ -1,10 +1,13 @@
 /**
- * The bytes of one file in memory, in chunks. An append does not copy the earlier bytes of a large file. Ranges that were never
- * written need no memory, and read as zeros.
+ * The bytes of one file in memory, in chunks. An append does not copy the earlier bytes of a large file. Ranges that
+ * were never written need no memory, and read as zeros.
  */
 
 const CHUNK_BYTES = 128 * 1024
-/** The initial size of the first chunk, which grows by doubling. It is small because a broker has thousands of nearly empty files. */
+/**
+ * The initial size of the first chunk, which grows by doubling. It is small because a broker has thousands of nearly
+ * empty files.
+ */
 const CHUNK_BYTES_MIN = 512
 
 export class ChunkedBytes {

@@ -1,6 +1,7 @@
 /**
- * Simulates syncfs(2) on a MemoryDisk. A fault that was injected for a file's next fsync fails that file's writeback instead: its pages are
- * lost, the sync fails, and the file keeps the error until an fsync or a check reports it, even in a later process.
+ * Simulates syncfs(2) on a MemoryDisk. A fault that was injected for a file's next fsync fails that file's writeback
+ * instead: its pages are lost, the sync fails, and the file keeps the error until an fsync or a check reports it, even
+ * in a later process.
  */
 import { DiskError } from './disk.ts'
 import type { FileSystemSync, SyncVerdict } from './file-system-sync.ts'

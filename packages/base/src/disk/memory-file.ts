@@ -1,4 +1,7 @@
-/** The files of a MemoryDisk, and the handles of open files. A file's space is freed once it has no directory entry and no open handle. */
+/**
+ * The files of a MemoryDisk, and the handles of open files. A file's space is freed once it has no directory entry and
+ * no open handle.
+ */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
 import { CrashableBytes } from './crashable-bytes.ts'
@@ -8,7 +11,10 @@ import { ChunkedBytes } from './memory-file-bytes.ts'
 
 export class MemoryFile {
   modifiedMs: number
-  /** The disk's operation count when the file was last modified. It distinguishes this file from an earlier file at the same path. */
+  /**
+   * The disk's operation count when the file was last modified. It distinguishes this file from an earlier file at the
+   * same path.
+   */
   changes = 0
   readonly #device: MemoryDevice
   /** The file content. CrashableBytes also tracks unsynced changes, and is used only if crash simulation is enabled. */
@@ -208,8 +214,8 @@ export class MemoryFileHandle implements DiskFile {
   }
 
   /**
-   * Records a failed fsync. Failures caused by a stale handle or by the crash itself are ignored, because they do not affect the post-crash
-   * file.
+   * Records a failed fsync. Failures caused by a stale handle or by the crash itself are ignored, because they do not
+   * affect the post-crash file.
    */
   #syncFailed(error: unknown): void {
     if (error instanceof CrashError) return

@@ -19,7 +19,10 @@ function newRoot(): string {
 
 diskContract('NodeDisk', () => ({ disk: new NodeDisk(), root: newRoot() }))
 
-/** A script for a child process that acquires the directory lock, reports success, and holds the lock until it is killed. */
+/**
+ * A script for a child process that acquires the directory lock, reports success, and holds the lock until it is
+ * killed.
+ */
 const HOLDER = `
 const [modulePath, root] = process.argv.slice(-2)
 const { NodeDisk } = await import(modulePath)

@@ -1,5 +1,6 @@
 /**
- * Implements Disk on the real file system. Its only state is the descriptors of open files, and the block sizes of file systems.
+ * Implements Disk on the real file system. Its only state is the descriptors of open files, and the block sizes of file
+ * systems.
  *
  * Asynchronous reads and fsyncs use the callback API of `node:fs`, because the promise API costs about twice as much.
  */
@@ -23,7 +24,10 @@ import { GradualRemoval } from './gradual-removal.ts'
 /** The file mode for owner-only read and write access. */
 const PRIVATE = 0o600
 
-/** Windows may keep a removed file's name until a virus scanner or an indexer has closed it, so its directory is briefly not empty. */
+/**
+ * Windows may keep a removed file's name until a virus scanner or an indexer has closed it, so its directory is briefly
+ * not empty.
+ */
 const REMOVAL_RETRIES_MAX = 3
 
 /** Windows cannot fsync a directory. Its file system journals directory changes instead. */
@@ -80,9 +84,9 @@ export class NodeDisk implements BlockingDisk {
   }
 
   /**
-   * Restricts a file to its owner, and creates it first if requested. If that fails, for example for another user's file, the permissions
-   * stay unchanged, and the next open reports whether the file is usable. Never opens an existing file, because closing it would release
-   * SQLite's locks on it.
+   * Restricts a file to its owner, and creates it first if requested. If that fails, for example for another user's
+   * file, the permissions stay unchanged, and the next open reports whether the file is usable. Never opens an existing
+   * file, because closing it would release SQLite's locks on it.
    */
   makePrivate(path: string, { create = false } = {}): void {
     const { O_CREAT, O_EXCL, O_RDWR } = fs.constants
@@ -166,7 +170,8 @@ export class NodeDisk implements BlockingDisk {
         }),
       )
     } catch (error) {
-      // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt uses a new one.
+      // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt
+      // uses a new one.
       try {
         this.#attempt('remove', temporary, () => fs.rmSync(temporary, { force: true }))
       } catch {
@@ -270,7 +275,8 @@ class NodeDiskFile implements BlockingDiskFile {
   }
 
   /**
-   * Closes the file. No read or fsync may be in flight, because the descriptor could be reused for another file before that operation runs.
+   * Closes the file. No read or fsync may be in flight, because the descriptor could be reused for another file before
+   * that operation runs.
    */
   close(): void {
     if (this.#fd === null) return
@@ -287,7 +293,8 @@ class NodeDiskFile implements BlockingDiskFile {
 }
 
 /**
- * Loops because the kernel may write only some of the bytes, for example if the disk is nearly full. The next write then throws the error.
+ * Loops because the kernel may write only some of the bytes, for example if the disk is nearly full. The next write
+ * then throws the error.
  */
 function writeAll(fd: number, bytes: Uint8Array, position: number): void {
   let done = 0
@@ -351,7 +358,8 @@ function attempter(calls: BlockingCalls | null): Attempt {
 function diskError(operation: string, path: string, cause: unknown): unknown {
   const { code, message } = cause as { code?: unknown; message?: unknown }
   if (cause instanceof DiskError || typeof code !== 'string') return cause
-  // Strip the system call and the path that Node appends to its message, as in "ENOENT: no such file or directory, open 'data'".
+  // Strip the system call and the path that Node appends to its message, as in "ENOENT: no such file or directory, open
+  // 'data'".
   const reason = String(message).replace(/, \w+ '.*'$/s, '')
   // Use the absolute path, because a service's working directory is often not the one that its operator expects.
   return new DiskError(`Cannot ${operation} "${fullPath(path)}": ${reason}`, code, { cause })

@@ -1,9 +1,11 @@
 /**
- * Lets a burst of fsyncs in one log directory share syncs of the whole file system, as a group commit. Thousands of logs cause such a burst
- * when they are recovered or closed together. Callers wait for each step as they do for an fsync, so their order of writes holds.
+ * Lets a burst of fsyncs in one log directory share syncs of the whole file system, as a group commit. Thousands of
+ * logs cause such a burst when they are recovered or closed together. Callers wait for each step as they do for an
+ * fsync, so their order of writes holds.
  *
- * Invariant: a request succeeds without its own fsync only if a sync of its file system began after the request, no writeback on that file
- * system has failed since the broker opened its logs, and the file has no earlier writeback error. In any doubt, it gets its fsync.
+ * Invariant: a request succeeds without its own fsync only if a sync of its file system began after the request, no
+ * writeback on that file system has failed since the broker opened its logs, and the file has no earlier writeback
+ * error. In any doubt, it gets its fsync.
  */
 import { type Deferred, deferred } from '../deferred.ts'
 import type { Clock } from '../time/clock.ts'
@@ -20,8 +22,8 @@ export interface SharedSyncLimits {
   /** A smaller group gets fsyncs, because the sync costs several flushes. */
   readonly groupMin: number
   /**
-   * A sync also writes the pages of other programs. The syncs of a burst may together take this much longer than the fsyncs that they
-   * replace. After that, the group gets its fsyncs.
+   * A sync also writes the pages of other programs. The syncs of a burst may together take this much longer than the
+   * fsyncs that they replace. After that, the group gets its fsyncs.
    */
   readonly waitMsMax: number
 }
@@ -29,7 +31,10 @@ export interface SharedSyncLimits {
 const DEFAULT_LIMITS: SharedSyncLimits = { pendingMin: 16, burstMin: 128, groupMin: 8, waitMsMax: 2000 }
 /** A burst ends this long after its last request or group. */
 const BURST_GAP_MS_MAX = 1000
-/** The time that the fsyncs of a group would take: some turns of a busy event loop, and a flush of a rented disk for each path. */
+/**
+ * The time that the fsyncs of a group would take: some turns of a busy event loop, and a flush of a rented disk for
+ * each path.
+ */
 const FSYNCS_MS = { group: 100, path: 1 }
 /** Nothing is shared for this multiple of `waitMsMax` after a group has waited in vain. */
 const PAUSE_FACTORS = { overdue: 30, declined: 0.5 }
@@ -38,7 +43,10 @@ export interface SharedSyncsOptions {
   readonly fileSystem: FileSystemSync
   readonly clock: Clock
   readonly timers: Timers
-  /** Whether the broker serves clients. Nothing is shared then, because all fsyncs would queue behind the pages of other programs. */
+  /**
+   * Whether the broker serves clients. Nothing is shared then, because all fsyncs would queue behind the pages of other
+   * programs.
+   */
   readonly isServing?: () => boolean
   readonly limits?: SharedSyncLimits | undefined
 }
@@ -75,8 +83,8 @@ export class SharedSyncs {
   }
 
   /**
-   * Makes the file or directory durable, with the next group or else with `fsync`. `prepare` is called before it joins a group. Rejects with
-   * DiskError.
+   * Makes the file or directory durable, with the next group or else with `fsync`. `prepare` is called before it joins
+   * a group. Rejects with DiskError.
    */
   async sync(path: string, fsync: () => Promise<void>, prepare?: () => void): Promise<void> {
     this.#pending.add(path)

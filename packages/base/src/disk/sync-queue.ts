@@ -1,15 +1,16 @@
 /**
- * Schedules a broker's durability operations in the thread pool: fsyncs of files, fsyncs of directories, and replacements of small files.
- * The owner of a file must wait for its fsync before closing it. Thousands of logs may be queued, so their files are opened only when
- * their fsync begins (`syncUnopened`).
+ * Schedules a broker's durability operations in the thread pool: fsyncs of files, fsyncs of directories, and
+ * replacements of small files. The owner of a file must wait for its fsync before closing it. Thousands of logs may be
+ * queued, so their files are opened only when their fsync begins (`syncUnopened`).
  *
- * Only one fsync of a file or directory runs at a time, and all requests that arrive meanwhile share the next one. Files are served in
- * request order, so a slow or busy file delays the others by at most one fsync.
+ * Only one fsync of a file or directory runs at a time, and all requests that arrive meanwhile share the next one.
+ * Files are served in request order, so a slow or busy file delays the others by at most one fsync.
  *
- * Each log directory has its own concurrency limit, because it may be on a separate disk. So a slow disk delays neither the files of other
- * directories nor the event loop.
+ * Each log directory has its own concurrency limit, because it may be on a separate disk. So a slow disk delays neither
+ * the files of other directories nor the event loop.
  *
- * After `shareBursts`, one sync of the file system may stand in for many fsyncs (shared-syncs.ts), of the logs that `allowSharing`.
+ * After `shareBursts`, one sync of the file system may stand in for many fsyncs (shared-syncs.ts), of the logs that
+ * `allowSharing`.
  */
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
@@ -22,20 +23,27 @@ import { type Disk, DiskError, type DiskFile } from './disk.ts'
 import { SharedSyncs, type SharedSyncsOptions } from './shared-syncs.ts'
 
 /**
- * The default limit on concurrent fsyncs. The remainder of libuv's 16 threads stays available for reading old records and deleting files.
+ * The default limit on concurrent fsyncs. The remainder of libuv's 16 threads stays available for reading old records
+ * and deleting files.
  */
 const SYNC_CONCURRENCY_DEFAULT = 12
 
 /** The queue capacity. It is never reached in practice: a log has only a few files and its directory in the queue. */
 const WAITING_MAX = 2 ** 20
 
-/** Live counts of the fsyncs on one disk. An fsync ends when it succeeds or fails, so the difference is the number in flight. */
+/**
+ * Live counts of the fsyncs on one disk. An fsync ends when it succeeds or fails, so the difference is the number in
+ * flight.
+ */
 export interface SyncProgress {
   readonly started: number
   readonly ended: number
 }
 
-/** Live totals of the successful fsyncs of single files and directories on one disk. The time excludes the wait in the queue. */
+/**
+ * Live totals of the successful fsyncs of single files and directories on one disk. The time excludes the wait in the
+ * queue.
+ */
 export interface SyncTimes {
   readonly count: number
   readonly totalMs: number
@@ -85,8 +93,8 @@ interface Lane {
 
 export class SyncQueue {
   /**
-   * Counters of requests, successful fsyncs and failed fsyncs. The difference between requests and fsyncs is the number saved by
-   * coalescing.
+   * Counters of requests, successful fsyncs and failed fsyncs. The difference between requests and fsyncs is the number
+   * saved by coalescing.
    */
   readonly requests = new Counter()
   readonly syncs = new Counter()
@@ -146,8 +154,9 @@ export class SyncQueue {
   }
 
   /**
-   * Until the result is disposed, requests for one log's directory and its files may wait for a sync of the file system. That can take much
-   * longer than an fsync, so it is only for logs that are being created, recovered or closed.
+   * Until the result is disposed, requests for one log's directory and its files may wait for a sync of the file
+   * system. That can take much longer than an fsync, so it is only for logs that are being created, recovered or
+   * closed.
    */
   allowSharing(directory: string): Disposable {
     const add = (change: number): void => {
@@ -181,7 +190,10 @@ export class SyncQueue {
     return this.#laneOf(directory).times
   }
 
-  /** Counts an operation that bypasses the queue in the progress of its directory, so that a hang is noticed. Returns `operation`. */
+  /**
+   * Counts an operation that bypasses the queue in the progress of its directory, so that a hang is noticed. Returns
+   * `operation`.
+   */
   track(path: string, operation: Promise<void>): Promise<void> {
     const { progress } = this.#laneOf(path)
     const end = (): void => void progress.ended++
@@ -191,16 +203,16 @@ export class SyncQueue {
   }
 
   /**
-   * Resolves when a sync that started after this call has completed, which covers all earlier writes. If the sync fails, all
-   * requests that share it reject with its DiskError.
+   * Resolves when a sync that started after this call has completed, which covers all earlier writes. If the sync
+   * fails, all requests that share it reject with its DiskError.
    */
   sync(file: DiskFile): Promise<void> {
     return this.#countedSync(file, file.path, () => file.sync())
   }
 
   /**
-   * Like `sync`, but the file holds no descriptor while it waits: `open` is called when the fsync begins, and returns null if none is needed
-   * any more. Requests are not shared, so the caller must request one fsync of a file at a time.
+   * Like `sync`, but the file holds no descriptor while it waits: `open` is called when the fsync begins, and returns
+   * null if none is needed any more. Requests are not shared, so the caller must request one fsync of a file at a time.
    *
    * `open` is not called if a sync of the file system covers the file.
    */
@@ -227,7 +239,10 @@ export class SyncQueue {
     })
   }
 
-  /** Like `sync`, but bypasses the queue, for a file that many other files depend on. The caller must request one fsync at a time. */
+  /**
+   * Like `sync`, but bypasses the queue, for a file that many other files depend on. The caller must request one fsync
+   * at a time.
+   */
   async syncAtOnce(file: DiskFile): Promise<void> {
     this.requests.add()
     await this.track(file.path, this.#counted(file.path, () => file.sync())())
@@ -239,8 +254,8 @@ export class SyncQueue {
   }
 
   /**
-   * Like `syncNames`, but at low priority: runs only when no other task is waiting, one directory at a time. Does nothing if `isNeeded`
-   * returns false by then. It may always share a sync of the file system.
+   * Like `syncNames`, but at low priority: runs only when no other task is waiting, one directory at a time. Does
+   * nothing if `isNeeded` returns false by then. It may always share a sync of the file system.
    */
   syncNamesLater(directory: string, isNeeded: () => boolean): Promise<void> {
     using _ = this.allowSharing(directory)
@@ -265,8 +280,9 @@ export class SyncQueue {
   }
 
   /**
-   * Replaces a small file durably and atomically: writes `path.tmp`, fsyncs it, renames it and fsyncs the directory. After a crash the file
-   * has the old or the new content, never a mixture. Rejects with DiskError, in which case the file may have either content.
+   * Replaces a small file durably and atomically: writes `path.tmp`, fsyncs it, renames it and fsyncs the directory.
+   * After a crash the file has the old or the new content, never a mixture. Rejects with DiskError, in which case the
+   * file may have either content.
    *
    * The caller must not replace the same file concurrently.
    */
@@ -287,7 +303,8 @@ export class SyncQueue {
       await this.#sharedOr(temporary, fsync, () => write().release())
       await this.#rename(temporary, path)
     } catch (error) {
-      // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt uses a new one.
+      // After a failed sync the kernel may treat the lost pages as clean. Remove the file, so that the next attempt
+      // uses a new one.
       this.#tryRemove(temporary)
       throw error
     } finally {
@@ -322,7 +339,8 @@ export class SyncQueue {
     try {
       this.#disk.remove(path)
     } catch (error) {
-      // Ignore a failed removal, which may have the same cause as the failed replacement. The caller receives the original error.
+      // Ignore a failed removal, which may have the same cause as the failed replacement. The caller receives the
+      // original error.
       if (!(error instanceof DiskError)) throw error
     }
   }
@@ -348,7 +366,10 @@ export class SyncQueue {
     }
   }
 
-  /** Resolves when a call of `run` that started after this request has completed. Requests with the same key share that call. */
+  /**
+   * Resolves when a call of `run` that started after this request has completed. Requests with the same key share that
+   * call.
+   */
   #request(key: Task['key'], path: string, run: () => Promise<void>): Promise<void> {
     const task = this.#tasks.get(key) ?? { key, run, lane: this.#laneOf(path), running: false, next: null }
     if (task.next !== null) return task.next.promise

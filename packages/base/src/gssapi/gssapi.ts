@@ -1,6 +1,7 @@
 /**
- * The interface to the system's Kerberos library, through GSSAPI (RFC 2743). The library keeps no state between calls: tickets and security
- * contexts are returned as bytes, and passed to the next call. So nothing has to be released if a peer abandons an exchange.
+ * The interface to the system's Kerberos library, through GSSAPI (RFC 2743). The library keeps no state between calls:
+ * tickets and security contexts are returned as bytes, and passed to the next call. So nothing has to be released if a
+ * peer abandons an exchange.
  */
 import type { LimitUse } from '../counters.ts'
 
@@ -33,11 +34,19 @@ export interface ContextStep {
   readonly bytes: Uint8Array
 }
 
-/** The operations of the library. Only `fetchTicket` contacts the KDC, and `initiate` after `kinit` has replaced a ticket cache. */
+/**
+ * The operations of the library. Only `fetchTicket` contacts the KDC, and `initiate` after `kinit` has replaced a
+ * ticket cache.
+ */
 export interface GssapiCalls {
-  /** Fails unless the keytab has a key for the principal. Returns the default realm of krb5.conf, or '' if it has none. */
+  /**
+   * Fails unless the keytab has a key for the principal. Returns the default realm of krb5.conf, or '' if it has none.
+   */
   checkKey(key: KerberosKey): { readonly defaultRealm: string }
-  /** Verifies a client's first token. Returns the reply, which is empty unless the client has asked for mutual authentication. */
+  /**
+   * Verifies a client's first token. Returns the reply, which is empty unless the client has asked for mutual
+   * authentication.
+   */
   accept(input: KerberosKey & { readonly token: Uint8Array }): ContextStep & { readonly client: string }
   fetchTicket(input: KerberosCredentials & { readonly serviceName: string; readonly host: string }): Ticket
   /** Returns a client's first token. With `reply`, verifies the service's response to that token instead. */
@@ -80,8 +89,8 @@ export class GssapiError extends Error implements GssapiFailure {
 }
 
 /**
- * The last two messages of SASL GSSAPI (RFC 4752) negotiate a security layer: one byte of flags, and a buffer size of three bytes. Like
- * Kafka, Ottla uses no layer, and leaves encryption to TLS.
+ * The last two messages of SASL GSSAPI (RFC 4752) negotiate a security layer: one byte of flags, and a buffer size of
+ * three bytes. Like Kafka, Ottla uses no layer, and leaves encryption to TLS.
  */
 export function noSecurityLayer(): Uint8Array {
   return Uint8Array.of(1, 0, 0, 0)

@@ -1,8 +1,8 @@
 /**
  * The client's side of SASL GSSAPI (RFC 4752), for applications and between brokers. It holds one ticket for each host.
  *
- * A valid ticket is used without waiting for the KDC. Once most of its lifetime has passed, its next use also fetches a new one in the
- * background. Each fetch reads the keytab again.
+ * A valid ticket is used without waiting for the KDC. Once most of its lifetime has passed, its next use also fetches a
+ * new one in the background. Each fetch reads the keytab again.
  */
 
 import { BoundedMap } from '../bounded-map.ts'
@@ -18,7 +18,9 @@ import {
   type Ticket,
 } from './gssapi.ts'
 
-/** How long an authentication waits for the KDC. It is less than the 10 s after which a broker closes the connection. */
+/**
+ * How long an authentication waits for the KDC. It is less than the 10 s after which a broker closes the connection.
+ */
 export const TICKET_WAIT_MS_MAX = 8_000
 /** The share of a ticket's lifetime after which it is renewed, as in Kafka. */
 const RENEWAL_SHARE = 0.8
@@ -76,7 +78,8 @@ export class KerberosClient implements Disposable {
       if (!isFinal) throw error
       this.#tickets.delete(keyOf(request))
       if (held === null) throw error
-      // The broker's key may have changed since the ticket was issued, so only a new ticket can show that the failure is permanent.
+      // The broker's key may have changed since the ticket was issued, so only a new ticket can show that the failure
+      // is permanent.
       throw new GssapiError(`${(error as Error).message}; the next attempt uses a new ticket`, { isTransient: true })
     }
   }

@@ -1,4 +1,7 @@
-/** The entry point of the process that node-gssapi.ts starts. It runs one call at a time, and exits when its parent disconnects. */
+/**
+ * The entry point of the process that node-gssapi.ts starts. It runs one call at a time, and exits when its parent
+ * disconnects.
+ */
 import { errorMessageOf } from '../thrown.ts'
 import { type GssapiCalls, GssapiError } from './gssapi.ts'
 import { loadMitLibrary } from './mit-library.ts'

@@ -1,8 +1,10 @@
 /**
- * Implements GssapiCalls with MIT's libgssapi_krb5, through `node:ffi`. The calls block, so only library-process-main.ts runs them.
+ * Implements GssapiCalls with MIT's libgssapi_krb5, through `node:ffi`. The calls block, so only
+ * library-process-main.ts runs them.
  *
- * Handles and pointers are 64-bit integers. A `gss_buffer_desc` is a length and a pointer, and the other structures that are used here also
- * consist of two such words on a little-endian machine. Each call releases everything that it has allocated.
+ * Handles and pointers are 64-bit integers. A `gss_buffer_desc` is a length and a pointer, and the other structures
+ * that are used here also consist of two such words on a little-endian machine. Each call releases everything that it
+ * has allocated.
  */
 import { accessSync, constants } from 'node:fs'
 import { errorMessageOf } from '../thrown.ts'
@@ -18,7 +20,10 @@ import {
 const LIBRARY = 'libgssapi_krb5.so.2'
 const ARCHITECTURES = ['x64', 'arm64']
 
-/** The arguments of each function: `p` is a pointer or a handle, and `i` an integer. All but the last five return a GSSAPI status. */
+/**
+ * The arguments of each function: `p` is a pointer or a handle, and `i` an integer. All but the last five return a
+ * GSSAPI status.
+ */
 const FUNCTIONS = {
   gss_accept_sec_context: 'ppppppppppp',
   gss_acquire_cred_from: 'ppipipppp',
@@ -91,7 +96,9 @@ const HINTS: ReadonlyMap<number, string> = new Map([
 ])
 /** These errors mean a wrong key. Whose key it is depends on the operation. */
 const OF_KEYS = [31, 35, 44, 45, 181]
-/** The KDC is unavailable or cannot be resolved, or two clients have sent the same timestamp, which looks like a replay. */
+/**
+ * The KDC is unavailable or cannot be resolved, or two clients have sent the same timestamp, which looks like a replay.
+ */
 const TRANSIENT = [29, 34, 156, 220]
 /** A minor status up to this one is an `errno`. */
 const ERRNO_MAX = 255
@@ -117,7 +124,9 @@ export function loadMitLibrary(file = LIBRARY): GssapiCalls {
   return new MitLibrary(() => new Scope(ffi, functions))
 }
 
-/** The library detects replayed tokens with a file in /var/tmp. A container with a read-only root usually has only /tmp. */
+/**
+ * The library detects replayed tokens with a file in /var/tmp. A container with a read-only root usually has only /tmp.
+ */
 function chooseReplayCache(): void {
   try {
     accessSync('/var/tmp', constants.W_OK)
@@ -196,7 +205,10 @@ function acceptorCredential(scope: Scope, { principal, keytab }: KerberosKey): b
   return scope.credential(ACCEPT, { principal, store: { keytab: readableKeytab(keytab) } })
 }
 
-/** A broker's keytab is missing or incomplete while it is being replaced. That is no verdict on a client, which would give up. */
+/**
+ * A broker's keytab is missing or incomplete while it is being replaced. That is no verdict on a client, which would
+ * give up.
+ */
 function transientOnFailure(acquire: () => bigint): bigint {
   try {
     return acquire()
@@ -251,7 +263,10 @@ class Scope implements Disposable {
     this.#functions = functions
   }
 
-  /** Calls a GSSAPI function, whose first argument is always the minor status. Throws GssapiError, also for a replayed token. */
+  /**
+   * Calls a GSSAPI function, whose first argument is always the minor status. Throws GssapiError, also for a replayed
+   * token.
+   */
   call(name: FunctionName, ...given: Argument[]): number {
     const major = this.#functions[name](this.#minor, ...given)
     if (major === COMPLETE || major === CONTINUE_NEEDED) return major

@@ -1,9 +1,10 @@
 /**
- * Implements Gssapi with two child processes, which start on demand: one for the calls that contact the KDC, and one for all others.
+ * Implements Gssapi with two child processes, which start on demand: one for the calls that contact the KDC, and one
+ * for all others.
  *
- * Threads would not do. A thread that waits for the KDC inside the library cannot be terminated, and Node does not exit before it returns.
- * A process also contains a crash of the library, which parses the tokens of unauthenticated peers, and a call that a system call filter
- * forbids. The processes keep no state, so they can be killed at any time.
+ * Threads would not do. A thread that waits for the KDC inside the library cannot be terminated, and Node does not exit
+ * before it returns. A process also contains a crash of the library, which parses the tokens of unauthenticated peers,
+ * and a call that a system call filter forbids. The processes keep no state, so they can be killed at any time.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -1,10 +1,12 @@
 /**
- * Carries connections between two threads. A TLS socket cannot move to another thread, so its bytes do. Each end of the relay sees ordinary
- * Connections, and sends one message for each turn of its event loop, with the frames of all connections:
+ * Carries connections between two threads. A TLS socket cannot move to another thread, so its bytes do. Each end of the
+ * relay sees ordinary Connections, and sends one message for each turn of its event loop, with the frames of all
+ * connections:
  *
  *   id: uint32, kind: uint8, length: uint32, and for DATA the bytes
  *
- * A connection has at most WINDOW_BYTES_MAX unread bytes at the other end, so a slow reader slows down only its own writer.
+ * A connection has at most WINDOW_BYTES_MAX unread bytes at the other end, so a slow reader slows down only its own
+ * writer.
  */
 import { assert } from '../assert.ts'
 import { freeBuffer } from '../free-buffer.ts'
@@ -42,7 +44,9 @@ export class ConnectionRelay implements Disposable {
     this.#options = options
   }
 
-  /** Opens this end of a connection. The other end must open the same id before it receives a frame of the connection. */
+  /**
+   * Opens this end of a connection. The other end must open the same id before it receives a frame of the connection.
+   */
   open(id: number, peer: Peer): Connection {
     assert(!this.#connections.has(id), `The relayed connection ${id} is already open`)
     const connection = new RelayedConnection(peer, {
@@ -165,7 +169,10 @@ class RelayedConnection implements Connection {
     this.#sendUnsent()
   }
 
-  /** Delivers the unread bytes even during a pause, because nothing would end a pause that never ends. The window bounds them. */
+  /**
+   * Delivers the unread bytes even during a pause, because nothing would end a pause that never ends. The window bounds
+   * them.
+   */
   closedByPeer(): void {
     for (const bytes of this.#unread.splice(0)) this.#deliver(bytes)
     this.#close()
@@ -208,8 +215,8 @@ class RelayedConnection implements Connection {
 }
 
 /**
- * Joins a socket to a relayed connection, starting with the bytes that were already read from the socket. Each is paused while the other
- * cannot take its bytes. `closed` is called once, when the socket has closed.
+ * Joins a socket to a relayed connection, starting with the bytes that were already read from the socket. Each is
+ * paused while the other cannot take its bytes. `closed` is called once, when the socket has closed.
  */
 export function joinConnections(
   socket: Connection,

@@ -1,5 +1,6 @@
 /**
- * Tracks an HTTP server's open and idle connections, so that the server can evict idle connections when it reaches its connection limit.
+ * Tracks an HTTP server's open and idle connections, so that the server can evict idle connections when it reaches its
+ * connection limit.
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'

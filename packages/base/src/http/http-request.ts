@@ -1,6 +1,6 @@
 /**
- * A minimal HTTP client for identity providers and schema registries: one request and its buffered response. It follows no redirects and uses no proxy, so data
- * goes only to the server that the operator has configured.
+ * A minimal HTTP client for identity providers and schema registries: one request and its buffered response. It follows
+ * no redirects and uses no proxy, so data goes only to the server that the operator has configured.
  */
 import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'

@@ -1,6 +1,7 @@
 /**
- * Reads request bodies. A client may upload slowly, but no slower than SLOWEST_BYTES_PER_SECOND. A body that the handler does not read is
- * drained and discarded; otherwise the client could not finish sending, and its next request on the connection would get no response.
+ * Reads request bodies. A client may upload slowly, but no slower than SLOWEST_BYTES_PER_SECOND. A body that the
+ * handler does not read is drained and discarded; otherwise the client could not finish sending, and its next request
+ * on the connection would get no response.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { deferred } from '../deferred.ts'
@@ -25,8 +26,9 @@ const CHECK_MS = 2_000
 const SMALL_BYTES_MAX = 64 * 1024
 
 /**
- * Returns the chunks of the request body, or null if it has none. Ending the iteration early leaves the connection open. A small body is
- * taken from the stream at once, because Node discards it if the client disconnects without waiting for the response.
+ * Returns the chunks of the request body, or null if it has none. Ending the iteration early leaves the connection
+ * open. A small body is taken from the stream at once, because Node discards it if the client disconnects without
+ * waiting for the response.
  */
 export function chunksOf(message: IncomingMessage): AsyncIterable<Uint8Array> | null {
   if (!hasBody(message)) return null
@@ -68,8 +70,8 @@ export function isTooSlow(bytes: number, elapsedMs: number): boolean {
 }
 
 /**
- * Responds with 408 to a client that sends its body too slowly, and closes the connection if the rest of the body does not arrive in time
- * after the response.
+ * Responds with 408 to a client that sends its body too slowly, and closes the connection if the rest of the body does
+ * not arrive in time after the response.
  */
 export function watchBody(message: IncomingMessage, response: ServerResponse, { clock, timers }: BodyTime): void {
   if (!hasBody(message)) return

@@ -1,6 +1,7 @@
 /**
- * An HTTP server for operators and for the console. One handler receives each request and returns the response, whose body may be a stream.
- * `node:http` is loaded on the first connection, because loading is slow and most brokers never receive an HTTP request.
+ * An HTTP server for operators and for the console. One handler receives each request and returns the response, whose
+ * body may be a stream. `node:http` is loaded on the first connection, because loading is slow and most brokers never
+ * receive an HTTP request.
  */
 
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
@@ -27,8 +28,8 @@ export const WAITING_REQUESTS_MAX = 100
 export const STALL_TIMEOUT_MS = 60_000
 const TAKEN_BYTES_MIN = 16 * 1024
 /**
- * The status codes 204 (No Content) and 304 (Not Modified). These responses omit Content-Length, which would refer to the client's cached
- * content or be rejected by a proxy.
+ * The status codes 204 (No Content) and 304 (Not Modified). These responses omit Content-Length, which would refer to
+ * the client's cached content or be rejected by a proxy.
  */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
@@ -38,7 +39,10 @@ export interface HttpResponse {
   readonly headers?: Readonly<Record<string, string>>
   /** The values of the Set-Cookie headers, which cannot be joined into one. */
   readonly cookies?: readonly string[]
-  /** The next chunk of a stream is requested when the client has read the previous one. The stream is closed if the client disconnects. */
+  /**
+   * The next chunk of a stream is requested when the client has read the previous one. The stream is closed if the
+   * client disconnects.
+   */
   readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
 }
 
@@ -86,17 +90,27 @@ export interface HttpServerOptions {
 const HEADERS_TIMEOUT_MS = 10_000
 /** Interval at which Node checks for header timeouts. */
 const HEADERS_CHECK_MS = 5_000
-/** Proxies keep an idle connection for 60 s. If the server closed it first, a proxy could send a request into the closing connection. */
+/**
+ * Proxies keep an idle connection for 60 s. If the server closed it first, a proxy could send a request into the
+ * closing connection.
+ */
 const KEEP_ALIVE_MS = 75_000
-/** A client may send a body and disconnect at once, as a beacon does. Its request is aborted only this long after it has arrived. */
+/**
+ * A client may send a body and disconnect at once, as a beacon does. Its request is aborted only this long after it has
+ * arrived.
+ */
 const UNAWAITED_MS_MAX = 1_000
 const HEADER_BYTES_MAX = 65_536
 /**
- * The connection limit. It is further capped at an eighth of the open file limit, so that monitoring clients cannot lock out Kafka clients.
+ * The connection limit. It is further capped at an eighth of the open file limit, so that monitoring clients cannot
+ * lock out Kafka clients.
  */
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
-/** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */
+/**
+ * The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each
+ * request.
+ */
 const RESPONSE_ENDED = Object.assign(new Error('The response has ended'), { name: 'AbortError' })
 const ABSOLUTE_FORM = /^https?:\/\/([^/?#]+)/i
 const FAILED: HttpResponse = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
@@ -123,7 +137,8 @@ export class HttpServer implements AsyncDisposable {
   /** Starts the server. Rejects with NetworkError if the address cannot be bound. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const { host, port, tls } = options
-    // Half-open sockets are disabled for TLS, because a disconnect during the handshake would go undetected until the timeout.
+    // Half-open sockets are disabled for TLS, because a disconnect during the handshake would go undetected until the
+    // timeout.
     const listener = createServer({ noDelay: true, pauseOnConnect: true, allowHalfOpen: tls === undefined })
     try {
       await listenOn(listener, { host, port })
@@ -276,8 +291,8 @@ function textsOf(headers: IncomingHttpHeaders): Record<string, string> {
 }
 
 /**
- * Limits each connection to one request in progress. A client can pipeline many requests in a few kilobytes, and Node would dispatch them
- * all at once. Browsers do not pipeline.
+ * Limits each connection to one request in progress. A client can pipeline many requests in a few kilobytes, and Node
+ * would dispatch them all at once. Browsers do not pipeline.
  */
 class RequestSerializer {
   /** The queued requests of each connection that has a request in progress. */
@@ -305,8 +320,9 @@ class RequestSerializer {
 }
 
 /**
- * Sends responses. The next chunk of a stream is requested when the client has read the previous one. A client that stalls during a
- * response is disconnected, because such clients could otherwise hold connections and memory indefinitely.
+ * Sends responses. The next chunk of a stream is requested when the client has read the previous one. A client that
+ * stalls during a response is disconnected, because such clients could otherwise hold connections and memory
+ * indefinitely.
  */
 class ResponseSender {
   readonly #response: ServerResponse

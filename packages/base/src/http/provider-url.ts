@@ -1,6 +1,7 @@
 /**
- * Validates the URL of an identity provider. It must be a file URL, an https URL, or an http URL on localhost: an attacker who can alter
- * the provider's keys in transit can authenticate as any user, and one who can read a token request learns the client secret.
+ * Validates the URL of an identity provider. It must be a file URL, an https URL, or an http URL on localhost: an
+ * attacker who can alter the provider's keys in transit can authenticate as any user, and one who can read a token
+ * request learns the client secret.
  */
 
 export class ProviderUrlError extends Error {

@@ -1,6 +1,11 @@
-/** Reuses an access token until most of its lifetime has passed. Concurrent callers share one request for a new token. */
+/**
+ * Reuses an access token until most of its lifetime has passed. Concurrent callers share one request for a new token.
+ */
 
-/** The fraction of a token's lifetime after which it is renewed. Kafka clients re-authenticate later, so they use the new token. */
+/**
+ * The fraction of a token's lifetime after which it is renewed. Kafka clients re-authenticate later, so they use the
+ * new token.
+ */
 const USED_SHARE = 0.8
 /** The retry backoff after a failed renewal, while the last token is used instead. */
 const RETRY_BACKOFF_MS = 10_000

@@ -1,11 +1,15 @@
 /**
- * The log levels of a process, which can change while it runs. The names of the levels are Kafka's. An entry belongs to a part of the broker
- * by the first word of its `event` field, so no component needs a logger of its own. Every other entry belongs to the root.
+ * The log levels of a process, which can change while it runs. The names of the levels are Kafka's. An entry belongs to
+ * a part of the broker by the first word of its `event` field, so no component needs a logger of its own. Every other
+ * entry belongs to the root.
  */
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
-/** The lowest level that each of Kafka's levels writes. FATAL writes errors, because the cause of a crash is logged as one. */
+/**
+ * The lowest level that each of Kafka's levels writes. FATAL writes errors, because the cause of a crash is logged as
+ * one.
+ */
 const THRESHOLDS = {
   TRACE: 'debug',
   DEBUG: 'debug',

@@ -1,4 +1,6 @@
-/** The logging interface. node-logger.ts writes lines to standard error, and memory-logger.ts collects them for tests. */
+/**
+ * The logging interface. node-logger.ts writes lines to standard error, and memory-logger.ts collects them for tests.
+ */
 import type { LogLevels } from './log-levels.ts'
 
 export interface Logger {
@@ -15,5 +17,8 @@ export interface Logger {
 /** Discards everything. */
 export const SILENT_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT_LOGGER }
 
-/** Structured log fields. For an Error, the message is always logged, and the stack and causes are logged at level `warn` and above. */
+/**
+ * Structured log fields. For an Error, the message is always logged, and the stack and causes are logged at level
+ * `warn` and above.
+ */
 export type LogFields = { readonly [name: string]: unknown }

@@ -1,9 +1,9 @@
 /**
- * The Logger that writes lines to standard error, as JSON or as human-readable text. Writes are synchronous, so that the last lines before
- * a crash are not lost.
+ * The Logger that writes lines to standard error, as JSON or as human-readable text. Writes are synchronous, so that
+ * the last lines before a crash are not lost.
  *
- * Messages and fields may contain names that clients have sent. Strings are therefore truncated and control characters escaped, so that no
- * client can forge a log line or fill the disk.
+ * Messages and fields may contain names that clients have sent. Strings are therefore truncated and control characters
+ * escaped, so that no client can forge a log line or fill the disk.
  */
 
 import { isInstallationReplaced, RESTART_ADVICE } from '../installation.ts'
@@ -70,7 +70,8 @@ export class NodeLogger implements Logger {
     const { clock, format, write } = this.#options
     const threshold = this.#levels.thresholdOf(fields?.event)
     if (RANKS[level] < RANKS[threshold]) return
-    // After an installation, any handler, thread or child process may fail to start, and the failure's own advice would mislead.
+    // After an installation, any handler, thread or child process may fail to start, and the failure's own advice would
+    // mislead.
     const isFailure = level === 'error' || (level === 'warn' && fields?.['error'] !== undefined)
     const message = isFailure && isInstallationReplaced() ? `${RESTART_ADVICE}. ${given}` : given
     const time = new Date(clock.wallMs()).toISOString()
@@ -127,8 +128,8 @@ function indented(error: Error): string {
 }
 
 /**
- * Drops or truncates a line if standard error is a full or closed pipe, so that the broker keeps running. `write` writes bytes from
- * `start` on, returns the number written, and throws if it can write none.
+ * Drops or truncates a line if standard error is a full or closed pipe, so that the broker keeps running. `write`
+ * writes bytes from `start` on, returns the number written, and throws if it can write none.
  */
 export function lineWriter(write: (bytes: Uint8Array, start: number) => number): (line: string) => void {
   let isTruncated = false

@@ -1,7 +1,7 @@
 /**
- * Tracks a broker's background tasks, and which of them are failing. A task reports through its logger: a warning or error with the fields
- * from `taskFields` marks it as failing, and an entry at a lower level with the same fields marks it as recovered. As a result, the log,
- * the metric, `ottla top` and the console all show the same failures.
+ * Tracks a broker's background tasks, and which of them are failing. A task reports through its logger: a warning or
+ * error with the fields from `taskFields` marks it as failing, and an entry at a lower level with the same fields marks
+ * it as recovered. As a result, the log, the metric, `ottla top` and the console all show the same failures.
  */
 
 import { isError } from '../realms.ts'
@@ -12,7 +12,8 @@ const MINUTE_MS = 60_000
 const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
 
 /**
- * A failure expires this many ms after it was last reported, so a task that logs each failed retry need not report its recovery.
+ * A failure expires this many ms after it was last reported, so a task that logs each failed retry need not report its
+ * recovery.
  */
 const SHOWN_MS = {
   'advertised-address': UNTIL_RECOVERY,
@@ -59,8 +60,8 @@ export type TaskName = keyof typeof SHOWN_MS
 export const TASK_NAMES = Object.keys(SHOWN_MS) as readonly TaskName[]
 
 /**
- * The maximum number of failures shown per task. The metric is capped at this value, and further failures appear when earlier ones are
- * resolved.
+ * The maximum number of failures shown per task. The metric is capped at this value, and further failures appear when
+ * earlier ones are resolved.
  */
 export const FAILURES_MAX = 100
 
@@ -86,8 +87,8 @@ export function taskFields(task: TaskName, subject = ''): LogFields {
 export class TaskHealth {
   readonly #clock: Clock
   /**
-   * The current failures by task and subject. The map is bounded, because each subject is a resource that the broker holds or mirrors, such
-   * as a partition or a group.
+   * The current failures by task and subject. The map is bounded, because each subject is a resource that the broker
+   * holds or mirrors, such as a partition or a group.
    */
   readonly #failing = new Map<string, Map<string, Reported>>(TASK_NAMES.map((task) => [task, new Map()]))
 

@@ -1,4 +1,7 @@
-/** Remembers when a partition was seen with which end offset. That bounds the age of a record, whatever its timestamp says. */
+/**
+ * Remembers when a partition was seen with which end offset. That bounds the age of a record, whatever its timestamp
+ * says.
+ */
 
 /** The maximum number of samples. Older samples are spaced further apart. */
 const SAMPLES_MAX = 64
@@ -23,7 +26,9 @@ export class EndOffsets {
     if (this.#samples.length > SAMPLES_MAX) this.#samples.splice(this.#leastUseful(atMs), 1)
   }
 
-  /** Returns the times between which the record at this offset was appended. A bound is infinite if no sample gives it. */
+  /**
+   * Returns the times between which the record at this offset was appended. A bound is infinite if no sample gives it.
+   */
   appendedBetween(offset: number): { readonly afterMs: number; readonly beforeMs: number } {
     return {
       afterMs: this.#samples.findLast((one) => one.offset <= offset)?.lastMs ?? Number.NEGATIVE_INFINITY,

@@ -1,9 +1,10 @@
 /**
- * Measures event loop delay: how late a timer with period INTERVAL_MS fires. Up to about 1 ms of the delay comes from the resolution
- * of the system's timers. A long stall is recorded once for each tick that it delayed, so the quantiles show the delay of a request that
- * arrives at a random time.
+ * Measures event loop delay: how late a timer with period INTERVAL_MS fires. Up to about 1 ms of the delay comes from
+ * the resolution of the system's timers. A long stall is recorded once for each tick that it delayed, so the quantiles
+ * show the delay of a request that arrives at a random time.
  *
- * Node's own `monitorEventLoopDelay` has quantiles but no buckets, which are needed to compute the values between two scrapes.
+ * Node's own `monitorEventLoopDelay` has quantiles but no buckets, which are needed to compute the values between two
+ * scrapes.
  */
 import { Histogram } from '../counters.ts'
 import type { Clock } from '../time/clock.ts'
@@ -11,7 +12,10 @@ import type { Timer, Timers } from '../time/timers.ts'
 
 /** Each sample wakes an idle process. A stall that falls between two samples still shows in `LongestTurn`. */
 const INTERVAL_MS = 100
-/** The maximum number of ticks recorded for one stall. Otherwise a laptop that wakes from sleep would record every missed tick. */
+/**
+ * The maximum number of ticks recorded for one stall. Otherwise a laptop that wakes from sleep would record every
+ * missed tick.
+ */
 const DELAYED_TICKS_MAX = 1000
 
 export class EventLoopDelay implements Disposable {

@@ -1,6 +1,6 @@
 /**
- * Measures the longest event loop iteration of this process, from the end of one wait for events to the start of the next. libuv
- * measures each iteration. The result is the worst-case delay of an incoming request.
+ * Measures the longest event loop iteration of this process, from the end of one wait for events to the start of the
+ * next. libuv measures each iteration. The result is the worst-case delay of an incoming request.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 

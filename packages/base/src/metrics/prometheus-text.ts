@@ -10,7 +10,10 @@ export type Values = number | readonly Sample[]
 export interface MetricDefinition {
   readonly type: 'counter' | 'gauge' | 'histogram' | 'summary'
   readonly help: string
-  /** Documents each label for the metrics reference: its values or meaning, or an empty string if its name is self-explanatory. */
+  /**
+   * Documents each label for the metrics reference: its values or meaning, or an empty string if its name is
+   * self-explanatory.
+   */
   readonly labels?: Labels
 }
 
@@ -28,7 +31,10 @@ export function line(name: string, labels: Labels, value: number): string {
   return `${name}${pairs.length > 0 ? `{${pairs.join(',')}}` : ''} ${value}\n`
 }
 
-/** Returns the lines of one histogram. `bounds` are in the histogram's unit, and `scale` converts that to the metric's unit. */
+/**
+ * Returns the lines of one histogram. `bounds` are in the histogram's unit, and `scale` converts that to the metric's
+ * unit.
+ */
 export function histogramLines(
   name: string,
   labels: Labels,

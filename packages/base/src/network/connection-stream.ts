@@ -1,6 +1,6 @@
 /**
- * Adapts a Connection to a Node stream, for code that needs one, such as Node's HTTP server. The stream starts with the bytes that were
- * already read. Owns the connection from `start` on.
+ * Adapts a Connection to a Node stream, for code that needs one, such as Node's HTTP server. The stream starts with the
+ * bytes that were already read. Owns the connection from `start` on.
  */
 import { Duplex } from 'node:stream'
 import type { Connection } from './network.ts'
@@ -106,7 +106,8 @@ export class ConnectionStream extends Duplex {
   #send(parts: readonly Buffer[], written: () => void): void {
     this.#connection.write(parts, () => {
       this.#moved()
-      // A connection whose peer has disconnected drops all writes immediately, so yield to the event loop so that the connection can close.
+      // A connection whose peer has disconnected drops all writes immediately, so yield to the event loop so that the
+      // connection can close.
       setImmediate(written)
     })
   }

@@ -1,7 +1,8 @@
 /**
- * Connects to a host whose name has several addresses, for example one for IPv4 and one for IPv6 ("happy eyeballs", RFC 8305). The next
- * address is tried 250 ms after the previous one, or as soon as the previous attempt fails. The first connection wins. The earlier attempts
- * continue, unlike in Node's own implementation, which aborts each attempt except the last after half a second.
+ * Connects to a host whose name has several addresses, for example one for IPv4 and one for IPv6 ("happy eyeballs", RFC
+ * 8305). The next address is tried 250 ms after the previous one, or as soon as the previous attempt fails. The first
+ * connection wins. The earlier attempts continue, unlike in Node's own implementation, which aborts each attempt except
+ * the last after half a second.
  */
 
 import { isIP, type Socket } from 'node:net'
@@ -13,7 +14,10 @@ import { type ConnectOptions, NetworkError, networkError } from './network.ts'
 /** The delay between connection attempts to successive addresses, in ms. */
 const HEAD_START_MS = 250
 
-/** Returns the first socket from `dial` that connects. Rejects with NetworkError or the abort reason, after closing all sockets. */
+/**
+ * Returns the first socket from `dial` that connects. Rejects with NetworkError or the abort reason, after closing all
+ * sockets.
+ */
 export async function firstToConnect(
   { host, port, timeoutMs, time, signal }: ConnectOptions,
   { lookups, dial }: { lookups: HostLookups; dial: (address: string) => Socket },
@@ -87,13 +91,16 @@ class AddressRace {
 }
 
 /**
- * Runs one lookup at a time for each host. A lookup cannot be aborted, and occupies a thread of libuv's pool, so attempts that time out
- * would otherwise queue lookups faster than an unresponsive DNS server lets them fail.
+ * Runs one lookup at a time for each host. A lookup cannot be aborted, and occupies a thread of libuv's pool, so
+ * attempts that time out would otherwise queue lookups faster than an unresponsive DNS server lets them fail.
  */
 export class HostLookups {
   readonly #pending = new Map<string, Promise<readonly string[]>>()
 
-  /** Resolves the host, preserving the resolver's address order. Rejects with the resolver's error if the host has no address. */
+  /**
+   * Resolves the host, preserving the resolver's address order. Rejects with the resolver's error if the host has no
+   * address.
+   */
   async addressesOf(host: string): Promise<readonly string[]> {
     if (isIP(host) !== 0) return [host]
     const addresses = this.#pending.get(host) ?? lookUp(host).finally(() => this.#pending.delete(host))

@@ -1,8 +1,9 @@
 /**
  * Chooses the address to listen on, as Java does. A wildcard address stands for both IPv4 and IPv6.
  *
- * A host name stands for its IPv4 address if it has one. On most machines `localhost` has an IPv4 and an IPv6 address. Java clients try
- * only the family of the first address, so they could not connect to a broker that listens on ::1 only.
+ * A host name stands for its IPv4 address if it has one. On most machines `localhost` has an IPv4 and an IPv6 address.
+ * Java clients try only the family of the first address, so they could not connect to a broker that listens on ::1
+ * only.
  */
 import { isIP, type ListenOptions as NodeListenOptions, type Server } from 'node:net'
 import { deferred } from '../deferred.ts'
@@ -40,7 +41,10 @@ async function bind(server: Server, options: NodeListenOptions): Promise<void> {
   }
 }
 
-/** Resolves a host name. An IP address or the empty string (all interfaces) is returned unchanged. Rejects with the resolver's error. */
+/**
+ * Resolves a host name. An IP address or the empty string (all interfaces) is returned unchanged. Rejects with the
+ * resolver's error.
+ */
 export async function listenAddress(host: string): Promise<string> {
   if (host === '' || isIP(host) !== 0) return host
   const { promise, resolve, reject } = deferred<string>()

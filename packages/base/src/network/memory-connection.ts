@@ -1,6 +1,7 @@
 /**
- * One end of a connection of the MemoryNetwork. Owns the bytes that this end has written and the peer has not read. Like a kernel it has
- * two queues: writes that wait for buffer space, and bytes in flight. At most IN_FLIGHT_BYTES_MAX are in flight while the peer is paused.
+ * One end of a connection of the MemoryNetwork. Owns the bytes that this end has written and the peer has not read.
+ * Like a kernel it has two queues: writes that wait for buffer space, and bytes in flight. At most IN_FLIGHT_BYTES_MAX
+ * are in flight while the peer is paused.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -9,9 +10,14 @@ import { type Connection, type ConnectionHandlers, NetworkError } from './networ
 
 const IN_FLIGHT_BYTES_MAX = 256 * 1024
 const READ_BYTES_MAX = 64 * 1024
-/** On average, one in this many reads is a short read. The other reads return all available bytes, as is usual with TCP. */
+/**
+ * On average, one in this many reads is a short read. The other reads return all available bytes, as is usual with TCP.
+ */
 const PARTIAL_READ_ONE_IN = 4
-/** The value that overwrites the read buffer after `onData` returns, so that a handler that retains the buffer fails in tests. */
+/**
+ * The value that overwrites the read buffer after `onData` returns, so that a handler that retains the buffer fails in
+ * tests.
+ */
 const STALE_BYTE = 0xdd
 
 export interface ConnectionPair {
@@ -25,7 +31,10 @@ export interface ConnectionPair {
   readonly closed: (connection: MemoryConnection) => void
 }
 
-/** A batch of writes in transit. It is delivered once its network delay has elapsed and all earlier writes have been delivered. */
+/**
+ * A batch of writes in transit. It is delivered once its network delay has elapsed and all earlier writes have been
+ * delivered.
+ */
 interface InTransitBatch {
   /** The index of the last write in this batch, counted from the start of the connection. */
   writes: number
@@ -159,7 +168,9 @@ export class MemoryConnection implements Connection {
     }
   }
 
-  /** Schedules delivery in both directions, even if one end has since closed. Called after a network partition heals. */
+  /**
+   * Schedules delivery in both directions, even if one end has since closed. Called after a network partition heals.
+   */
   scheduleBoth(): void {
     this.schedule()
     this.#peer.schedule()
@@ -188,7 +199,8 @@ export class MemoryConnection implements Connection {
     while (this.#inTransit[0]?.isOver) this.#writesDue = this.#inTransit.shift()!.writes
     if (this.#hasReset) return
     if (this.#peer.#hasReset) {
-      // The reset comes from the peer, so it cannot arrive while traffic from the peer is blocked by a network partition.
+      // The reset comes from the peer, so it cannot arrive while traffic from the peer is blocked by a network
+      // partition.
       if (this.#pair.isPartitioned(this.remoteAddress, this.localHost)) return
       this.#close(new NetworkError(`Connection to ${this.remoteAddress} was reset`, 'ECONNRESET'))
       return
@@ -232,7 +244,8 @@ export class MemoryConnection implements Connection {
         peer.handlers.onData(readBuffer.subarray(0, piece.length))
         continue
       }
-      // Deliver a copy, because the buffer is overwritten after the call and the original may be part of a larger buffer.
+      // Deliver a copy, because the buffer is overwritten after the call and the original may be part of a larger
+      // buffer.
       const view = Buffer.from(piece)
       peer.handlers.onData(view)
       view.fill(STALE_BYTE)

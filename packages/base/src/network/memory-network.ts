@@ -1,7 +1,7 @@
 /**
- * An in-process network for tests and the simulator. Hosts join by name, and connect to each other by name and port. `localhost` is the
- * host itself. Bytes arrive in order, at the end of the event loop iteration or after `distanceMs`. As with TCP, reads need not match
- * writes: with `random`, chunks have any length.
+ * An in-process network for tests and the simulator. Hosts join by name, and connect to each other by name and port.
+ * `localhost` is the host itself. Bytes arrive in order, at the end of the event loop iteration or after `distanceMs`.
+ * As with TCP, reads need not match writes: with `random`, chunks have any length.
  *
  * Faults:
  * - `cut` partitions two hosts until `heal`. New connections time out. `cutOneWay` blocks one direction.
@@ -75,7 +75,9 @@ export class MemoryNetwork {
     this.#cuts.add(directionKey(from, to))
   }
 
-  /** Delays bytes from `from` to `to` by up to `delayMsMax` until `heal`. Bytes stay in order within each connection. */
+  /**
+   * Delays bytes from `from` to `to` by up to `delayMsMax` until `heal`. Bytes stay in order within each connection.
+   */
   slow(from: string, to: string, delayMsMax: number): void {
     const random = delayMsMax === 0 ? null : this.#random
     this.delay(from, to, () => random?.below(delayMsMax + 1) ?? delayMsMax)

@@ -5,7 +5,10 @@ import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { ConnectionOnSocket } from './node-connection.ts'
 
-/** A connection on a stream that lists the buffers of each system call, and completes a call only when `accept` is called. */
+/**
+ * A connection on a stream that lists the buffers of each system call, and completes a call only when `accept` is
+ * called.
+ */
 function recorded() {
   const calls: Buffer[][] = []
   let accept = (): void => {}

@@ -1,8 +1,10 @@
 /**
- * A Connection on a connected Node socket: accepted or outgoing, with or without TLS. Owns the socket, and reports its error to `onClose`.
+ * A Connection on a connected Node socket: accepted or outgoing, with or without TLS. Owns the socket, and reports its
+ * error to `onClose`.
  *
- * The socket reads into the network's shared buffer, or into a buffer that the owner provides. Only two kinds of bytes are allocated and
- * pass through the socket's stream: those that TLS still decrypts after a pause, and all bytes if the runtime cannot reuse buffers.
+ * The socket reads into the network's shared buffer, or into a buffer that the owner provides. Only two kinds of bytes
+ * are allocated and pass through the socket's stream: those that TLS still decrypts after a pause, and all bytes if the
+ * runtime cannot reuse buffers.
  */
 
 import type { Socket } from 'node:net'
@@ -14,13 +16,16 @@ import { descriptorOf, reuseReadBuffers, takenBytesOf } from './socket-internals
 import { handshakeProblem } from './tls/handshake-problem.ts'
 
 /**
- * How long a connection waits after `end` for its peer to close. If a socket is closed with unread bytes, the kernel sends a reset, and the
- * peer may lose the last response.
+ * How long a connection waits after `end` for its peer to close. If a socket is closed with unread bytes, the kernel
+ * sends a reset, and the peer may lose the last response.
  */
 const LINGER_MS_MAX = 1_000
 /** After `end`, the connection is closed if its pending writes make no progress for this long. */
 const UNSENT_MS_MAX = 10_000
-/** The parts of a write are copied into one buffer up to this total size, because Node's cost for each part of a writev is higher. */
+/**
+ * The parts of a write are copied into one buffer up to this total size, because Node's cost for each part of a writev
+ * is higher.
+ */
 const JOINED_BYTES_MAX = 2048
 
 export interface ConnectionOnSocketOptions {
@@ -69,8 +74,8 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Calls `close` when the peer has half-closed, but not while the connection is paused, because the connection's owner may hold
-   * unprocessed requests that would be dropped.
+   * Calls `close` when the peer has half-closed, but not while the connection is paused, because the connection's owner
+   * may hold unprocessed requests that would be dropped.
    */
   closeAfterPeer(close: () => void): void {
     this.#socket.allowHalfOpen = true
@@ -86,9 +91,9 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Chooses the buffer for the next read. The owner's buffer is not used while the stream holds earlier bytes, because the owner will copy
-   * those bytes into the same buffer. After the owner's buffer, the next read is small: it probably begins another large message, and the
-   * owner must copy what is read elsewhere.
+   * Chooses the buffer for the next read. The owner's buffer is not used while the stream holds earlier bytes, because
+   * the owner will copy those bytes into the same buffer. After the owner's buffer, the next read is small: it probably
+   * begins another large message, and the owner must copy what is read elsewhere.
    */
   #nextBuffer({ small }: ReadBuffers): Buffer {
     const own = this.#socket.readableLength > 0 ? null : this.handlers.readInto?.()
@@ -97,7 +102,8 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Returns whether Node should continue to read. Node drains the socket's receive buffer, even after a pause, unless this returns false.
+   * Returns whether Node should continue to read. Node drains the socket's receive buffer, even after a pause, unless
+   * this returns false.
    */
   #onRead(bytes: Buffer): boolean {
     const socket = this.#socket
@@ -156,7 +162,10 @@ export class ConnectionOnSocket implements Connection {
     close?.()
   }
 
-  /** Reads the peer's remaining bytes until the peer closes, or until LINGER_MS_MAX after the kernel has accepted the last byte. */
+  /**
+   * Reads the peer's remaining bytes until the peer closes, or until LINGER_MS_MAX after the kernel has accepted the
+   * last byte.
+   */
   end(): void {
     if (this.#socket.destroyed) return
     if (!this.#isEnding) this.#endSending()
@@ -186,8 +195,8 @@ export class ConnectionOnSocket implements Connection {
 
   reset(): void {
     const [socket, carrier] = [this.#socket, this.#carrier]
-    // Node also ends a socket itself when the peer closes. While that shutdown is pending, libuv refuses a reset, Node never closes the
-    // handle, and the process spins when it exits.
+    // Node also ends a socket itself when the peer closes. While that shutdown is pending, libuv refuses a reset, Node
+    // never closes the handle, and the process spins when it exits.
     const isShutdownPending = socket.writableEnded && !socket.writableFinished
     // With a pending write, Node would first wait until the kernel has accepted all bytes.
     if (socket.destroyed || socket.writableLength > 0 || isShutdownPending) socket.destroy()
@@ -203,7 +212,10 @@ function areSmall(parts: readonly Uint8Array[]): boolean {
   return parts.reduce((bytes, { length }) => bytes + length, 0) <= JOINED_BYTES_MAX
 }
 
-/** Wraps a socket error. It may be a handshake failure, because TLS 1.3 reports a rejected client certificate after the handshake. */
+/**
+ * Wraps a socket error. It may be a handshake failure, because TLS 1.3 reports a rejected client certificate after the
+ * handshake.
+ */
 function connectionError(what: string, error: NodeJS.ErrnoException): NetworkError {
   const { code = 'EUNKNOWN', message } = error
   if (!code.startsWith('ERR_SSL_')) return new NetworkError(`${what}: ${message}`, code, { cause: error })
@@ -215,7 +227,9 @@ const UNOWNED: ConnectionHandlers = {
   onClose: () => {},
 }
 
-/** Strips the prefix of an IPv4-mapped address. A dual-stack socket reports IPv4 peers in the form `::ffff:10.0.0.1`. */
+/**
+ * Strips the prefix of an IPv4-mapped address. A dual-stack socket reports IPv4 peers in the form `::ffff:10.0.0.1`.
+ */
 export function plainAddress(address: string): string {
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice('::ffff:'.length) : address
 }

@@ -1,10 +1,10 @@
 /**
- * Implements Network with TCP. All its connections share one read buffer (read-buffers.ts). The kernel or TLS fills it, `onData` is
- * called, and the next read of any connection overwrites it.
+ * Implements Network with TCP. All its connections share one read buffer (read-buffers.ts). The kernel or TLS fills it,
+ * `onData` is called, and the next read of any connection overwrites it.
  *
- * When the peer half-closes the connection, this side closes too, as Kafka does. Earlier writes are still sent, and later
- * writes are dropped. If many peers close at the same time, only some connections are closed in each turn of the event loop. A
- * paused connection notices that its peer has closed only when it resumes or writes.
+ * When the peer half-closes the connection, this side closes too, as Kafka does. Earlier writes are still sent, and
+ * later writes are dropped. If many peers close at the same time, only some connections are closed in each turn of the
+ * event loop. A paused connection notices that its peer has closed only when it resumes or writes.
  */
 
 import net from 'node:net'
@@ -28,22 +28,25 @@ import { descriptorOf } from './socket-internals.ts'
 
 const READ_BUFFER_BYTES_DEFAULT = 512 * 1024
 
-/** The listen backlog: the maximum number of connections waiting to be accepted. Linux limits this to net.core.somaxconn (4096). */
+/**
+ * The listen backlog: the maximum number of connections waiting to be accepted. Linux limits this to net.core.somaxconn
+ * (4096).
+ */
 const BACKLOG_MAX = 4096
 
 const HANDSHAKE_MS_MAX = 10_000
 
 /**
- * The TCP keepalive time. The system default of two hours is too long: firewalls drop idle connections much earlier, without notifying
- * either side.
+ * The TCP keepalive time. The system default of two hours is too long: firewalls drop idle connections much earlier,
+ * without notifying either side.
  */
 const KEEP_ALIVE_MS = 60_000
 
 export interface NodeNetworkOptions {
   readonly readBufferBytes?: number
   /**
-   * If false, reads use `'data'` events, which allocate new memory. False is the default on Windows, where the kernel may fill the buffers
-   * of several connections at the same time.
+   * If false, reads use `'data'` events, which allocate new memory. False is the default on Windows, where the kernel
+   * may fill the buffers of several connections at the same time.
    */
   readonly reuseReadBuffer?: boolean
   /** Decides whether an accepted connection may keep its file descriptor. A broker shares it with its logs. */
@@ -113,7 +116,10 @@ export class NodeNetwork implements Network {
   }
 }
 
-/** Drops a connection that the client reset before it was accepted. The kernel no longer reports a peer address for such a connection. */
+/**
+ * Drops a connection that the client reset before it was accepted. The kernel no longer reports a peer address for such
+ * a connection.
+ */
 function dropLeft(connection: Connection): void {
   connection.handlers = { onData: () => {}, onClose: () => {} }
   connection.destroy()

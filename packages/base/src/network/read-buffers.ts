@@ -1,18 +1,20 @@
 /**
- * Decides how many bytes a connection may read at once. All reads share one buffer, so the read size costs no memory here. But
- * the owner of a connection may have to buffer a read while it lacks memory for the whole request, and pauses the connection only after
- * that read. If thousands of clients send at the same moment, the read size determines the memory usage of the process.
+ * Decides how many bytes a connection may read at once. All reads share one buffer, so the read size costs no memory
+ * here. But the owner of a connection may have to buffer a read while it lacks memory for the whole request, and pauses
+ * the connection only after that read. If thousands of clients send at the same moment, the read size determines the
+ * memory usage of the process.
  *
- * So a connection starts with small reads, and switches to large reads when it has a lot of data. Only a limited number of connections may
- * use large reads at a time, because a socket that waits for data keeps the read size that was chosen for it.
+ * So a connection starts with small reads, and switches to large reads when it has a lot of data. Only a limited number
+ * of connections may use large reads at a time, because a socket that waits for data keeps the read size that was
+ * chosen for it.
  */
 import { allocateForReads } from '../read-memory.ts'
 
 export const SMALL_READ_BYTES = 16 * 1024
 export const LARGE_READERS_MAX = 32
 /**
- * After this many consecutive small reads, a connection releases its slot for large reads. One small read is not enough, because large
- * requests also end with a small read.
+ * After this many consecutive small reads, a connection releases its slot for large reads. One small read is not
+ * enough, because large requests also end with a small read.
  */
 export const SMALL_READS_MAX = 16
 

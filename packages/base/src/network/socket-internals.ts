@@ -20,7 +20,9 @@ interface Internals {
 export interface ReusedReads {
   /** Returns the buffer for the next read. Called once at the start, and after each read. */
   readonly nextBuffer: () => Buffer
-  /** Called when `length` bytes have been read into the start of `buffer`. Returns whether the socket continues to read. */
+  /**
+   * Called when `length` bytes have been read into the start of `buffer`. Returns whether the socket continues to read.
+   */
   readonly onRead: (length: number, buffer: Buffer) => boolean
 }
 
@@ -36,8 +38,8 @@ export function carrierOf(socket: Socket): Socket {
 }
 
 /**
- * Returns the number of bytes that the kernel has accepted from the socket. If Node does not expose partial writes, only complete writes
- * are counted.
+ * Returns the number of bytes that the kernel has accepted from the socket. If Node does not expose partial writes,
+ * only complete writes are counted.
  */
 export function takenBytesOf(socket: Socket): number {
   const { bytesWritten, writeQueueSize } = (socket as unknown as Internals)._handle ?? {}
@@ -49,8 +51,8 @@ export function takenBytesOf(socket: Socket): number {
 export const CAN_OVERRIDE_VERIFICATION = !('bun' in process.versions || 'deno' in process.versions)
 
 /**
- * Lets `admits` overrule OpenSSL's rejection of the peer's certificate, for which Node has no option. Call it on a TLS socket's `secure`
- * event, before Node's own listener. If the runtime lacks the hook, the rejection stands.
+ * Lets `admits` overrule OpenSSL's rejection of the peer's certificate, for which Node has no option. Call it on a TLS
+ * socket's `secure` event, before Node's own listener. If the runtime lacks the hook, the rejection stands.
  */
 export function overrideVerification(socket: Socket, admits: () => boolean): void {
   const handle = (socket as unknown as Internals)._handle
@@ -62,7 +64,10 @@ export function overrideVerification(socket: Socket, admits: () => boolean): voi
   }
 }
 
-/** Returns the code of OpenSSL's verdict on the peer's certificate, even in a failed handshake. Null if there is no error, or no hook. */
+/**
+ * Returns the code of OpenSSL's verdict on the peer's certificate, even in a failed handshake. Null if there is no
+ * error, or no hook.
+ */
 export function verificationErrorOf(socket: TLSSocket): string | null {
   // Without a certificate there may be no session either, and the hook then crashes the process.
   if (socket.getPeerX509Certificate() === undefined) return null
@@ -71,11 +76,12 @@ export function verificationErrorOf(socket: TLSSocket): string | null {
 }
 
 /**
- * Makes a connected socket read into the caller's buffers. With `'data'` events, each read allocates a Buffer, and V8 collects its whole
- * heap after about 60 MB of such allocations, which doubles or triples the CPU time for each byte.
+ * Makes a connected socket read into the caller's buffers. With `'data'` events, each read allocates a Buffer, and V8
+ * collects its whole heap after about 60 MB of such allocations, which doubles or triples the CPU time for each byte.
  *
- * This is Node's `onread` option, which Node supports neither for accepted sockets nor for TLS on an existing socket. So this function sets
- * the three fields that the option would set. If those fields do not exist, the socket is unchanged, and continues to emit `'data'` events.
+ * This is Node's `onread` option, which Node supports neither for accepted sockets nor for TLS on an existing socket.
+ * So this function sets the three fields that the option would set. If those fields do not exist, the socket is
+ * unchanged, and continues to emit `'data'` events.
  */
 export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedReads): void {
   const internals = socket as unknown as Internals
@@ -89,7 +95,8 @@ export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedR
   internals[callback] = onRead
   internals[generator] = nextBuffer
   handle.useUserBuffer(internals[buffer])
-  // With these fields, the socket's own `read` restarts reading even if the socket is paused and its stream is full. The stream calls
-  // `read` one tick after each `resume`, so a connection that was paused again in between would buffer an unbounded amount of data.
+  // With these fields, the socket's own `read` restarts reading even if the socket is paused and its stream is full.
+  // The stream calls `read` one tick after each `resume`, so a connection that was paused again in between would buffer
+  // an unbounded amount of data.
   socket.read = Readable.prototype.read
 }

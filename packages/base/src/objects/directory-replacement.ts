@@ -1,7 +1,8 @@
 /**
- * Replaces a file in a shared directory only if it has the expected version. A file system has no atomic compare-and-swap, so all processes
- * take a lock. In Node only SQLite can take such a lock, and SQLite blocks on the file system, so the work runs in a dedicated thread
- * (replacement-thread.ts). A hung file server then blocks only these calls.
+ * Replaces a file in a shared directory only if it has the expected version. A file system has no atomic
+ * compare-and-swap, so all processes take a lock. In Node only SQLite can take such a lock, and SQLite blocks on the
+ * file system, so the work runs in a dedicated thread (replacement-thread.ts). A hung file server then blocks only
+ * these calls.
  */
 import { type Deferred, deferred } from '../deferred.ts'
 import type { BackgroundThread, BackgroundThreads } from '../threads/background-thread.ts'
@@ -28,7 +29,10 @@ export function fileVersion(file: { readonly ino: number; readonly mtimeMs: numb
   return `${file.ino}-${file.mtimeMs}-${file.size}`
 }
 
-/** Whether a rename may have failed because its target is open, which Windows does not allow. The thread retries such a rename. */
+/**
+ * Whether a rename may have failed because its target is open, which Windows does not allow. The thread retries such a
+ * rename.
+ */
 export function isOpenElsewhere(code: string): boolean {
   return process.platform === 'win32' && ['EPERM', 'EBUSY'].includes(code)
 }
@@ -43,7 +47,9 @@ export class DirectoryReplacement implements AsyncDisposable {
     this.#threads = threads
   }
 
-  /** Replaces the file. Resolves with false if it does not have the expected version. Rejects on a file system error. */
+  /**
+   * Replaces the file. Resolves with false if it does not have the expected version. Rejects on a file system error.
+   */
   replace(replacement: Replacement): Promise<boolean> {
     const replaced = deferred<boolean>()
     const id = ++this.#last
@@ -77,7 +83,8 @@ export class DirectoryReplacement implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const ended = this.#thread?.[Symbol.asyncDispose]()
     this.#thread = null
-    // Wait for the thread only if it is idle. A thread that hangs in a file system call is abandoned, and terminates with the process.
+    // Wait for the thread only if it is idle. A thread that hangs in a file system call is abandoned, and terminates
+    // with the process.
     if (this.#waiting.size === 0) await ended
   }
 }

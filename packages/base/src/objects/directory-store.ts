@@ -1,8 +1,9 @@
 /**
  * An ObjectStore in a directory, for tests and for shared file systems (NFS). The key is the path of the file.
  *
- * A new object is written to `~uploads`, fsynced, and only then moved to its final path, so readers never see a partial object. No key
- * contains `~`. All calls run in the thread pool or in a dedicated thread, because a file server may be slow or hang.
+ * A new object is written to `~uploads`, fsynced, and only then moved to its final path, so readers never see a partial
+ * object. No key contains `~`. All calls run in the thread pool or in a dedicated thread, because a file server may be
+ * slow or hang.
  */
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -33,8 +34,8 @@ import {
 
 const UPLOADS = '~uploads'
 /**
- * The maximum number of attempts to create a file. Another process may remove the newly created parent directory while that directory is
- * empty.
+ * The maximum number of attempts to create a file. Another process may remove the newly created parent directory while
+ * that directory is empty.
  */
 const ATTEMPTS_MAX = 10
 
@@ -51,8 +52,8 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #modeMask: number
 
   /**
-   * The root directory must already exist, so that an unmounted file system is not mistaken for an empty store. Only the owner can read
-   * the objects, unless `isShared` leaves their permissions to the umask.
+   * The root directory must already exist, so that an unmounted file system is not mistaken for an empty store. Only
+   * the owner can read the objects, unless `isShared` leaves their permissions to the umask.
    */
   constructor(root: string, options: { readonly threads?: BackgroundThreads; readonly isShared?: boolean } = {}) {
     const { threads = nodeBackgroundThreads, isShared = false } = options
@@ -108,8 +109,8 @@ export class DirectoryObjectStore implements ObjectStore {
       try {
         return await (onlyIfAbsent ? link(upload, path) : this.#overwrite(object))
       } catch (error) {
-        // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is missing. So check whether
-        // the existing object is the file that was just uploaded.
+        // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is
+        // missing. So check whether the existing object is the file that was just uploaded.
         if ((await statIfPresent(path))?.ino === stats.ino) return
         if (codeOf(error) === 'EEXIST') throw preconditionFailed(object.key, 'it exists')
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
@@ -229,7 +230,10 @@ export async function makeSharedDirectory(path: string): Promise<void> {
   if (first !== undefined) await syncNames(resolve(path), dirname(resolve(first)))
 }
 
-/** Fsyncs the directory and its ancestors up to `root`. Windows cannot fsync a directory, and journals directory changes instead. */
+/**
+ * Fsyncs the directory and its ancestors up to `root`. Windows cannot fsync a directory, and journals directory changes
+ * instead.
+ */
 async function syncNames(path: string, root: string): Promise<void> {
   if (process.platform === 'win32') return
   for (let folder = path; ; folder = dirname(folder)) {
@@ -318,7 +322,10 @@ async function firstFiles(root: string, search: Search): Promise<ObjectEntry[]> 
   return found
 }
 
-/** Recursively adds matching files to `found`. `above` is the directory's path with a trailing `/`, or empty for the root. */
+/**
+ * Recursively adds matching files to `found`. `above` is the directory's path with a trailing `/`, or empty for the
+ * root.
+ */
 async function collect(root: string, above: string, search: Search, found: ObjectEntry[]): Promise<void> {
   const entries = await fs.promises.readdir(`${root}/${above}`, { withFileTypes: true }).catch(unless('ENOENT'))
   const paths = (entries ?? [])

@@ -1,11 +1,13 @@
 /**
- * The object store interface. bucket/ implements it for S3, Google Cloud Storage and Azure Blob Storage, directory-store.ts for a directory,
- * and memory-object-store.ts in memory. All pass the tests of object-contract.ts. The simulator wraps a store to inject the faults of
- * real stores.
+ * The object store interface. bucket/ implements it for S3, Google Cloud Storage and Azure Blob Storage,
+ * directory-store.ts for a directory, and memory-object-store.ts in memory. All pass the tests of object-contract.ts.
+ * The simulator wraps a store to inject the faults of real stores.
  *
- * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never visible.
- * - A write or deletion that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate request can
- *   be in flight for minutes. So give each object a unique key, never reuse a deleted key, and use `list` to find out what exists.
+ * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never
+ *   visible.
+ * - A write or deletion that fails with `unavailable` may have been applied, or may still be applied later, because a
+ *   duplicate request can be in flight for minutes. So give each object a unique key, never reuse a deleted key, and
+ *   use `list` to find out what exists.
  * - A key consists of names separated by `/`. A key with other keys below it (`a` and `a/b`) cannot be an object.
  */
 import { assert } from '../assert.ts'
@@ -13,44 +15,48 @@ import type { DiskFile } from '../disk/disk.ts'
 
 export interface ObjectStore extends AsyncDisposable {
   /**
-   * The minimum time between two writes to one key, if the store has such a limit. An earlier write is throttled, which is `unavailable`
-   * and never `precondition-failed`.
+   * The minimum time between two writes to one key, if the store has such a limit. An earlier write is throttled, which
+   * is `unavailable` and never `precondition-failed`.
    */
   readonly rewriteIntervalMs?: number
   /**
-   * Tests the store with real requests, if the implementation requires such a check. Rejects with `denied` and the reason if a policy or an
-   * incompatibility makes the store unusable.
+   * Tests the store with real requests, if the implementation requires such a check. Rejects with `denied` and the
+   * reason if a policy or an incompatibility makes the store unusable.
    */
   probe?(): Promise<void>
   /**
-   * Stores an object, replacing any object with this key. Rejects with `precondition-failed` if a write condition is not met. Resolves with
-   * the version of the new object. Rejects with ObjectSourceError if the source fails.
+   * Stores an object, replacing any object with this key. Rejects with `precondition-failed` if a write condition is
+   * not met. Resolves with the version of the new object. Rejects with ObjectSourceError if the source fails.
    */
   put(key: string, source: ObjectSource, options?: PutOptions): Promise<string>
   /**
-   * Reads a range of an object. The result is shorter than requested only at the end of the object. Rejects with `absent` if the object
-   * does not exist.
+   * Reads a range of an object. The result is shorter than requested only at the end of the object. Rejects with
+   * `absent` if the object does not exist.
    */
   get(key: string, range: ObjectRange): Promise<ObjectPart>
   /**
-   * Deletes any number of objects. Missing objects are not an error. If the call rejects, some objects may be deleted: retry with all keys.
+   * Deletes any number of objects. Missing objects are not an error. If the call rejects, some objects may be deleted:
+   * retry with all keys.
    */
   delete(keys: readonly string[], options?: RemovalOptions): Promise<void>
   /**
-   * Lists the first objects whose keys start with `prefix` and sort after `after`, in bytewise key order. Returns at most
-   * `LIST_LENGTH_MAX`; an empty list means that there are no more.
+   * Lists the first objects whose keys start with `prefix` and sort after `after`, in bytewise key order. Returns at
+   * most `LIST_LENGTH_MAX`; an empty list means that there are no more.
    */
   list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]>
   /**
-   * Removes incomplete uploads that started before this time, such as those of a crashed process, and aborts any that are still running.
-   * Their parts are billed like objects, and `list` does not show them. Uploads outside `prefix` are left alone, because other applications
-   * may share the bucket.
+   * Removes incomplete uploads that started before this time, such as those of a crashed process, and aborts any that
+   * are still running. Their parts are billed like objects, and `list` does not show them. Uploads outside `prefix` are
+   * left alone, because other applications may share the bucket.
    */
   removeUploads(options: RemovalOptions & { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void>
 }
 
 export interface RemovalOptions {
-  /** Aborts the requests to a remote store, including their retries. A request that was already sent may still take effect. */
+  /**
+   * Aborts the requests to a remote store, including their retries. A request that was already sent may still take
+   * effect.
+   */
   readonly signal?: AbortSignal
 }
 
@@ -61,8 +67,8 @@ const CHUNK_BYTES = 1_048_576
 export interface ObjectSource {
   readonly size: number
   /**
-   * Fills `into` with the bytes from `position` on. The store never reads beyond `size`, but may read a range several times, and several
-   * ranges concurrently. Resolves with the number of bytes read, which must be `into.length`.
+   * Fills `into` with the bytes from `position` on. The store never reads beyond `size`, but may read a range several
+   * times, and several ranges concurrently. Resolves with the number of bytes read, which must be `into.length`.
    */
   read(into: Uint8Array, position: number): Promise<number>
   /** Set if the content starts with the first `bytes` of an open file, so that another thread can read them. */
@@ -75,8 +81,8 @@ export interface PutOptions {
   /** Stores the object only if the key's current version matches. */
   readonly ifMatch?: string
   /**
-   * Set if a client is waiting for the upload. The object must fit in memory. The object is sent in one request, bypassing the upload
-   * queue.
+   * Set if a client is waiting for the upload. The object must fit in memory. The object is sent in one request,
+   * bypassing the upload queue.
    */
   readonly isUrgent?: boolean
   /** Aborts the upload. The object may still be stored. */
@@ -119,7 +125,8 @@ export interface ObjectEntry {
  * - `precondition-failed`: the condition of a `put` does not hold. The store is unchanged.
  * - `unavailable`: the store did not respond, or failed temporarily. A retry may succeed.
  * - `full`: the store has no space for the object. A retry may succeed once space is freed.
- * - `denied`: the store rejects the call until an operator changes credentials, permissions, the bucket name or a setting.
+ * - `denied`: the store rejects the call until an operator changes credentials, permissions, the bucket name or a
+ *   setting.
  */
 export type ObjectFailure = 'absent' | 'precondition-failed' | 'unavailable' | 'full' | 'denied'
 
@@ -132,7 +139,10 @@ export class ObjectStoreError extends Error {
   }
 }
 
-/** Thrown if the environment variables of a store are invalid. The message is a sentence fragment, and never quotes a value. */
+/**
+ * Thrown if the environment variables of a store are invalid. The message is a sentence fragment, and never quotes a
+ * value.
+ */
 export class ObjectEnvironmentError extends Error {
   override readonly name = 'ObjectEnvironmentError'
 }
@@ -153,7 +163,9 @@ export function bytesSource(content: Uint8Array): ObjectSource {
   }
 }
 
-/** Thrown if an upload fails because its source cannot be read. The object is not stored. `cause` is the source's error. */
+/**
+ * Thrown if an upload fails because its source cannot be read. The object is not stored. `cause` is the source's error.
+ */
 export class ObjectSourceError extends Error {
   override readonly name = 'ObjectSourceError'
 }
@@ -167,7 +179,9 @@ export async function readSource(source: ObjectSource, into: Uint8Array, positio
   if (count !== into.length) throw new ObjectSourceError(`${what}: only ${count} bytes were read`)
 }
 
-/** Reads the whole source into one buffer, for in-memory stores. Rejects with the signal's reason if the signal aborts. */
+/**
+ * Reads the whole source into one buffer, for in-memory stores. Rejects with the signal's reason if the signal aborts.
+ */
 export async function readWhole(source: ObjectSource, signal?: AbortSignal): Promise<Buffer> {
   signal?.throwIfAborted()
   const content = Buffer.alloc(source.size)

@@ -10,7 +10,10 @@ import {
   type ReplacementResponse,
 } from './directory-replacement.ts'
 
-/** The maximum number of attempts while the lock or the file is in use. Others hold them only for one rename or one read. */
+/**
+ * The maximum number of attempts while the lock or the file is in use. Others hold them only for one rename or one
+ * read.
+ */
 const ATTEMPTS_MAX = 500
 const INTERVAL_MS = 10
 
@@ -54,7 +57,10 @@ function whenFree<Result>(operation: () => Result, isInUse: (code: string) => bo
   }
 }
 
-/** Returns the file's version. Opens the file to force NFS revalidation, because `stat` may be cached for up to a minute. */
+/**
+ * Returns the file's version. Opens the file to force NFS revalidation, because `stat` may be cached for up to a
+ * minute.
+ */
 function versionAt(path: string): string | null {
   let file: number
   try {

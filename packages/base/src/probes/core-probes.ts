@@ -1,4 +1,7 @@
-/** Defines the simulator probes for logs, replication, the controller, groups and transactions. See `ProbeTable` in probes.ts. */
+/**
+ * Defines the simulator probes for logs, replication, the controller, groups and transactions. See `ProbeTable` in
+ * probes.ts.
+ */
 export const CORE_PROBES = {
   states: [
     'broker.opening-logs',

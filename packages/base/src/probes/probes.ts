@@ -1,15 +1,18 @@
 /**
- * The hooks through which the simulator observes and steers a broker's internals. A production broker has no probes, so a call site
- * (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
+ * The hooks through which the simulator observes and steers a broker's internals. A production broker has no probes, so
+ * a call site (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
  *
- * This folder has one probe table per subsystem. docs/internals/fault-testing.md explains how the simulator's fault search uses them.
+ * This folder has one probe table per subsystem. docs/internals/fault-testing.md explains how the simulator's fault
+ * search uses them.
  */
 import type { CORE_PROBES } from './core-probes.ts'
 import type { REMOTE_PROBES } from './remote-probes.ts'
 import type { SHARE_PROBES } from './share-probes.ts'
 
 export interface ProbeTable {
-  /** Internal events. The simulator's fault search counts them, and injects faults within milliseconds after they occur. */
+  /**
+   * Internal events. The simulator's fault search counts them, and injects faults within milliseconds after they occur.
+   */
   readonly states: readonly string[]
   /** Rarely taken code paths that the simulator may force at any time. They may cause delays, but never data loss. */
   readonly branches: readonly string[]
@@ -25,7 +28,10 @@ export type BranchName = Tables['branches'][number]
 export type KnobName = KeysOf<Tables['knobs']>
 
 export interface Probes {
-  /** Reports that the broker has reached a state. Any injected fault takes effect only after the current event loop iteration. */
+  /**
+   * Reports that the broker has reached a state. Any injected fault takes effect only after the current event loop
+   * iteration.
+   */
   reach(state: StateName): void
   /** Whether to take the rare branch this time (FoundationDB's BUGGIFY). */
   buggify(branch: BranchName): boolean

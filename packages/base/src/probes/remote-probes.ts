@@ -33,7 +33,10 @@ export const REMOTE_PROBES = {
     'diskless.merge-reads-max': [4, 16],
     'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
-    /** This value is also used as the age at which unlisted objects are deleted, and as the interval between checks of the manifest. */
+    /**
+     * This value is also used as the age at which unlisted objects are deleted, and as the interval between checks of
+     * the manifest.
+     */
     'remote.orphan-scan-interval-ms': [2000, 6000],
     /** This value is both the controller's scan interval and the retention time for objects of unknown topics. */
     'remote.deleted-topic-delay-ms': [2000, 5000],

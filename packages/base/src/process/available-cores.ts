@@ -1,7 +1,13 @@
-/** Reports how many CPU cores this process may use. Under `taskset` or a container's CPU quota, that is fewer than the machine has. */
+/**
+ * Reports how many CPU cores this process may use. Under `taskset` or a container's CPU quota, that is fewer than the
+ * machine has.
+ */
 import { fs, os } from '../node-modules.ts'
 
-/** The files with a container's quota and its period, in cgroup v2 and v1. Node overlooks the quota in Docker on cgroup v1. */
+/**
+ * The files with a container's quota and its period, in cgroup v2 and v1. Node overlooks the quota in Docker on cgroup
+ * v1.
+ */
 const QUOTA_FILES = [['cpu.max'], ['cpu/cpu.cfs_quota_us', 'cpu/cpu.cfs_period_us']]
 
 export function availableCores(): number {

@@ -1,4 +1,7 @@
-/** Decides when a disk call has blocked the event loop for too long. The time is counted in checks, so a pause of the process does not count. */
+/**
+ * Decides when a disk call has blocked the event loop for too long. The time is counted in checks, so a pause of the
+ * process does not count.
+ */
 import type { BlockingCalls } from '../disk/blocking-calls.ts'
 
 export const CHECK_INTERVAL_MS = 1000

@@ -1,7 +1,7 @@
 /**
- * Reads the boot id of the machine, which changes at each boot. If it is unchanged, the machine has not restarted, so data that a killed
- * process had written but not synced is still in the page cache. An id that changes without a boot only costs a cautious recovery; an id
- * that survives a boot could hide lost data.
+ * Reads the boot id of the machine, which changes at each boot. If it is unchanged, the machine has not restarted, so
+ * data that a killed process had written but not synced is still in the page cache. An id that changes without a boot
+ * only costs a cautious recovery; an id that survives a boot could hide lost data.
  */
 import { fs, os } from '../node-modules.ts'
 
@@ -19,7 +19,10 @@ export interface BootSystem {
   bootMs(): number
 }
 
-/** Returns the boot id, or null if the system has none, or it cannot be read. On macOS and Windows, this waits for a child process. */
+/**
+ * Returns the boot id, or null if the system has none, or it cannot be read. On macOS and Windows, this waits for a
+ * child process.
+ */
 export function bootId(system: BootSystem = thisSystem()): string | null {
   try {
     if (system.platform === 'win32') return windowsBootId(system)
@@ -32,8 +35,8 @@ export function bootId(system: BootSystem = thisSystem()): string | null {
 }
 
 /**
- * Windows counts its boots in the registry. A power failure can undo the last increment, and a machine without a working clock can compute
- * the same boot time twice, so the id has both. The host name distinguishes machines.
+ * Windows counts its boots in the registry. A power failure can undo the last increment, and a machine without a
+ * working clock can compute the same boot time twice, so the id has both. The host name distinguishes machines.
  */
 function windowsBootId(system: BootSystem): string | null {
   const program = `${process.env['SystemRoot'] ?? 'C:\\Windows'}\\System32\\reg.exe`

@@ -1,6 +1,7 @@
 /**
- * Shares the file descriptors of the process among connections and files. Nothing is counted here: the kernel always assigns the lowest
- * free descriptor, so a high number shows that all lower ones are in use, by any part of the process.
+ * Shares the file descriptors of the process among connections and files. Nothing is counted here: the kernel always
+ * assigns the lowest free descriptor, so a high number shows that all lower ones are in use, by any part of the
+ * process.
  *
  * | descriptors         | used by                                                                                       |
  * | ------------------- | --------------------------------------------------------------------------------------------- |
@@ -12,9 +13,14 @@
  */
 import { openFilesMax, presentOpenFilesMax } from './process-limits.ts'
 
-/** The reserve covers the concurrent fsyncs and reads, the journal, and the start of a thread. It grows with the limit. */
+/**
+ * The reserve covers the concurrent fsyncs and reads, the journal, and the start of a thread. It grows with the limit.
+ */
 const RESERVED = { countMin: 32, countMax: 256, share: 1 / 32 }
-/** A connection keeps its scarce descriptor, and frees dozens of low ones. So this fraction lasts until all idle files are closed. */
+/**
+ * A connection keeps its scarce descriptor, and frees dozens of low ones. So this fraction lasts until all idle files
+ * are closed.
+ */
 const SCARCE_SHARE = 1 / 64
 
 export class DescriptorBudget {

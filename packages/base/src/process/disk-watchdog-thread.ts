@@ -1,4 +1,7 @@
-/** The entry point of the thread of disk-watchdog.ts. It logs a blocked call, and has the probes answered while that lasts. */
+/**
+ * The entry point of the thread of disk-watchdog.ts. It logs a blocked call, and has the probes answered while that
+ * lasts.
+ */
 import type { ChildProcess } from 'node:child_process'
 import { resolve, sep } from 'node:path'
 import { BlockingCalls } from '../disk/blocking-calls.ts'

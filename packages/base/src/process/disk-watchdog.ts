@@ -1,7 +1,7 @@
 /**
- * Reports a disk call that blocks the event loop, while it lasts. Segments are written on the event loop, so a frozen file system stops all
- * of its timers. A thread (disk-watchdog-thread.ts) therefore looks at the call in progress once a second, and writes to the log itself.
- * Only a command that owns its process may use this.
+ * Reports a disk call that blocks the event loop, while it lasts. Segments are written on the event loop, so a frozen
+ * file system stops all of its timers. A thread (disk-watchdog-thread.ts) therefore looks at the call in progress once
+ * a second, and writes to the log itself. Only a command that owns its process may use this.
  */
 import { resolve } from 'node:path'
 import { BlockingCalls } from '../disk/blocking-calls.ts'

@@ -60,7 +60,8 @@ describe('ExitDeadline', () => {
   const BLOCKED_EXITS = {
     'in an exit listener': `process.on('exit', block); deadline[Symbol.dispose]()`,
     'after an uncaught error': `process.on('exit', block); setImmediate(() => { throw new Error('A bug') })`,
-    // Node waits for its thread pool after it has terminated the worker threads. Opening a FIFO blocks until it has a writer.
+    // Node waits for its thread pool after it has terminated the worker threads. Opening a FIFO blocks until it has a
+    // writer.
     'in its thread pool, after the last line of JavaScript': `
       const { execFileSync } = await import('node:child_process')
       const { open } = await import('node:fs')

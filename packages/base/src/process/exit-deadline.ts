@@ -1,9 +1,11 @@
 /**
- * Ends a process whose shutdown makes no progress, and logs what it was waiting for. Only a command that owns its process may use this.
+ * Ends a process whose shutdown makes no progress, and logs what it was waiting for. Only a command that owns its
+ * process may use this.
  *
- * A timer ends the process if a step hangs. No timer fires if the event loop is blocked, or if Node hangs after the last line of JavaScript,
- * by which time it has also terminated all worker threads. So a separate process (exit-watchdog.ts) follows the steps too, and kills this
- * one. The watchdog does not replace the timer, because it may fail to start, and cannot kill PID 1 of a container.
+ * A timer ends the process if a step hangs. No timer fires if the event loop is blocked, or if Node hangs after the
+ * last line of JavaScript, by which time it has also terminated all worker threads. So a separate process
+ * (exit-watchdog.ts) follows the steps too, and kills this one. The watchdog does not replace the timer, because it may
+ * fail to start, and cannot kill PID 1 of a container.
  *
  * Neither exists until the shutdown begins.
  */
@@ -19,7 +21,10 @@ const STEP_MS_MAX = 60_000
 const EXIT_MS_MAX = 10_000
 /** How long after a step's limit the watchdog kills the process. */
 const KILL_DELAY_MS = 5_000
-/** The watchdog learns of a step's progress once in this fraction of that delay, because a broker reports each of thousands of logs. */
+/**
+ * The watchdog learns of a step's progress once in this fraction of that delay, because a broker reports each of
+ * thousands of logs.
+ */
 const REPORT_INTERVAL_SHARE = 1 / 10
 
 export interface ExitDeadlineOptions extends Pick<NodeLoggerOptions, 'level' | 'format'> {

@@ -1,6 +1,6 @@
 /**
- * The entry point of the process that watches its parent's shutdown (exit-deadline.ts). It logs a step that takes long, kills the parent
- * if the step exceeds its limit, and exits as soon as the parent is gone.
+ * The entry point of the process that watches its parent's shutdown (exit-deadline.ts). It logs a step that takes long,
+ * kills the parent if the step exceeds its limit, and exits as soon as the parent is gone.
  */
 import { deferred } from '../deferred.ts'
 import { NodeLogger } from '../logging/node-logger.ts'

@@ -1,6 +1,7 @@
 /**
- * Implements FileSystemSync with a thread (syncfs-thread.ts), which runs only while it is needed. syncfs(2) reports the writeback errors since
- * its descriptor was opened, each of them once. So the descriptor is opened before the logs are written, and the first failure is final.
+ * Implements FileSystemSync with a thread (syncfs-thread.ts), which runs only while it is needed. syncfs(2) reports the
+ * writeback errors since its descriptor was opened, each of them once. So the descriptor is opened before the logs are
+ * written, and the first failure is final.
  */
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
@@ -124,7 +125,9 @@ export class NodeFileSystemSync implements FileSystemSync {
     else void this.#close()
   }
 
-  /** The call in progress uses the descriptor, and a check may have consumed an error, so the thread must respond first. */
+  /**
+   * The call in progress uses the descriptor, and a check may have consumed an error, so the thread must respond first.
+   */
   async #close(): Promise<void> {
     await this.#response?.promise
     await this.#endThread()

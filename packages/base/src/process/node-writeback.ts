@@ -1,9 +1,9 @@
 /**
- * Implements Writeback with a thread (writeback-thread.ts), because sync_file_range(2) waits for block allocation and for room in the disk's
- * queue. The thread starts with the first request.
+ * Implements Writeback with a thread (writeback-thread.ts), because sync_file_range(2) waits for block allocation and
+ * for room in the disk's queue. The thread starts with the first request.
  *
- * The file may be closed before the thread makes the call, and its descriptor reused. The call then fails or writes another file back early,
- * and both are harmless.
+ * The file may be closed before the thread makes the call, and its descriptor reused. The call then fails or writes
+ * another file back early, and both are harmless.
  */
 
 import type { DiskFile } from '../disk/disk.ts'

@@ -1,6 +1,7 @@
 /**
- * The entry point of the process that answers a broker's HTTP endpoint while a disk blocks the broker (disk-watchdog-thread.ts). The
- * liveness probe passes, because a restart would not help, and would turn a long snapshot into a crash. Every other request fails.
+ * The entry point of the process that answers a broker's HTTP endpoint while a disk blocks the broker
+ * (disk-watchdog-thread.ts). The liveness probe passes, because a restart would not help, and would turn a long
+ * snapshot into a crash. Every other request fails.
  */
 import { createServer } from 'node:http'
 

@@ -1,7 +1,10 @@
 /** Reads the limits that the system sets for this process. */
 import { fs, os } from '../node-modules.ts'
 
-/** The fallback if the open file limit cannot be determined. Every system that runs Node allows at least this many open files. */
+/**
+ * The fallback if the open file limit cannot be determined. Every system that runs Node allows at least this many open
+ * files.
+ */
 const OPEN_FILES_UNKNOWN = 4096
 
 /** How much memory this process may use: the limit of its container, or the machine's total memory. */
@@ -16,7 +19,10 @@ export function openFilesMax(): number {
   return presentOpenFilesMax() ?? reportedOpenFilesMax()
 }
 
-/** The current value of `openFilesMax` on systems where another process can change the limit, such as Linux. Null elsewhere. */
+/**
+ * The current value of `openFilesMax` on systems where another process can change the limit, such as Linux. Null
+ * elsewhere.
+ */
 export function presentOpenFilesMax(): number | null {
   try {
     const line = /^Max open files +(\d+|unlimited)/m.exec(fs.readFileSync('/proc/self/limits', 'utf8'))
@@ -26,7 +32,9 @@ export function presentOpenFilesMax(): number | null {
   }
 }
 
-/** The fallback for reading the open file limit on systems without /proc, such as macOS. It takes a few milliseconds. */
+/**
+ * The fallback for reading the open file limit on systems without /proc, such as macOS. It takes a few milliseconds.
+ */
 export function reportedOpenFilesMax(): number {
   const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
   return numberOf(userLimits?.open_files?.soft)

@@ -1,14 +1,14 @@
 /** Decides where syncfs(2) can stand in for fsyncs, and when it is cheaper. */
 
 /**
- * Linux reports failed writebacks to syncfs from 5.8 on, and a failure of the file system's own commit from 5.17 on. gVisor reports an older
- * version.
+ * Linux reports failed writebacks to syncfs from 5.8 on, and a failure of the file system's own commit from 5.17 on.
+ * gVisor reports an older version.
  */
 const KERNEL_MIN = { major: 5, minor: 17 }
 
 /**
- * The types in statfs(2) of ext4 and XFS. Others are not known to be safe: FUSE need not pass the call to its server, and an overlay's
- * writeback errors belong to the file system below it.
+ * The types in statfs(2) of ext4 and XFS. Others are not known to be safe: FUSE need not pass the call to its server,
+ * and an overlay's writeback errors belong to the file system below it.
  */
 const TRUSTED_TYPES = [0xef53, 0x58465342]
 
@@ -25,8 +25,8 @@ export function syncfsObjection(release: string, type: number): string | null {
 }
 
 /**
- * The call writes all dirty pages of the file system, whoever wrote them. `meminfo` is the text of /proc/meminfo, which counts those of all
- * file systems, and so gives an upper bound.
+ * The call writes all dirty pages of the file system, whoever wrote them. `meminfo` is the text of /proc/meminfo, which
+ * counts those of all file systems, and so gives an upper bound.
  */
 export function isSyncfsCheaper(meminfo: string, fileCount: number): boolean {
   const bytesOf = (pattern: RegExp): number => Number(pattern.exec(meminfo)?.[1]) * 1024

@@ -1,4 +1,7 @@
-/** The entry module of the thread of node-file-system-sync.ts. The thread fails, with the reason, if the call cannot be made or trusted. */
+/**
+ * The entry module of the thread of node-file-system-sync.ts. The thread fails, with the reason, if the call cannot be
+ * made or trusted.
+ */
 import { release } from 'node:os'
 import type { SyncVerdict } from '../disk/file-system-sync.ts'
 import { linuxFfi } from '../linux-ffi.ts'
@@ -8,7 +11,10 @@ import type { SyncfsOutcome, SyncfsRequest, SyncfsTarget } from './node-file-sys
 import { isSyncfsCheaper, syncfsObjection } from './syncfs-rules.ts'
 import { firstFatalCall } from './system-call-filter.ts'
 
-/** With this flag alone, the call writes nothing, and returns the file's writeback error as an fsync would, whatever the range. */
+/**
+ * With this flag alone, the call writes nothing, and returns the file's writeback error as an fsync would, whatever the
+ * range.
+ */
 const SYNC_FILE_RANGE_WAIT_BEFORE = 1
 
 const SIGNATURES = {
@@ -30,8 +36,9 @@ serveBackgroundThread((host) => {
   const sync = (fileCount: number): SyncfsOutcome => {
     if (!isSyncfsCheaper(fs.readFileSync('/proc/meminfo', 'latin1'), fileCount)) return 'declined'
     if (syncfs(descriptor) !== 0) return 'failed'
-    // syncfs alone succeeds on a file system that an error has made read-only. And it may leave writes in the disk's cache: ext4 without a
-    // journal writes metadata after its flush, and XFS flushes only if its log has changes. The fsync of a regular file covers both.
+    // syncfs alone succeeds on a file system that an error has made read-only. And it may leave writes in the disk's
+    // cache: ext4 without a journal writes metadata after its flush, and XFS flushes only if its log has changes. The
+    // fsync of a regular file covers both.
     try {
       fs.fdatasyncSync(descriptor)
       return 'synced'

@@ -1,6 +1,7 @@
 /**
- * Finds out whether a seccomp filter kills this process for a system call, as systemd's `SystemCallFilter` does by default. The process
- * cannot read its filter, and would not survive trying the call. So a child process, which inherits the filter, tries it instead.
+ * Finds out whether a seccomp filter kills this process for a system call, as systemd's `SystemCallFilter` does by
+ * default. The process cannot read its filter, and would not survive trying the call. So a child process, which
+ * inherits the filter, tries it instead.
  */
 import { fs } from '../node-modules.ts'
 
@@ -31,8 +32,9 @@ for (const number of process.argv.slice(1)) syscall(BigInt(number), -1n, -1n, -1
 const fatalCalls = new Set<SystemCall>()
 
 /**
- * Returns the first of these calls that kills the process, or null if none does. Throws if that is unknown. Needs `node:ffi`, on x64 or
- * arm64. Without a filter this is free. With one it waits about 40 ms for each child process, so the event loop calls it only at startup.
+ * Returns the first of these calls that kills the process, or null if none does. Throws if that is unknown. Needs
+ * `node:ffi`, on x64 or arm64. Without a filter this is free. With one it waits about 40 ms for each child process, so
+ * the event loop calls it only at startup.
  */
 export function firstFatalCall(calls: readonly SystemCall[]): SystemCall | null {
   if (!/^Seccomp:\s+[12]$/m.test(fs.readFileSync('/proc/self/status', 'latin1'))) return null

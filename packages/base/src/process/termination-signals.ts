@@ -1,12 +1,12 @@
 /**
- * Handles termination signals: the first SIGINT or SIGTERM starts a graceful shutdown. If the user sends the same signal again, the system
- * kills the process immediately, even if the event loop is blocked.
+ * Handles termination signals: the first SIGINT or SIGTERM starts a graceful shutdown. If the user sends the same
+ * signal again, the system kills the process immediately, even if the event loop is blocked.
  *
- * A signal may arrive twice at the same time: the terminal sends it to both npm and its child process, and npm forwards it to the child
- * again.
+ * A signal may arrive twice at the same time: the terminal sends it to both npm and its child process, and npm forwards
+ * it to the child again.
  *
- * Windows has no SIGTERM. There Node raises SIGBREAK for Ctrl+Break, which service wrappers can send, and SIGHUP when the console window is
- * closed, a few seconds before Windows kills the process.
+ * Windows has no SIGTERM. There Node raises SIGBREAK for Ctrl+Break, which service wrappers can send, and SIGHUP when
+ * the console window is closed, a few seconds before Windows kills the process.
  */
 import type { Timers } from '../time/timers.ts'
 

@@ -1,4 +1,7 @@
-/** The entry module of the thread of node-writeback.ts. The thread fails at once, with the reason, if it cannot make the call. */
+/**
+ * The entry module of the thread of node-writeback.ts. The thread fails at once, with the reason, if it cannot make the
+ * call.
+ */
 
 import { linuxFfi } from '../linux-ffi.ts'
 import { fs } from '../node-modules.ts'
@@ -6,7 +9,10 @@ import { serveBackgroundThread } from '../threads/node-background-thread.ts'
 import type { WritebackRequest } from './node-writeback.ts'
 import { firstFatalCall } from './system-call-filter.ts'
 
-/** The flags that wait must never be added: with them, the call takes the error of a failed writeback away from the next fsync. */
+/**
+ * The flags that wait must never be added: with them, the call takes the error of a failed writeback away from the next
+ * fsync.
+ */
 const SYNC_FILE_RANGE_WRITE = 2
 
 const SIGNATURES = { sync_file_range: { arguments: ['i32', 'i64', 'i64', 'u32'], return: 'i32' } } as const

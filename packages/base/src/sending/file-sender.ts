@@ -1,8 +1,10 @@
 /**
- * The interface for sending a range of a file to a connection without reading it into the process. node-file-sender.ts implements it with
- * sendfile(2), and memory-file-sender.ts simulates it. Both pass the tests of file-sender-contract.ts.
+ * The interface for sending a range of a file to a connection without reading it into the process. node-file-sender.ts
+ * implements it with sendfile(2), and memory-file-sender.ts simulates it. Both pass the tests of
+ * file-sender-contract.ts.
  *
- * All calls are synchronous. `send` would wait for the disk if a page is not in memory, so the caller asks `isCached` shortly before it.
+ * All calls are synchronous. `send` would wait for the disk if a page is not in memory, so the caller asks `isCached`
+ * shortly before it.
  */
 import type { DiskFile } from '../disk/disk.ts'
 import type { Connection } from '../network/network.ts'
@@ -14,7 +16,9 @@ export interface FileSpan {
   readonly length: number
 }
 
-/** A part of a message whose bytes are still in a file. Its lender keeps the file open until the message has been sent. */
+/**
+ * A part of a message whose bytes are still in a file. Its lender keeps the file open until the message has been sent.
+ */
 export interface FileRange extends FileSpan {
   readonly file: DiskFile
   /** The monotonic time at which the unsent bytes were last found in the page cache. */
@@ -23,7 +27,10 @@ export interface FileRange extends FileSpan {
   readonly revocation: string | null
   /** Set by the sender. It is called when the range is revoked. */
   onRevoked: (() => void) | null
-  /** Fills `into` in the thread pool, with bytes of the range that have left the page cache. Rejects if they are unreadable or damaged. */
+  /**
+   * Fills `into` in the thread pool, with bytes of the range that have left the page cache. Rejects if they are
+   * unreadable or damaged.
+   */
   readEvicted(into: Buffer, position: number): Promise<void>
   /** Reports to the lender that the range could not be read. */
   failed(error: Error): void
@@ -38,16 +45,26 @@ export function isFileRange(part: MessagePart): part is FileRange {
 export interface FileSender {
   /** The size below which a range is cheaper to copy. */
   readonly rangeBytesMin: number
-  /** Whether all these bytes are in the page cache, so that reading them does not wait for the disk. False if that is unknown. */
+  /**
+   * Whether all these bytes are in the page cache, so that reading them does not wait for the disk. False if that is
+   * unknown.
+   */
   isCached(file: DiskFile, span: FileSpan): boolean
-  /** Like `isCached`, for bytes that were in the page cache before. It is cheaper, but may count pages that are being read again. */
+  /**
+   * Like `isCached`, for bytes that were in the page cache before. It is cheaper, but may count pages that are being
+   * read again.
+   */
   isStillCached(file: DiskFile, span: FileSpan): boolean
-  /** Sends bytes that a range follows, in one packet with its first bytes. Returns how many the kernel has accepted, like `send`. */
+  /**
+   * Sends bytes that a range follows, in one packet with its first bytes. Returns how many the kernel has accepted,
+   * like `send`.
+   */
   sendHead(connection: Connection, bytes: Uint8Array): number | null
   /**
-   * Sends a span of the range after the bytes that were written to the connection, and returns how many bytes the kernel has accepted.
-   * It accepts fewer if the socket's buffer is full, and none if the connection has buffered bytes, or if the file or the socket has
-   * failed. An ordinary read and write then wait, or report the error. Returns null if the connection needs the bytes, as with TLS.
+   * Sends a span of the range after the bytes that were written to the connection, and returns how many bytes the
+   * kernel has accepted. It accepts fewer if the socket's buffer is full, and none if the connection has buffered
+   * bytes, or if the file or the socket has failed. An ordinary read and write then wait, or report the error. Returns
+   * null if the connection needs the bytes, as with TLS.
    */
   send(connection: Connection, range: FileRange, span: FileSpan): number | null
   /** Called when a range is lent. The fake remembers its bytes, to check later that they have not changed. */

@@ -1,11 +1,14 @@
 /**
- * Implements FileSender with sendfile(2) and mincore(2) of 64-bit Linux, which it calls in the C library through `node:ffi`.
+ * Implements FileSender with sendfile(2) and mincore(2) of 64-bit Linux, which it calls in the C library through
+ * `node:ffi`.
  *
- * mincore reports a page only once its bytes have arrived from the disk. The mapping that it needs is never accessed, so a truncation
- * cannot raise SIGBUS. cachestat(2) is cheaper, but also counts the pages that readahead is still reading, so it serves only
- * `isStillCached`. It needs Linux 6.5, and many containers refuse it; mincore then takes its place.
+ * mincore reports a page only once its bytes have arrived from the disk. The mapping that it needs is never accessed,
+ * so a truncation cannot raise SIGBUS. cachestat(2) is cheaper, but also counts the pages that readahead is still
+ * reading, so it serves only `isStillCached`. It needs Linux 6.5, and many containers refuse it; mincore then takes its
+ * place.
  *
- * No call reads `errno`, which the runtime may overwrite. Descriptors are looked up for each call, so a closed and reused one is never used.
+ * No call reads `errno`, which the runtime may overwrite. Descriptors are looked up for each call, so a closed and
+ * reused one is never used.
  */
 import type { DiskFile } from '../disk/disk.ts'
 import { linuxFfi } from '../linux-ffi.ts'
@@ -20,7 +23,9 @@ const [AF_UNIX, SOCK_STREAM, SOCK_NONBLOCK, SOCK_CLOEXEC, MFD_CLOEXEC] = [1, 1, 
 
 const [MSG_MORE, SYS_CACHESTAT] = [0x8000, 451n]
 
-/** The calls that a broker needs only for sendfile. The first also concerns the exit watchdog, and the last is optional. */
+/**
+ * The calls that a broker needs only for sendfile. The first also concerns the exit watchdog, and the last is optional.
+ */
 const OWN_CALLS: readonly SystemCall[] = ['socketpair', 'mincore', 'memfd_create', 'sendfile', 'sendto', 'cachestat']
 
 const SIGNATURES = {
@@ -55,7 +60,10 @@ const PAGES_MAX = 4096
 /** The position of a hole in the self-test's file. It is beyond a huge page. */
 const HOLE_AT = 1024 * 1024 * 1024
 
-/** Returns the sender if this runtime and this kernel pass the self-test, and otherwise the reason. Tests pass other `loadCalls`. */
+/**
+ * Returns the sender if this runtime and this kernel pass the self-test, and otherwise the reason. Tests pass other
+ * `loadCalls`.
+ */
 export function openNodeFileSender(loadCalls: () => SystemCalls = loadSystemCalls): OpenedFileSender {
   try {
     const sender = new NodeFileSender(loadCalls())

@@ -4,11 +4,17 @@ import { createInterface } from 'node:readline'
 const HISTORY_LINES_MAX = 1_000
 
 export interface Prompt extends Disposable {
-  /** Reads the next line, including pasted or typed-ahead input. Resolves with null at end of input (Ctrl+D) or after disposal. */
+  /**
+   * Reads the next line, including pasted or typed-ahead input. Resolves with null at end of input (Ctrl+D) or after
+   * disposal.
+   */
   readLine(label: string): Promise<string | null>
 }
 
-/** Opens a prompt. Standard input must be a terminal. Ctrl+C discards the current line and calls `onInterrupt` without raising SIGINT. */
+/**
+ * Opens a prompt. Standard input must be a terminal. Ctrl+C discards the current line and calls `onInterrupt` without
+ * raising SIGINT.
+ */
 export function openPrompt(onInterrupt: () => void): Prompt {
   // The prompt goes to standard error, so that results can be redirected.
   const editor = createInterface({ input: process.stdin, output: process.stderr, historySize: HISTORY_LINES_MAX })

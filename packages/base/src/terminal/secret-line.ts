@@ -7,7 +7,9 @@ const BACKSPACE = ['\x7f', '\b']
 const INTERRUPT = '\x03'
 const END_OF_INPUT = '\x04'
 
-/** Reads a line without echo. Standard input must be a terminal. Ctrl+C works as usual. Rejects if the signal aborts. */
+/**
+ * Reads a line without echo. Standard input must be a terminal. Ctrl+C works as usual. Rejects if the signal aborts.
+ */
 export async function readSecretLine(signal: AbortSignal): Promise<string> {
   const { stdin, stderr } = process
   const showAgain = (): void => void stdin.setRawMode(false)

@@ -1,10 +1,10 @@
 /**
- * Provides a command's standard input, output and error, and reads files sequentially. Data directories are accessed through the
- * Disk interface instead.
+ * Provides a command's standard input, output and error, and reads files sequentially. Data directories are accessed
+ * through the Disk interface instead.
  *
- * If the reader of the output is slow, `write` returns a promise. If the output fails, `outputClosed` aborts and later output is
- * dropped; `write` does not throw. A reader that closes the pipe (`| head`) is normal. Any other failure, such as a full disk,
- * loses output, and `outputFailure` returns that error.
+ * If the reader of the output is slow, `write` returns a promise. If the output fails, `outputClosed` aborts and later
+ * output is dropped; `write` does not throw. A reader that closes the pipe (`| head`) is normal. Any other failure,
+ * such as a full disk, loses output, and `outputFailure` returns that error.
  */
 import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -12,13 +12,16 @@ import { readFile } from 'node:fs/promises'
 export interface Stdio {
   /** Yields the chunks of standard input. The caller owns each chunk. */
   input(): AsyncIterable<Buffer>
-  /** Yields the chunks of a file. The first read rejects with the system's error if the file cannot be read (ENOENT, EACCES, EISDIR …). */
+  /**
+   * Yields the chunks of a file. The first read rejects with the system's error if the file cannot be read (ENOENT,
+   * EACCES, EISDIR …).
+   */
   file(path: string): AsyncIterable<Buffer>
   /** The content of a small file. Rejects like `file`. */
   wholeFile(path: string): Promise<Buffer>
   /**
-   * Writes to standard output. Returns null if the caller can continue at once. Otherwise returns a promise that resolves when the
-   * reader has caught up, or when the output has closed.
+   * Writes to standard output. Returns null if the caller can continue at once. Otherwise returns a promise that
+   * resolves when the reader has caught up, or when the output has closed.
    */
   write(bytes: Uint8Array | string): Promise<void> | null
   /** Resolves when all output has been flushed, or when the output has closed. */
@@ -39,7 +42,10 @@ const FILE_CHUNK_BYTES = 1 << 20
 /** The longest interval that `setInterval` accepts, in ms. The callback does nothing. */
 const HOLD_INTERVAL_MS = 0x7fff_ffff
 
-/** Returns the standard streams of this process. Call this only once, because it adds error listeners to standard output. */
+/**
+ * Returns the standard streams of this process. Call this only once, because it adds error listeners to standard
+ * output.
+ */
 export function processStdio(): Stdio {
   const closed = new AbortController()
   process.stdout.on('error', (error: NodeJS.ErrnoException) => closed.abort(error))
@@ -66,7 +72,10 @@ async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: FILE_CHUNK_BYTES })
 }
 
-/** Returns the error that caused output to be lost (ENOSPC, EIO …). Null if no output was lost, or if the reader had closed the pipe. */
+/**
+ * Returns the error that caused output to be lost (ENOSPC, EIO …). Null if no output was lost, or if the reader had
+ * closed the pipe.
+ */
 export function outputFailure({ outputClosed }: Pick<Stdio, 'outputClosed'>): Error | null {
   if (!outputClosed.aborted) return null
   const error: NodeJS.ErrnoException = outputClosed.reason
@@ -74,8 +83,8 @@ export function outputFailure({ outputClosed }: Pick<Stdio, 'outputClosed'>): Er
 }
 
 /**
- * Keeps the process alive until `release` is called. Timers from `Timers.after` do not keep the process alive, so a command that is only
- * waiting to reconnect would otherwise exit early.
+ * Keeps the process alive until `release` is called. Timers from `Timers.after` do not keep the process alive, so a
+ * command that is only waiting to reconnect would otherwise exit early.
  */
 export function holdProcess(): { release(): void } {
   const timer = setInterval(() => {}, HOLD_INTERVAL_MS)

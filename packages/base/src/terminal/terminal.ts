@@ -1,6 +1,6 @@
 /**
- * Controls the terminal during a full-screen command, and reports key presses and the window size. The terminal is restored for the shell
- * on exit, after a crash, and while the process is suspended (Ctrl-Z).
+ * Controls the terminal during a full-screen command, and reports key presses and the window size. The terminal is
+ * restored for the shell on exit, after a crash, and while the process is suspended (Ctrl-Z).
  */
 import { emitKeypressEvents, type Interface } from 'node:readline'
 
@@ -10,7 +10,10 @@ export interface TerminalSize {
 }
 
 export interface TerminalListener {
-  /** Called with the name of a special key (`up`, `pagedown`, `enter`, `escape`, `ctrl-c` …), or with the character that was typed. */
+  /**
+   * Called with the name of a special key (`up`, `pagedown`, `enter`, `escape`, `ctrl-c` …), or with the character that
+   * was typed.
+   */
   readonly onKey: (key: string) => void
   /** Called when the screen must be redrawn: after a resize, or when the process resumes from suspension. */
   readonly onLost: () => void
@@ -24,10 +27,15 @@ export interface Terminal extends Disposable {
   suspend(): void
 }
 
-/** Switches to the alternate screen, which preserves the shell's output, hides the cursor, and disables line wrapping. */
+/**
+ * Switches to the alternate screen, which preserves the shell's output, hides the cursor, and disables line wrapping.
+ */
 const ENTER_FULL_SCREEN = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const RESTORE_SCREEN = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l'
-/** The timeout that distinguishes the Escape key from an arrow key's escape sequence, whose remaining bytes follow immediately. */
+/**
+ * The timeout that distinguishes the Escape key from an arrow key's escape sequence, whose remaining bytes follow
+ * immediately.
+ */
 const ESCAPE_MS = 50
 const SIZE_UNKNOWN: TerminalSize = { columns: 80, rows: 24 }
 

@@ -1,6 +1,6 @@
 /**
- * Makes X.509 certificates (RFC 5280) for tests. node:crypto cannot issue certificates, and unit tests cannot run openssl, so
- * this file writes the DER itself.
+ * Makes X.509 certificates (RFC 5280) for tests. node:crypto cannot issue certificates, and unit tests cannot run
+ * openssl, so this file writes the DER itself.
  */
 
 import { createPrivateKey, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
@@ -67,7 +67,10 @@ interface IssueOptions extends Omit<CertificateOptions, 'subject' | 'extensions'
   readonly permits?: string
 }
 
-/** Returns a certificate for 127.0.0.1 without key identifiers, followed by the issuer's chain. By default it is not that of a CA. */
+/**
+ * Returns a certificate for 127.0.0.1 without key identifiers, followed by the issuer's chain. By default it is not
+ * that of a CA.
+ */
 export function issued(name: string, { purpose, netscapeType, permits, ...options }: IssueOptions = {}): TlsIdentity {
   const typeBits = der(TAG.bitString, netscapeType === 'client' ? Buffer.of(7, 0x80) : Buffer.of(6, 0x40))
   const extensions = [
@@ -80,8 +83,8 @@ export function issued(name: string, { purpose, netscapeType, permits, ...option
 }
 
 /**
- * Returns a key and certificate that are valid for both server and client use. `hosts` uses openssl's subjectAltName syntax, and `::1` is
- * the only supported IPv6 address.
+ * Returns a key and certificate that are valid for both server and client use. `hosts` uses openssl's subjectAltName
+ * syntax, and `::1` is the only supported IPv6 address.
  */
 export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): TlsIdentity {
   const extensions = [extension('subjectAltName', hosts.split(',').map(hostName))]
@@ -93,7 +96,10 @@ export function weakIdentity(): TlsIdentity {
   return identityWith({ subject: { CN: 'weak' }, keys: generateKeyPairSync('rsa', { modulusLength: 1024 }) })
 }
 
-/** Returns a TLS key and certificate with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a comma. */
+/**
+ * Returns a TLS key and certificate with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a
+ * comma.
+ */
 export function identityFor(extendedKeyUsage: string, issuer: TlsIdentity): TlsIdentity {
   const purposes = (extendedKeyUsage.split(',') as ObjectName[]).map(objectId)
   return identityWith({ subject: { CN: 'for' }, issuer, extensions: [extension('extendedKeyUsage', purposes)] })
@@ -171,7 +177,9 @@ function sequence(...parts: readonly Buffer[]): Buffer {
   return der(TAG.sequence, ...parts)
 }
 
-/** Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB. */
+/**
+ * Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB.
+ */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   const size = content.length

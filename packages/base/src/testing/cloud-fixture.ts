@@ -14,8 +14,8 @@ const CLOUD_VARIABLE =
   /^(AZURE_|GOOGLE_|GCE_|GCLOUD_|CLOUDSDK_|MSAL_|MSI_|IDENTITY_|METADATA_SERVER|STORAGE_EMULATOR|(HTTPS?|ALL)_PROXY$)/i
 
 /**
- * Replaces the clouds' environment variables until the test ends, so that it neither uses the machine's credentials nor looks for a
- * metadata server.
+ * Replaces the clouds' environment variables until the test ends, so that it neither uses the machine's credentials nor
+ * looks for a metadata server.
  */
 export function useCloudVariables(t: Pick<TestContext, 'after'>, variables: Readonly<Record<string, string>>): void {
   const current = () => Object.entries(process.env).filter(([name]) => CLOUD_VARIABLE.test(name))
@@ -55,7 +55,10 @@ export class SkippingTimers {
 
 type Respond = (request: ServerRequest) => ServerReply | Promise<ServerReply>
 
-/** A server whose responses come from a function. Its errors have Azure's form, whose status Google's store understands too. */
+/**
+ * A server whose responses come from a function. Its errors have Azure's form, whose status Google's store understands
+ * too.
+ */
 export class ScriptedServer extends FaultyServer {
   readonly #respond: Respond
 

@@ -1,10 +1,11 @@
 /**
- * Simulated time for tests and the simulator, which advances only when the test advances it. It provides both clocks, the timers and the
- * end-of-turn callbacks. Callbacks run in a deterministic order: by due time, then in the order in which they were scheduled.
+ * Simulated time for tests and the simulator, which advances only when the test advances it. It provides both clocks,
+ * the timers and the end-of-turn callbacks. Callbacks run in a deterministic order: by due time, then in the order in
+ * which they were scheduled.
  *
- * `advance` and `turn` are synchronous and run no promise callbacks. The other methods also run promise callbacks. To do so they wait for a
- * turn of the real event loop, so that real file operations and threads can make progress. With `isAlone`, the test uses no real files or
- * threads, so only the promise and tick queues are drained, which is faster.
+ * `advance` and `turn` are synchronous and run no promise callbacks. The other methods also run promise callbacks. To
+ * do so they wait for a turn of the real event loop, so that real file operations and threads can make progress. With
+ * `isAlone`, the test uses no real files or threads, so only the promise and tick queues are drained, which is faster.
  */
 import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
@@ -17,8 +18,8 @@ const TURNS_MAX = 100_000
 /** The default timeout of a wait, in simulated time. */
 const WAIT_MS_MAX = 120_000
 /**
- * With `isAlone`, every 100th drain of the promise queue yields to the real event loop, so that unhandled rejections and signals are
- * reported.
+ * With `isAlone`, every 100th drain of the promise queue yields to the real event loop, so that unhandled rejections
+ * and signals are reported.
  */
 const DRAINS_A_TURN = 100
 
@@ -53,7 +54,10 @@ export class FakeTime implements Clock, Timers {
     this.#wallOffsetMs += byMs
   }
 
-  /** Advances both clocks but runs no timers, as if the process had been suspended. Timers that became due fire when time next advances. */
+  /**
+   * Advances both clocks but runs no timers, as if the process had been suspended. Timers that became due fire when
+   * time next advances.
+   */
   stall(forMs: number): void {
     this.#nowMs += forMs
   }
@@ -87,7 +91,10 @@ export class FakeTime implements Clock, Timers {
     return this.#heap.reduce((count, timer) => count + (timer.cancelled ? 0 : 1), 0)
   }
 
-  /** The total number of timer and deferred callbacks that have run. Callers compare successive values to detect activity. */
+  /**
+   * The total number of timer and deferred callbacks that have run. Callers compare successive values to detect
+   * activity.
+   */
   get callbacks(): number {
     return this.#callbacks
   }
@@ -105,7 +112,10 @@ export class FakeTime implements Clock, Timers {
     this.#nowMs = untilMs
   }
 
-  /** Runs the callbacks that are deferred to the end of the event loop turn. Callbacks that are added meanwhile run in the next turn. */
+  /**
+   * Runs the callbacks that are deferred to the end of the event loop turn. Callbacks that are added meanwhile run in
+   * the next turn.
+   */
   turn(): void {
     const callbacks = this.#queued
     this.#queued = []
@@ -145,8 +155,8 @@ export class FakeTime implements Clock, Timers {
   }
 
   /**
-   * Advances time until the promise settles. `check` is called each simulated millisecond, and can throw to end the wait, for
-   * example because the process that should settle the promise has crashed.
+   * Advances time until the promise settles. `check` is called each simulated millisecond, and can throw to end the
+   * wait, for example because the process that should settle the promise has crashed.
    */
   async until<T>(promise: Promise<T>, options: { check?: () => void; withinMs?: number } = {}): Promise<T> {
     const { check, withinMs } = options
@@ -179,7 +189,8 @@ export class FakeTime implements Clock, Timers {
     if (!this.#isAlone || ++this.#drains % DRAINS_A_TURN === 0) return await realTurn()
     for (let soonRun = -1; this.#soonPending > 0 || this.#soonRun !== soonRun; ) {
       soonRun = this.#soonRun
-      // This tick runs after all promise callbacks and earlier `soon` callbacks, which may have scheduled more callbacks.
+      // This tick runs after all promise callbacks and earlier `soon` callbacks, which may have scheduled more
+      // callbacks.
       const { promise, resolve } = deferred<void>()
       process.nextTick(resolve)
       await promise

@@ -1,4 +1,7 @@
-/** Wraps fast-check so that it uses the seeds of `seeds.ts`, including the variables `TEST_SEED`, `TEST_SEEDS` and `TEST_SEEDS_FROM`. */
+/**
+ * Wraps fast-check so that it uses the seeds of `seeds.ts`, including the variables `TEST_SEED`, `TEST_SEEDS` and
+ * `TEST_SEEDS_FROM`.
+ */
 import {
   assert as assertWithOneSeed,
   defaultReportMessage,

@@ -1,4 +1,7 @@
-/** The base of the HTTP servers that stand for object stores in tests. It records the requests, and `failNext` injects faults. */
+/**
+ * The base of the HTTP servers that stand for object stores in tests. It records the requests, and `failNext` injects
+ * faults.
+ */
 import { once } from 'node:events'
 import {
   createServer,

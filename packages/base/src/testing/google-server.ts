@@ -1,6 +1,7 @@
 /**
- * A small server with the JSON API of Google Cloud Storage, written from its documentation: one in-memory bucket, with preconditions,
- * resumable uploads, MD5 validation, and the limit of one write a second to a key, which the emulators lack.
+ * A small server with the JSON API of Google Cloud Storage, written from its documentation: one in-memory bucket, with
+ * preconditions, resumable uploads, MD5 validation, and the limit of one write a second to a key, which the emulators
+ * lack.
  */
 import { createHash, randomUUID } from 'node:crypto'
 import type { TlsIdentity } from '../network/tls/tls-settings.ts'

@@ -1,6 +1,7 @@
 /**
- * For tests: finds the objects that are still reachable after a garbage collection. Process memory usage is unreliable for this purpose,
- * because it depends on when the collector and its threads run, and on everything else in the process.
+ * For tests: finds the objects that are still reachable after a garbage collection. Process memory usage is unreliable
+ * for this purpose, because it depends on when the collector and its threads run, and on everything else in the
+ * process.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

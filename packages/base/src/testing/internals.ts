@@ -1,4 +1,6 @@
-/** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
+/**
+ * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
+ */
 
 export { loadMitLibrary } from '../gssapi/mit-library.ts'
 export { CALL_MS_MAX, CALLS_MAX, RESTART_BACKOFF_MS } from '../gssapi/node-gssapi.ts'

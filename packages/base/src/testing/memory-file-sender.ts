@@ -1,8 +1,9 @@
 /**
- * Simulates a FileSender on any disk and network. With a random source, pages leave the cache and sockets accept only some bytes.
+ * Simulates a FileSender on any disk and network. With a random source, pages leave the cache and sockets accept only
+ * some bytes.
  *
- * It also checks its caller: a range must be sent from an open file, and must still have the bytes that it had when it was lent. A real
- * kernel would send whatever the descriptor refers to.
+ * It also checks its caller: a range must be sent from an open file, and must still have the bytes that it had when it
+ * was lent. A real kernel would send whatever the descriptor refers to.
  */
 import { assert } from '../assert.ts'
 import { DiskError, type DiskFile } from '../disk/disk.ts'

@@ -386,7 +386,10 @@ function isError(code: string): (error: NetworkError) => boolean {
   return (error) => error.name === 'NetworkError' && error.code === code
 }
 
-/** The tests for a network that allocates no memory for reads. They fail if Node changes the internals that buffer reuse depends on. */
+/**
+ * The tests for a network that allocates no memory for reads. They fail if Node changes the internals that buffer reuse
+ * depends on.
+ */
 export function reusedMemoryContract(name: string, makeNetwork: () => Network): void {
   const big = Buffer.alloc(2_000_000, 'abcdefg')
 
@@ -469,7 +472,8 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
         bytesIn.set(bytes.buffer, (bytesIn.get(bytes.buffer) ?? 0) + bytes.length)
         onData(bytes)
       }
-      // With a backlog, one read contains several TLS records. Those that are decrypted after the pause fill the socket's stream.
+      // With a backlog, one read contains several TLS records. Those that are decrypted after the pause fill the
+      // socket's stream.
       connection.pause()
       await write(backlog)
       connection.resume()

@@ -5,7 +5,10 @@ import { BUCKET, type S3Server } from './s3-server.ts'
 /** A local endpoint on which no server listens. */
 const NOWHERE = 'http://127.0.0.1:9'
 
-/** Replaces all AWS environment variables, so that tests neither use the machine's credentials nor fetch credentials remotely. */
+/**
+ * Replaces all AWS environment variables, so that tests neither use the machine's credentials nor fetch credentials
+ * remotely.
+ */
 export function useVariables(variables: Readonly<Record<string, string>>): void {
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
   Object.assign(process.env, {

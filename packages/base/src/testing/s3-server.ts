@@ -1,6 +1,6 @@
 /**
- * A small S3 server for tests, on 127.0.0.1 or a test host: one in-memory bucket, with conditional writes and multipart uploads. It
- * verifies the signed content hash, but not the signature. `failNext` injects faults.
+ * A small S3 server for tests, on 127.0.0.1 or a test host: one in-memory bucket, with conditional writes and multipart
+ * uploads. It verifies the signed content hash, but not the signature. `failNext` injects faults.
  */
 import { createHash, randomUUID } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'

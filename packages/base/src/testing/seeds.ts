@@ -1,6 +1,6 @@
 /**
- * The seeds of model and property tests. `npm test` uses fixed seeds, so the same tree gives the same result: 1, 2, 3 and so on, and the
- * seeds that have failed in the past (regression-seeds.jsonl). `npm run fuzz` tries new ones.
+ * The seeds of model and property tests. `npm test` uses fixed seeds, so the same tree gives the same result: 1, 2, 3
+ * and so on, and the seeds that have failed in the past (regression-seeds.jsonl). `npm run fuzz` tries new ones.
  *
  *   TEST_SEED=7 scripts/node26 --test FILE           runs one seed, as shown in a failure message
  *   TEST_SEEDS=1000 scripts/node26 --test FILE       runs more seeds
@@ -14,7 +14,10 @@ export const REPOSITORY_ROOT = join(import.meta.dirname, '../../../..')
 /** The file of regression seeds, with one JSON object per line. */
 export const REGRESSIONS_PATH = join(REPOSITORY_ROOT, 'regression-seeds.jsonl')
 
-/** Whether `npm run test:long` runs this process. That command repeats each test file that uses this constant, with more seeds or inputs. */
+/**
+ * Whether `npm run test:long` runs this process. That command repeats each test file that uses this constant, with more
+ * seeds or inputs.
+ */
 export const IS_LONG_RUN = process.env['TEST_LONG'] === 'true'
 
 /** A seed that has caused a failure in the past. The simulator's entries have additional fields. */
@@ -32,9 +35,9 @@ export interface SeededSuite {
 }
 
 /**
- * Calls `run` with each seed in turn. If a seed fails, the error names the seed and the command that replays it. Returns whether the
- * default seeds of `npm test` were used. Only then may a test assert on a count summed over all seeds, because other seeds may happen to
- * produce a lower count.
+ * Calls `run` with each seed in turn. If a seed fails, the error names the seed and the command that replays it.
+ * Returns whether the default seeds of `npm test` were used. Only then may a test assert on a count summed over all
+ * seeds, because other seeds may happen to produce a lower count.
  */
 export async function eachSeed(
   { file, count }: SeededSuite,

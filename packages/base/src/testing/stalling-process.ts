@@ -1,7 +1,8 @@
 /**
- * The clock, timers and network of a simulated process that can block its event loop while the rest of the world continues. `stall` moves
- * the process's clock ahead. Until the world has reached that time, the process gets no callback, and what it writes after the stall is
- * not sent. It then works off its callbacks in the phases of Node's event loop, in which overdue timers precede the sockets.
+ * The clock, timers and network of a simulated process that can block its event loop while the rest of the world
+ * continues. `stall` moves the process's clock ahead. Until the world has reached that time, the process gets no
+ * callback, and what it writes after the stall is not sent. It then works off its callbacks in the phases of Node's
+ * event loop, in which overdue timers precede the sockets.
  */
 import { deferred } from '../deferred.ts'
 import type { Connection, ConnectionHandlers, Network } from '../network/network.ts'

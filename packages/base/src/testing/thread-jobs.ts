@@ -8,7 +8,10 @@ export interface CountInput {
   readonly exitAt?: number
 }
 
-/** Reports each number, writes it to the file if one is given, and returns the sum. Removes the file if the job is stopped. */
+/**
+ * Reports each number, writes it to the file if one is given, and returns the sum. Removes the file if the job is
+ * stopped.
+ */
 export function* count(
   { to, path, failAt, exitAt }: CountInput,
   { disk }: JobPorts,

@@ -1,6 +1,7 @@
 /**
- * The interface for background threads. A background thread runs until its owner is disposed, and communicates through messages and shared
- * memory. It is for work that must not wait for the event loop, such as renewing a lease. For finite jobs, see threads.ts.
+ * The interface for background threads. A background thread runs until its owner is disposed, and communicates through
+ * messages and shared memory. It is for work that must not wait for the event loop, such as renewing a lease. For
+ * finite jobs, see threads.ts.
  *
  * The thread's module calls `serveBackgroundThread` at its top level, and does nothing else there.
  */
@@ -12,7 +13,9 @@ export interface BackgroundThreads {
 export interface BackgroundThreadOptions {
   /** The initial data. It is copied to the thread, except for SharedArrayBuffers, which are shared. */
   readonly data: unknown
-  /** The limit of the thread's heap. A thread that reaches it fails. Node's flag `--max-old-space-size` overrides it. */
+  /**
+   * The limit of the thread's heap. A thread that reaches it fails. Node's flag `--max-old-space-size` overrides it.
+   */
   readonly heapBytesMax?: number
   /** The thread's environment variables. Default: a copy of the process's current ones. */
   readonly environment?: Readonly<Record<string, string | undefined>>

@@ -1,5 +1,6 @@
 /**
- * Runs jobs on the event loop instead of in a thread. Each step runs at the end of an event loop iteration, or when the rate limit allows.
+ * Runs jobs on the event loop instead of in a thread. Each step runs at the end of an event loop iteration, or when the
+ * rate limit allows.
  */
 import { assert } from '../assert.ts'
 import { type Deferred, deferred } from '../deferred.ts'

@@ -1,4 +1,7 @@
-/** Implements BackgroundThreads with `node:worker_threads`. This file contains both the owner's side and the thread's side. */
+/**
+ * Implements BackgroundThreads with `node:worker_threads`. This file contains both the owner's side and the thread's
+ * side.
+ */
 import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { assert } from '../assert.ts'
 import type {
@@ -14,7 +17,8 @@ const YOUNG_MEBIBYTES_MAX = 12
 
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
-    // Suppress Node's warnings about experimental features, which do not belong in the broker's log. Deno rejects this flag.
+    // Suppress Node's warnings about experimental features, which do not belong in the broker's log. Deno rejects this
+    // flag.
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
     const { data: workerData, heapBytesMax, environment: env } = options
     const resourceLimits =
@@ -29,7 +33,8 @@ class NodeBackgroundThreads implements BackgroundThreads {
       hasEnded = true
     }
     worker.on('error', fail)
-    // Treat an exit as a failure, because `process.exit` in a worker terminates only that thread and emits no error event.
+    // Treat an exit as a failure, because `process.exit` in a worker terminates only that thread and emits no error
+    // event.
     worker.on('exit', (code) => fail(new Error(`The thread has exited with code ${code}`)))
     // This call must come after the listeners are added, because adding a message listener refs the worker again.
     worker.unref()

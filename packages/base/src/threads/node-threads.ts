@@ -1,7 +1,7 @@
 /**
- * Runs jobs in one Node worker thread. The worker starts with the first job and exits after an idle timeout. After each step it reads a
- * shared 32-bit stop flag, and waits on that flag to enforce the rate limit, so it needs no event loop between steps. If the worker dies,
- * its job fails, and the next job gets a new worker.
+ * Runs jobs in one Node worker thread. The worker starts with the first job and exits after an idle timeout. After each
+ * step it reads a shared 32-bit stop flag, and waits on that flag to enforce the rate limit, so it needs no event loop
+ * between steps. If the worker dies, its job fails, and the next job gets a new worker.
  */
 import { Worker } from 'node:worker_threads'
 import { assert } from '../assert.ts'

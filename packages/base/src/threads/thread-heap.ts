@@ -5,8 +5,8 @@ export function heapBytesMax(): number {
 }
 
 /**
- * Runs a full garbage collection, which blocks the thread. V8 collects only when a thread allocates, so an idle thread would keep the memory
- * of a large job. Does nothing on runtimes other than Node.
+ * Runs a full garbage collection, which blocks the thread. V8 collects only when a thread allocates, so an idle thread
+ * would keep the memory of a large job. Does nothing on runtimes other than Node.
  */
 export async function collectGarbage(): Promise<void> {
   try {

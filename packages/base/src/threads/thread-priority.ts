@@ -3,7 +3,10 @@ import { fs, os } from '../node-modules.ts'
 
 /** What each kind of thread adds to the nice value of its process. */
 const NICE = {
-  /** Compaction and uploads must keep up with the writes, or the disk fills. They get up to a third of a core that requests keep busy. */
+  /**
+   * Compaction and uploads must keep up with the writes, or the disk fills. They get up to a third of a core that
+   * requests keep busy.
+   */
   backgroundWork: 3,
   /** The console and similar services get a tenth. */
   service: 10,
@@ -11,7 +14,8 @@ const NICE = {
 const NICE_MAX = 19
 
 /**
- * Lowers the priority of the calling thread. Only Linux has per-thread priorities and exposes the thread ID; elsewhere this does nothing.
+ * Lowers the priority of the calling thread. Only Linux has per-thread priorities and exposes the thread ID; elsewhere
+ * this does nothing.
  */
 export function lowerThreadPriority(kind: keyof typeof NICE): void {
   try {

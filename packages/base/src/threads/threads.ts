@@ -1,7 +1,7 @@
 /**
- * The interface for jobs that would block the event loop for too long. A job is a generator that does one short step at a time, so that it
- * can be throttled and stopped between steps. node-threads.ts runs jobs in a worker thread with its own Disk. event-loop-threads.ts runs
- * them on the event loop, for in-memory disks and for tests.
+ * The interface for jobs that would block the event loop for too long. A job is a generator that does one short step at
+ * a time, so that it can be throttled and stopped between steps. node-threads.ts runs jobs in a worker thread with its
+ * own Disk. event-loop-threads.ts runs them on the event loop, for in-memory disks and for tests.
  */
 import type { BlockingDisk } from '../disk/disk.ts'
 
@@ -12,7 +12,10 @@ export interface JobStep<Report> {
   readonly report?: Report
 }
 
-/** The function that implements a job. Its input, reports and result are copied between threads, so they must be plain data. */
+/**
+ * The function that implements a job. Its input, reports and result are copied between threads, so they must be plain
+ * data.
+ */
 export type JobFunction<Input, Report, Result> = (
   input: Input,
   ports: JobPorts,
@@ -41,8 +44,8 @@ export interface RunOptions<Report> {
 
 export interface Threads extends AsyncDisposable {
   /**
-   * Runs one job at a time; later jobs wait. Resolves after `onReport` has been called for all reports. Rejects with JobStoppedError once
-   * an aborted job has stopped, and with JobError if the job or its thread failed.
+   * Runs one job at a time; later jobs wait. Resolves after `onReport` has been called for all reports. Rejects with
+   * JobStoppedError once an aborted job has stopped, and with JobError if the job or its thread failed.
    */
   run<Input, Report, Result>(
     job: ThreadJob<Input, Report, Result>,

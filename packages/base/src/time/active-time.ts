@@ -1,7 +1,8 @@
 /**
- * A clock and timers for deadlines, which do not count the time in which the process was stalled: by synchronous work, a breakpoint,
- * SIGSTOP, or a platform that freezes it between requests. The process could neither send a request nor read a response in that time, so
- * a timeout would blame the peer for it. Never use this for a lease, because the peer's clock does not stop.
+ * A clock and timers for deadlines, which do not count the time in which the process was stalled: by synchronous work,
+ * a breakpoint, SIGSTOP, or a platform that freezes it between requests. The process could neither send a request nor
+ * read a response in that time, so a timeout would blame the peer for it. Never use this for a lease, because the
+ * peer's clock does not stop.
  *
  * A periodic timer detects the stalls. It runs only while the clock is in use, and does not keep the process alive.
  */
@@ -111,7 +112,10 @@ export class ActiveTime implements Clock, Timers {
     this.#tick = null
   }
 
-  /** Returns a function that says how much longer to wait after the underlying timer has fired. Without a stall, that is 0. */
+  /**
+   * Returns a function that says how much longer to wait after the underlying timer has fired. Without a stall, that
+   * is 0.
+   */
   #countDown(delayMs: number): () => number {
     const dueMs = this.monotonicMs() + delayMs
     let stalledMs = this.#stalledMs
@@ -123,7 +127,10 @@ export class ActiveTime implements Clock, Timers {
     }
   }
 
-  /** A reading does not show that the event loop turns, because synchronous work may read the clock too. Only a tick does. */
+  /**
+   * A reading does not show that the event loop turns, because synchronous work may read the clock too. Only a tick
+   * does.
+   */
   #read(nowMs: number): void {
     const isStalled = this.#tick !== null && nowMs - this.#tickedMs > GAP_MS_MAX
     this.#activeMs = Math.max(this.#activeMs, isStalled ? this.#tickedActiveMs + STALL_MS : nowMs - this.#stalledMs)

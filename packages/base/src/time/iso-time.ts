@@ -1,10 +1,19 @@
-/** Converts between wall-clock time and ISO 8601 text. It lives here because only this package may use Date. It never reads the clock. */
+/**
+ * Converts between wall-clock time and ISO 8601 text. It lives here because only this package may use Date. It never
+ * reads the clock.
+ */
 import { isDate } from '../realms.ts'
 
-/** Matches times such as `2026-03-01`, `2026-03-01T12:00Z` and `2026-03-01 12:00:00+02:00`. A time without a zone is UTC. */
+/**
+ * Matches times such as `2026-03-01`, `2026-03-01T12:00Z` and `2026-03-01 12:00:00+02:00`. A time without a zone is
+ * UTC.
+ */
 const ISO_TIME = /^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?(Z|[+-]\d{2}:?\d{2})?)?$/
 
-/** Parses an ISO 8601 date or time to epoch milliseconds. Returns null if the text is invalid. A time without a zone is UTC. */
+/**
+ * Parses an ISO 8601 date or time to epoch milliseconds. Returns null if the text is invalid. A time without a zone is
+ * UTC.
+ */
 export function parseIsoTime(text: string): number | null {
   const match = ISO_TIME.exec(text)
   if (match === null || !isInCalendar(text.slice(0, 10))) return null

@@ -1,12 +1,15 @@
 /**
- * Timers on Node's event loop. Owns the list of callbacks deferred to the end of the event loop turn. One `setImmediate` runs all of them,
- * after the sockets that were ready have been read.
+ * Timers on Node's event loop. Owns the list of callbacks deferred to the end of the event loop turn. One
+ * `setImmediate` runs all of them, after the sockets that were ready have been read.
  */
 import { realTime, systemClock } from './clock.ts'
 import { Scheduler } from './scheduler.ts'
 import { sleepWith, type Timer, type Timers } from './timers.ts'
 
-/** Node's maximum timer delay. A timer with a longer delay would fire immediately, so a longer wait chains several timers. */
+/**
+ * Node's maximum timer delay. A timer with a longer delay would fire immediately, so a longer wait chains several
+ * timers.
+ */
 const NODE_DELAY_MS_MAX = 2 ** 31 - 1
 
 class NodeTimers implements Timers {
@@ -31,8 +34,8 @@ class NodeTimers implements Timers {
   }
 
   /**
-   * Callbacks added during the run are deferred to the next event loop turn, so a callback that reschedules itself cannot starve the
-   * sockets.
+   * Callbacks added during the run are deferred to the next event loop turn, so a callback that reschedules itself
+   * cannot starve the sockets.
    */
   readonly #runQueued = (): void => {
     const callbacks = this.#queued
@@ -45,7 +48,9 @@ class NodeTimers implements Timers {
     }
   }
 
-  /** Requeues the remaining callbacks after one has thrown. They must still run, because they belong to other callers. */
+  /**
+   * Requeues the remaining callbacks after one has thrown. They must still run, because they belong to other callers.
+   */
   #putBack(callbacks: (() => void)[]): void {
     if (this.#queued.length === 0) realTime.setImmediate(this.#runQueued)
     this.#queued = callbacks.concat(this.#queued)

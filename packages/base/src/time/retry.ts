@@ -9,8 +9,8 @@ export interface RetryOptions {
   /** The wait before the next attempt. Called after each failed attempt, before `canRetry`. */
   readonly backoffMs: (failures: number, error: unknown) => number
   /**
-   * No backoff is started if it would end after `atMs` on the monotonic clock. A running attempt is not interrupted. By default there is no
-   * deadline.
+   * No backoff is started if it would end after `atMs` on the monotonic clock. A running attempt is not interrupted. By
+   * default there is no deadline.
    */
   readonly deadline?: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly atMs: number }
   /** Aborting this signal interrupts a backoff, and the promise rejects with the signal's reason. */
@@ -28,7 +28,9 @@ export function exponentialBackoffMs(
   return Math.min(maxMs, firstMs * 2 ** Math.min(failures - 1, DOUBLINGS_MAX))
 }
 
-/** Returns the result of the first attempt that succeeds. Rejects with the last error if no further attempt is allowed. */
+/**
+ * Returns the result of the first attempt that succeeds. Rejects with the last error if no further attempt is allowed.
+ */
 export async function retry<Result>(
   attempt: () => Promise<Result>,
   { timers, canRetry, backoffMs, deadline, signal }: RetryOptions,

@@ -1,9 +1,10 @@
 /**
  * Shares the time of one event loop among classes of work. docs/internals/scheduler.md explains the design.
  *
- * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once, unless its class
- * has a queue or the budget is spent. At the end of the turn, the queues run in the order of their classes, and share the budget equally.
- * Requests in flight wait for replication and writes, so replication gets at least half of a budget, and writes a whole one.
+ * A turn of the loop has two phases, and each may use `BUDGET_MS`. While the loop reads its input, work runs at once,
+ * unless its class has a queue or the budget is spent. At the end of the turn, the queues run in the order of their
+ * classes, and share the budget equally. Requests in flight wait for replication and writes, so replication gets at
+ * least half of a budget, and writes a whole one.
  *
  * Invariant: every class with a queue runs at least one step in every turn, and starts no further step after its share.
  * The callers bound the queues: a connection, a log, a segment or a job has one entry at a time.
@@ -12,7 +13,10 @@ import { deferred } from '../deferred.ts'
 import type { Clock } from './clock.ts'
 import { WorkQueue } from './work-queue.ts'
 
-/** The classes in the order in which they run. `writes` follows the classes that append, so that one write has all batches of a turn. */
+/**
+ * The classes in the order in which they run. `writes` follows the classes that append, so that one write has all
+ * batches of a turn.
+ */
 export const WORK_CLASSES = [
   'replication',
   'sessions',
@@ -31,8 +35,8 @@ export const BUDGET_MS = 10
 /** A step that has more to do goes to the end of its queue after this time. */
 const STEP_MS_MAX = 1
 /**
- * Bulk work gets this fraction of the time that the turn has taken so far, and at least `BULK_MS_MIN`. So a quiet loop polls for small
- * requests several times a millisecond, and a saturated loop still makes progress with bulk work.
+ * Bulk work gets this fraction of the time that the turn has taken so far, and at least `BULK_MS_MIN`. So a quiet loop
+ * polls for small requests several times a millisecond, and a saturated loop still makes progress with bulk work.
  */
 const BULK_SHARE = 1 / 4
 const BULK_MS_MIN = 0.2
@@ -52,7 +56,10 @@ export interface WorkStats {
   /** The number of steps that have left the queue, and their total time in it. */
   readonly steps: number
   readonly waitedMs: number
-  /** Work that runs at once does not report its end, so it is counted until other work starts, or the input has been read. */
+  /**
+   * Work that runs at once does not report its end, so it is counted until other work starts, or the input has been
+   * read.
+   */
   readonly busyMs: number
 }
 
@@ -109,7 +116,10 @@ export class Scheduler {
     this.#byName.get(name)!.arrivals.push(step, this.#enter())
   }
 
-  /** Like `add`, for work that has begun. It shares the class's time equally with all added steps, instead of waiting behind them. */
+  /**
+   * Like `add`, for work that has begun. It shares the class's time equally with all added steps, instead of waiting
+   * behind them.
+   */
   resume(name: WorkClass, step: () => void): void {
     this.#byName.get(name)!.jobs.push(step, this.#enter())
   }
@@ -150,7 +160,9 @@ export class Scheduler {
     }
   }
 
-  /** Like `run`, for a job that is never cancelled, and that starts at once if its class has time. Rejects if it fails. */
+  /**
+   * Like `run`, for a job that is never cancelled, and that starts at once if its class has time. Rejects if it fails.
+   */
   async finish<Result>(name: WorkClass, slices: Iterator<unknown, Result>): Promise<Result> {
     for (;;) {
       if (!this.hasTime(name)) await this.next(name)
@@ -160,8 +172,8 @@ export class Scheduler {
   }
 
   /**
-   * Polls for input once more before the queues run, for up to half of their budget. A server calls this for each connection that it
-   * accepts, because libuv accepts only one for each poll.
+   * Polls for input once more before the queues run, for up to half of their budget. A server calls this for each
+   * connection that it accepts, because libuv accepts only one for each poll.
    */
   pollAgain(): void {
     this.#charge(this.#byName.get('connections')!, this.#enter())
@@ -222,8 +234,9 @@ export class Scheduler {
   }
 
   /**
-   * Writes complete the requests that have started, so they may take a whole budget. With an equal share, appends to thousands of logs
-   * outpace them. No promise callback runs between two writes, because the journal would then commit the first one alone.
+   * Writes complete the requests that have started, so they may take a whole budget. With an equal share, appends to
+   * thousands of logs outpace them. No promise callback runs between two writes, because the journal would then commit
+   * the first one alone.
    */
   #runWrites(queue: Queue, startMs: number): void {
     let nowMs = startMs
@@ -267,8 +280,8 @@ export class Scheduler {
 }
 
 /**
- * A long step of an earlier class must not reduce a later one to a single step in each turn. And a broker that its own clients overload
- * must keep up as a follower, or it stalls the producers of all other leaders.
+ * A long step of an earlier class must not reduce a later one to a single step in each turn. And a broker that its own
+ * clients overload must keep up as a follower, or it stalls the producers of all other leaders.
  */
 function shareMsMinOf({ name }: Queue): number {
   return BUDGET_MS / (name === 'replication' ? 2 : WORK_CLASSES.length)

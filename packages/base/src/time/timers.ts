@@ -1,12 +1,15 @@
 /**
- * The interface for timers and for callbacks at the end of the current event loop turn. node-timers.ts implements it for production, and
- * fake-time.ts for tests and the simulator.
+ * The interface for timers and for callbacks at the end of the current event loop turn. node-timers.ts implements it
+ * for production, and fake-time.ts for tests and the simulator.
  */
 import { deferred } from '../deferred.ts'
 import type { Scheduler } from './scheduler.ts'
 
 export interface Timers {
-  /** Shares the time of this event loop. All work of a broker that can be long, or can arrive in bursts, goes through it. */
+  /**
+   * Shares the time of this event loop. All work of a broker that can be long, or can arrive in bursts, goes through
+   * it.
+   */
   readonly scheduler: Scheduler
   /** Calls `callback` once, after `delayMs` (at least 0). The timer does not keep the process alive. */
   after(delayMs: number, callback: () => void): Timer
@@ -16,13 +19,13 @@ export interface Timers {
    */
   endOfTurn(callback: () => void): void
   /**
-   * Calls `callback` after all pending promise callbacks have run, but before more input is read. As a result, responses that
-   * become ready together are sent together.
+   * Calls `callback` after all pending promise callbacks have run, but before more input is read. As a result,
+   * responses that become ready together are sent together.
    */
   soon(callback: () => void): void
   /**
-   * Resolves after `delayMs`. Rejects with the signal's reason if the signal aborts. Keeps the process alive, because a caller
-   * waits for it.
+   * Resolves after `delayMs`. Rejects with the signal's reason if the signal aborts. Keeps the process alive, because a
+   * caller waits for it.
    */
   sleep(delayMs: number, options?: { signal?: AbortSignal }): Promise<void>
 }
@@ -60,7 +63,10 @@ export interface PauseOptions {
   readonly signal: AbortSignal
 }
 
-/** Resolves after `delayMs`, or immediately when the signal aborts. Never rejects: the calling loop checks its own signal. */
+/**
+ * Resolves after `delayMs`, or immediately when the signal aborts. Never rejects: the calling loop checks its own
+ * signal.
+ */
 export async function pause(delayMs: number, { timers, signal }: PauseOptions): Promise<void> {
   await timers.sleep(delayMs, { signal }).catch(() => undefined)
 }

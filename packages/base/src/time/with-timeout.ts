@@ -6,13 +6,17 @@ export interface TimeoutOptions<Fallback> {
   readonly timers: Pick<Timers, 'after'>
   /** Infinity starts no timer. */
   readonly timeoutMs: number
-  /** Called at the timeout. The wait resolves with its result, or rejects with its error. By default, it resolves with undefined. */
+  /**
+   * Called at the timeout. The wait resolves with its result, or rejects with its error. By default, it resolves with
+   * undefined.
+   */
   readonly onTimeout?: () => Fallback
 }
 
 /**
- * Settles like `work`, unless the timeout comes first. The work then continues, and its outcome is discarded. The timer starts before the
- * work, so it fires before a timer of the work that has the same delay. It does not keep the process alive.
+ * Settles like `work`, unless the timeout comes first. The work then continues, and its outcome is discarded. The timer
+ * starts before the work, so it fires before a timer of the work that has the same delay. It does not keep the process
+ * alive.
  */
 export function withTimeout<Result, Fallback = undefined>(
   work: () => Result | PromiseLike<Result>,

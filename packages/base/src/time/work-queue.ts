@@ -1,6 +1,6 @@
 /**
- * The waiting steps of one class of the scheduler, in two FIFO lists that share its time equally. With one list, a job would wait behind
- * thousands of connections for each of its steps.
+ * The waiting steps of one class of the scheduler, in two FIFO lists that share its time equally. With one list, a job
+ * would wait behind thousands of connections for each of its steps.
  */
 
 /** A pause of the process during a step must not make that step's list wait for as long again. */

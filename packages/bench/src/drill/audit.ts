@@ -1,4 +1,7 @@
-/** The final check of an application: reads its topic from offset 0 and its group's offsets, and compares them with the ledgers. */
+/**
+ * The final check of an application: reads its topic from offset 0 and its group's offsets, and compares them with the
+ * ledgers.
+ */
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { type Audit, sumOfAudits } from './ledger.ts'
 import { checkCode, type Link } from './links.ts'

@@ -1,4 +1,7 @@
-/** The three brokers of a drill: stops and starts them, asks them for the state of the partitions, and watches their sessions and resources. */
+/**
+ * The three brokers of a drill: stops and starts them, asks them for the state of the partitions, and watches their
+ * sessions and resources.
+ */
 import { writeFileSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'
 import { errorName } from '@ottla/protocol'
@@ -116,8 +119,8 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * Removes the topics from `pending` all of whose partitions meet the condition in the metadata of this broker. It stops after the first
-   * request that leaves one.
+   * Removes the topics from `pending` all of whose partitions meet the condition in the metadata of this broker. It
+   * stops after the first request that leaves one.
    */
   async strikeOff(
     pending: Set<string>,

@@ -1,4 +1,7 @@
-/** A member of an application's group. It follows its coordinator, fetches its partitions from their leaders, and commits its positions. */
+/**
+ * A member of an application's group. It follows its coordinator, fetches its partitions from their leaders, and
+ * commits its positions.
+ */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { errorName } from '@ottla/protocol'
@@ -116,7 +119,10 @@ export class Consumer {
     }
   }
 
-  /** Fetches those of the member's partitions that the link's broker leads. Like Kafka's consumer, it updates the leaders after an error. */
+  /**
+   * Fetches those of the member's partitions that the link's broker leads. Like Kafka's consumer, it updates the
+   * leaders after an error.
+   */
   async #consume(link: Link): Promise<void> {
     const topic = this.#topic
     const fetchOnce = async (): Promise<void> => {

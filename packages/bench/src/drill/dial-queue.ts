@@ -1,6 +1,7 @@
 /**
- * Starts the clients' connections in order, a few in each turn of their one event loop. Thousands of handshakes at once would block that loop
- * for seconds, and the brokers would be blamed for every record that waits meanwhile. The queue never waits for a broker.
+ * Starts the clients' connections in order, a few in each turn of their one event loop. Thousands of handshakes at once
+ * would block that loop for seconds, and the brokers would be blamed for every record that waits meanwhile. The queue
+ * never waits for a broker.
  */
 import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
 

@@ -1,4 +1,7 @@
-/** Runs one drill: builds a cluster and its load, causes the events, and audits the records. drill.md explains the results. */
+/**
+ * Runs one drill: builds a cluster and its load, causes the events, and audits the records. drill.md explains the
+ * results.
+ */
 import { errorMessageOf } from '@ottla/base'
 import { processCpuMs, systemClock, systemTimers } from '@ottla/base/time'
 import { waitUntil } from '../../../../tests/support/wait-until.ts'
@@ -115,7 +118,10 @@ class Drill {
     this.#progress(`the clients are running: ${JSON.stringify(figures)}`)
   }
 
-  /** An event lasts until the cluster has its original shape again. `cause` resolves with the time that the recovery took. */
+  /**
+   * An event lasts until the cluster has its original shape again. `cause` resolves with the time that the recovery
+   * took.
+   */
   async #event(name: EventName, cause: () => Promise<number | null>): Promise<void> {
     const recoveredMs = await cause()
     await this.#settle()
@@ -181,7 +187,10 @@ class Drill {
     this.#cluster.expectSession(brokerId)
   }
 
-  /** Waits until the preferred replicas lead, all partitions take writes, all groups commit, and all clients are connected. */
+  /**
+   * Waits until the preferred replicas lead, all partitions take writes, all groups commit, and all clients are
+   * connected.
+   */
   async #settle(): Promise<void> {
     let electedMs = Number.NEGATIVE_INFINITY
     const elect = async (): Promise<void> => {

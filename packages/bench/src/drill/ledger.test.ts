@@ -3,7 +3,10 @@ import { test } from 'node:test'
 import { assignOffset } from '@ottla/protocol/records'
 import { Ledger, numberedBatch, sumOfAudits } from './ledger.ts'
 
-/** Audits a log whose batches have two records each, and begin with these sequence numbers. Six records were acknowledged. */
+/**
+ * Audits a log whose batches have two records each, and begin with these sequence numbers. Six records were
+ * acknowledged.
+ */
 function auditOf(sequences: readonly number[], committedOffset = 4) {
   const ledger = Object.assign(new Ledger(), { acknowledged: 6, committed: 4 })
   for (const [index, baseSequence] of sequences.entries()) {

@@ -1,4 +1,6 @@
-/** What the brokers have acknowledged for one partition, and the comparison of that with what they return at the end. */
+/**
+ * What the brokers have acknowledged for one partition, and the comparison of that with what they return at the end.
+ */
 import { BatchBuilder, batchesIn, recordsOf } from '@ottla/protocol/records'
 
 export interface Audit {

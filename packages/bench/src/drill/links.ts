@@ -33,8 +33,9 @@ export function plaintextDial(ports: Nodes['ports']): Dial {
 }
 
 /**
- * Each connection has a full TLS handshake and a SCRAM exchange. All share the TLS context and the salted password, and none verifies the
- * drill's own certificate, which saves only the client's time. The key exchange is X25519, which Java 25 chooses too.
+ * Each connection has a full TLS handshake and a SCRAM exchange. All share the TLS context and the salted password, and
+ * none verifies the drill's own certificate, which saves only the client's time. The key exchange is X25519, which Java
+ * 25 chooses too.
  */
 export function securedDial(ports: Nodes['ports']): Dial {
   const secureContext = createSecureContext({ ca: [], ecdhCurve: 'X25519' })

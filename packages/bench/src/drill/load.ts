@@ -1,6 +1,6 @@
 /**
- * All clients of a drill, and what they have observed. Thousands of them share one thread, and the cores with the brokers. So they are not
- * Ottla's client, but do only what a broker can observe, and use no extension of the protocol.
+ * All clients of a drill, and what they have observed. Thousands of them share one thread, and the cores with the
+ * brokers. So they are not Ottla's client, but do only what a broker can observe, and use no extension of the protocol.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Tally } from '../load/group-member.ts'
@@ -23,7 +23,10 @@ export interface LoadFigures {
   readonly unwritableMs: number
   /** The attempts to write that record. */
   readonly slowestAttempts: readonly string[]
-  /** The longest time without the wait in the `DialQueue`. It is a lower bound, because the broker may have been unavailable meanwhile. */
+  /**
+   * The longest time without the wait in the `DialQueue`. It is a lower bound, because the broker may have been
+   * unavailable meanwhile.
+   */
   readonly unwritableWithoutQueueMs: number
   /** The members that a coordinator has removed from their group. */
   readonly expiredMembers: number
@@ -100,8 +103,8 @@ export class Load implements Disposable {
   }
 
   /**
-   * Resolves when every client has authenticated to every broker that it uses. Coordinators are dialed first, because a member's session
-   * could otherwise expire in the `DialQueue`.
+   * Resolves when every client has authenticated to every broker that it uses. Coordinators are dialed first, because a
+   * member's session could otherwise expire in the `DialQueue`.
    */
   async connect(): Promise<void> {
     const consumers = this.#applications.flatMap((application) => application.consumers)

@@ -1,6 +1,7 @@
 /**
- * Starts the processes of a drill's cluster: Ottla on three members of etcd, or Kafka with a controller in each broker's process. Clients
- * and replication use a listener with TLS and SCRAM. The drill itself observes the cluster through a plaintext listener.
+ * Starts the processes of a drill's cluster: Ottla on three members of etcd, or Kafka with a controller in each
+ * broker's process. Clients and replication use a listener with TLS and SCRAM. The drill itself observes the cluster
+ * through a plaintext listener.
  */
 import { mkdirSync } from 'node:fs'
 import { ApacheKafka, reserveKafkaPorts } from '../../../../tests/support/apache-kafka.ts'
@@ -40,7 +41,9 @@ export interface Nodes {
 
 export interface DrillSystem {
   readonly name: string
-  /** Prepares a new cluster. The stack stops what it needs besides the brokers. Their data stays until the bench ends. */
+  /**
+   * Prepares a new cluster. The stack stops what it needs besides the brokers. Their data stays until the bench ends.
+   */
   prepare(stack: AsyncDisposableStack): Promise<Nodes>
 }
 

@@ -49,7 +49,9 @@ export class Producer {
   readonly #topic: Topic
   readonly #options: ProducerOptions
   readonly #queues: readonly Queue[]
-  /** The brokers with a request in flight. With one at a time, the requests to a slow broker grow, and do not multiply. */
+  /**
+   * The brokers with a request in flight. With one at a time, the requests to a slow broker grow, and do not multiply.
+   */
   readonly #awaited = new Set<number>()
   #identity = { producerId: -1, producerEpoch: -1 }
   #isStopped = false

@@ -1,6 +1,6 @@
 /**
- * The size of a drill. A cluster serves many equal applications. Each has one topic, one producer, and one consumer group, and each of its
- * clients has its own connections.
+ * The size of a drill. A cluster serves many equal applications. Each has one topic, one producer, and one consumer
+ * group, and each of its clients has its own connections.
  */
 
 export interface Shape {

@@ -1,6 +1,6 @@
 /**
- * The dimensions that the scalability benchmarks vary: partitions, topics, groups, connections and bytes. All are created through ordinary
- * client requests.
+ * The dimensions that the scalability benchmarks vary: partitions, topics, groups, connections and bytes. All are
+ * created through ordinary client requests.
  */
 import { NodeNetwork } from '@ottla/base/network'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -12,7 +12,10 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { append, batchOf, TOPIC } from './operations.ts'
 
-/** The client state that is kept for the whole measurement, because groups and connections disappear when their clients close. */
+/**
+ * The client state that is kept for the whole measurement, because groups and connections disappear when their clients
+ * close.
+ */
 export interface Crowd {
   readonly bootstrap: string
   readonly client: Client
@@ -115,7 +118,9 @@ export async function crowdOf(bootstrap: string, stack: AsyncDisposableStack): P
   return { bootstrap, client, connection: stack.use(await connect(bootstrap)), stack }
 }
 
-/** Fills the benchmarked partition to the given size. The measured fetches read only its first batch, which is small. */
+/**
+ * Fills the benchmarked partition to the given size. The measured fetches read only its first batch, which is small.
+ */
 async function fill({ connection }: Crowd, megabytes: number): Promise<void> {
   const nowMs = systemClock.wallMs()
   await append(connection, batchOf(1, FILL.valueBytes, nowMs))

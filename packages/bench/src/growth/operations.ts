@@ -1,6 +1,6 @@
 /**
- * The operations that the scalability benchmarks measure on a broker that holds many partitions, topics, groups or connections: one of each
- * request type that clients and operators commonly send.
+ * The operations that the scalability benchmarks measure on a broker that holds many partitions, topics, groups or
+ * connections: one of each request type that clients and operators commonly send.
  */
 import type { BrokerConnection } from '@ottla/client/connection'
 import { errorName } from '@ottla/protocol'

@@ -1,11 +1,12 @@
 /**
  * Runs many members in many groups on an existing topic. All members join and then send heartbeats at their normal
- * intervals. There is no other load, so any expired session is caused by the broker. Each member has its own connection,
- * because a pending JoinGroup blocks later requests on its connection.
+ * intervals. There is no other load, so any expired session is caused by the broker. Each member has its own
+ * connection, because a pending JoinGroup blocks later requests on its connection.
  *
- * Prints one line of JSON: {"members":…,"joinSeconds":…,"settleSeconds":…,"heartbeats":…,"seconds":…,"lost":…,"rejoins":…,
- * "p99Ms":…,"maxMs":…,"cpuSeconds":…}. `settleSeconds` is the time until every group has assigned all partitions. With
- * --settle-only the program ends at that moment.
+ * Prints one line of JSON:
+ * {"members":…,"joinSeconds":…,"settleSeconds":…,"heartbeats":…,"seconds":…,"lost":…,"rejoins":…,
+ * "p99Ms":…,"maxMs":…,"cpuSeconds":…}. `settleSeconds` is the time until every group has assigned all partitions.
+ * With --settle-only the program ends at that moment.
  */
 import { parseArgs } from 'node:util'
 import { NodeNetwork } from '@ottla/base/network'
@@ -96,7 +97,9 @@ async function joinAll(members: readonly Member[]): Promise<void> {
   await Promise.all(joining)
 }
 
-/** Waits until every group has assigned all partitions. A classic group has done so as soon as its members have joined. */
+/**
+ * Waits until every group has assigned all partitions. A classic group has done so as soon as its members have joined.
+ */
 async function untilSettled(byGroup: readonly (readonly Member[])[]): Promise<void> {
   const endMs = nowMs() + SETTLE_MS_MAX
   while (byGroup.some((members) => !isSettled(members))) {

@@ -1,6 +1,7 @@
 /**
- * One of the thousands of group members in the benchmark. It joins, sends heartbeats at its interval, accepts its assignment, and rejoins if
- * the coordinator has removed it. It consumes no records. All members update a shared set of counters.
+ * One of the thousands of group members in the benchmark. It joins, sends heartbeats at its interval, accepts its
+ * assignment, and rejoins if the coordinator has removed it. It consumes no records. All members update a shared set of
+ * counters.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 import type { BrokerConnection } from '@ottla/client/connection'
@@ -38,7 +39,9 @@ export interface MemberOptions {
   readonly topic: string
   readonly partitions: number
   readonly tally: Tally
-  /** The delay of the first heartbeat, as a fraction of the interval, so that the members' heartbeats are spread out. */
+  /**
+   * The delay of the first heartbeat, as a fraction of the interval, so that the members' heartbeats are spread out.
+   */
   readonly phase: number
 }
 
@@ -262,12 +265,13 @@ export class ConsumerMember implements Membership {
   }
 
   /**
-   * Sends a heartbeat, and resolves with the time until the next one, in ms. After a new assignment this is 0, because the coordinator
-   * waits for the member to acknowledge it. A removed member resets its epoch to 0.
+   * Sends a heartbeat, and resolves with the time until the next one, in ms. After a new assignment this is 0, because
+   * the coordinator waits for the member to acknowledge it. A removed member resets its epoch to 0.
    */
   async #beat(): Promise<number> {
     const { connection, group: groupId, name: memberId, topic } = this.#options
-    // Only a full request gets the assignment again after a lost response, and the connection may retry without this member's knowledge.
+    // Only a full request gets the assignment again after a lost response, and the connection may retry without this
+    // member's knowledge.
     const response = await connection.request(ConsumerGroupHeartbeat, {
       groupId,
       memberId,

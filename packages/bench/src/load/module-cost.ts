@@ -1,7 +1,7 @@
 /**
- * Imports the modules in its first argument (a JSON list) one after another, then starts a broker on the directory in its
- * second argument. Prints one line of JSON with the cost of each step. Dependencies have to come before the modules that
- * import them, so that a module's cost excludes its dependencies.
+ * Imports the modules in its first argument (a JSON list) one after another, then starts a broker on the directory in
+ * its second argument. Prints one line of JSON with the cost of each step. Dependencies have to come before the modules
+ * that import them, so that a module's cost excludes its dependencies.
  */
 import { systemClock } from '@ottla/base/time'
 

@@ -1,8 +1,9 @@
 /**
- * Starts a broker on the directory in its argument and stops it. Prints one line of JSON with every import: pairs of the
- * importing and the imported URL, in the order of loading.
+ * Starts a broker on the directory in its argument and stops it. Prints one line of JSON with every import: pairs of
+ * the importing and the imported URL, in the order of loading.
  *
- * It imports no module of Ottla itself, because modules that are loaded before the import hook is registered would not be recorded.
+ * It imports no module of Ottla itself, because modules that are loaded before the import hook is registered would not
+ * be recorded.
  */
 import { registerHooks } from 'node:module'
 

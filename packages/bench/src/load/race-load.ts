@@ -1,7 +1,7 @@
 /**
- * One client in the client comparison: produces to an existing topic for some seconds, or consumes all its records, as fast as possible.
- * Prints one line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}. The run starts with a warm-up, which is
- * counted only in `allMessages`.
+ * One client in the client comparison: produces to an existing topic for some seconds, or consumes all its records, as
+ * fast as possible. Prints one line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}.
+ * The run starts with a warm-up, which is counted only in `allMessages`.
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -25,7 +25,10 @@ const CLIENTS: Readonly<Record<Racer, RacingClient>> = {
   confluent,
 }
 
-/** How the records are sent: by many concurrent callers with one record per call, or by a few callers with many records per call. */
+/**
+ * How the records are sent: by many concurrent callers with one record per call, or by a few callers with many records
+ * per call.
+ */
 const CALLS = {
   singly: { callers: 100, records: 1 },
   'in batches': { callers: 8, records: 1000 },

@@ -1,6 +1,7 @@
 /**
- * Consumes a topic with an installed package, in one of several ways, and prints one line of JSON: {"records":…,"seconds":…,"cpuSeconds":…}.
- * The first quarter of the records is a warm-up. The handler only counts, so the CPU time is that of the library.
+ * Consumes a topic with an installed package, in one of several ways, and prints one line of JSON:
+ * {"records":…,"seconds":…,"cpuSeconds":…}. The first quarter of the records is a warm-up. The handler only counts, so
+ * the CPU time is that of the library.
  */
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'

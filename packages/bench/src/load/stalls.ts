@@ -1,6 +1,6 @@
 /**
- * The soak preloads this into a broker (`--import`). It adds a line to the broker's log for each long garbage collection and each delay of
- * the event loop. `time` is the end of the stall.
+ * The soak preloads this into a broker (`--import`). It adds a line to the broker's log for each long garbage
+ * collection and each delay of the event loop. `time` is the end of the stall.
  */
 import { PerformanceObserver } from 'node:perf_hooks'
 import { isMainThread } from 'node:worker_threads'

@@ -1,4 +1,7 @@
-/** The loads of Kafka's own kafka-producer-perf-test and kafka-consumer-perf-test. The duration is the one that the tool reports. */
+/**
+ * The loads of Kafka's own kafka-producer-perf-test and kafka-consumer-perf-test. The duration is the one that the tool
+ * reports.
+ */
 import { type Argv, CommandError } from '../child.ts'
 import { valuesOf } from '../load/values.ts'
 import { clientTlsSettings, type Endpoint } from '../systems/tls.ts'
@@ -42,7 +45,10 @@ export async function consumerTest(bench: Workbench, load: ToolLoad): Promise<{ 
   return workOf(parseConsumerOutput(output), { ...load, records: bench.count(load.records), output })
 }
 
-/** Sends small keyed batches at a steady rate, while consumers read them (load/KafkaTools.java). It does not support TLS. */
+/**
+ * Sends small keyed batches at a steady rate, while consumers read them (load/KafkaTools.java). It does not support
+ * TLS.
+ */
 export async function produceKeyed(
   bench: Workbench,
   load: ToolLoad & { readonly partitions: number; readonly perSecond: number },

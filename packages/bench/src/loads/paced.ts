@@ -1,4 +1,7 @@
-/** The load of load/latency.c: single records of 1 KB at a steady rate with acks=all, which another connection fetches as they arrive. */
+/**
+ * The load of load/latency.c: single records of 1 KB at a steady rate with acks=all, which another connection fetches
+ * as they arrive.
+ */
 import { type GeneratorResult, numberOf } from '../child.ts'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from '../frames.ts'
 import { type Sample, SENT_LATE } from '../row.ts'
@@ -32,7 +35,9 @@ export async function producePaced(bench: Workbench, load: Paced): Promise<{ req
   return { requests: secondsOf(bench, load) * perSecond, more: latenciesOf(result) }
 }
 
-/** Returns the latencies that load/latency.c or load/steady.c has printed: to the acknowledgement, and to the consumer. */
+/**
+ * Returns the latencies that load/latency.c or load/steady.c has printed: to the acknowledgement, and to the consumer.
+ */
 export function latenciesOf(result: GeneratorResult): Sample {
   return {
     'p50 ms': numberOf(result, 'acknowledged.p50'),

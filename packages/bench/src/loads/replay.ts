@@ -72,14 +72,20 @@ export function prepareProduceBytes(bench: Workbench, target: { address: string;
   }
 }
 
-/** Sends many small requests to a new process of Ottla, because a row's large requests are too few for V8 to optimize their path. */
+/**
+ * Sends many small requests to a new process of Ottla, because a row's large requests are too few for V8 to optimize
+ * their path.
+ */
 export async function prime(bench: Workbench, broker: LiveBroker, durability: Durability): Promise<void> {
   const topic = bench.newName()
   await using _topic = await temporaryTopic(broker, topic, { partitions: PRIMING.partitions, durability })
   await prepareProduce(bench, { address: broker.bootstrap, topic }, PRIMING)()
 }
 
-/** Creates the backlog, in batches of 16 KB. Afterwards it is on the disk and in the page cache, but not in the broker's memory. */
+/**
+ * Creates the backlog, in batches of 16 KB. Afterwards it is on the disk and in the page cache, but not in the broker's
+ * memory.
+ */
 export async function fillBacklog(bench: Workbench, broker: LiveBroker): Promise<void> {
   const { topic, partitions, records } = BACKLOG
   const address = broker.bootstrap

@@ -1,4 +1,7 @@
-/** The load of load/steady.c: librdkafka produces to several partitions at a steady rate with acks=all, and consumes the records. */
+/**
+ * The load of load/steady.c: librdkafka produces to several partitions at a steady rate with acks=all, and consumes the
+ * records.
+ */
 import type { Argv, GeneratorResult } from '../child.ts'
 import { clientTlsSettings, type Endpoint } from '../systems/tls.ts'
 import { RUN_MS_MAX, type Workbench } from '../workbench.ts'

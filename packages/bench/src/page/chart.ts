@@ -1,6 +1,6 @@
 /**
- * Draws line charts of latencies as SVG. The background is transparent, and every color has a contrast of at least 3:1 to both white and
- * black, so one picture serves light and dark pages.
+ * Draws line charts of latencies as SVG. The background is transparent, and every color has a contrast of at least 3:1
+ * to both white and black, so one picture serves light and dark pages.
  */
 import { numberText } from '../tables.ts'
 

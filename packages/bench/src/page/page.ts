@@ -1,6 +1,6 @@
 /**
- * Writes measured figures into Markdown pages. A generated block stands between the lines `<!-- bench NAME -->` and `<!-- end -->`, and
- * everything else is written by hand. A block stays as it is unless all of its rows have samples.
+ * Writes measured figures into Markdown pages. A generated block stands between the lines `<!-- bench NAME -->` and
+ * `<!-- end -->`, and everything else is written by hand. A block stays as it is unless all of its rows have samples.
  */
 import { figureOf } from '../comparison.ts'
 import { drillText } from '../drill/report.ts'
@@ -44,7 +44,10 @@ const SUMMARY = [
   [STARTUP, 'idle MB', 'MB', "an idle broker's memory", '单个 broker 空闲时的内存'],
 ] as const
 
-/** Returns the page with its blocks replaced, and the names of the blocks that lack samples. `only` selects blocks by name. */
+/**
+ * Returns the page with its blocks replaced, and the names of the blocks that lack samples. `only` selects blocks by
+ * name.
+ */
 export function fillPage(
   page: string,
   { results, rows, only = null }: { results: Results; rows: readonly PageRow[]; only?: RegExp | null },

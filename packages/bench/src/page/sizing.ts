@@ -1,4 +1,7 @@
-/** Derives the figures of docs/operate/performance.md from the samples. A broker counts as one core, for the CPU time of all its threads. */
+/**
+ * Derives the figures of docs/operate/performance.md from the samples. A broker counts as one core, for the CPU time of
+ * all its threads.
+ */
 import { figureOf, ratioOf } from '../comparison.ts'
 import type { Results } from '../results.ts'
 import { type Entry, GENERATOR, OTTLA } from '../row.ts'

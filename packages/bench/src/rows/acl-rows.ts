@@ -1,4 +1,7 @@
-/** The cost of authorization, beside the last release: a broker with an authorizer, and a client whose access comes from an ACL. */
+/**
+ * The cost of authorization, beside the last release: a broker with an authorizer, and a client whose access comes from
+ * an ACL.
+ */
 import { openClient } from '@ottla/client'
 import { createAcls } from '@ottla/client/admin'
 import { BACKLOG, fillBacklog, prepareProduce, readBacklog } from '../loads/replay.ts'

@@ -1,6 +1,6 @@
 /**
- * Producers at full speed with both defaults, on a disk with the limits of a rented volume (capped-disk.ts). A round ends when its segments
- * are on the disk, because the page cache would otherwise absorb all of Kafka's round.
+ * Producers at full speed with both defaults, on a disk with the limits of a rented volume (capped-disk.ts). A round
+ * ends when its segments are on the disk, because the page cache would otherwise absorb all of Kafka's round.
  */
 import { globSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
-/** The CPU time that the installed client, command line, adapter and streams need for a record, beside the last release. */
+/**
+ * The CPU time that the installed client, command line, adapter and streams need for a record, beside the last release.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Kafka } from '@ottla/client/kafka'

@@ -1,4 +1,7 @@
-/** Several brokers on one machine (`ottla start --brokers N`): the gain of a second broker, and the cost of more brokers. */
+/**
+ * Several brokers on one machine (`ottla start --brokers N`): the gain of a second broker, and the cost of more
+ * brokers.
+ */
 import { bytesOf, type Produce, prepareProduce } from '../loads/replay.ts'
 import { type Contender, GENERATOR, type Row } from '../row.ts'
 import type { Field } from '../systems/field.ts'
@@ -24,7 +27,10 @@ const TWO_BROKERS: Cluster = {
   // Deep pipelining batches the requests and responses, so the generator takes little from the shared cores.
   load: { partitions: 1, records: 1, valueBytes: 100, connections: 8, depth: 50, requests: 16_000 },
 }
-/** Producers whose keys spread their records over twelve partitions. Each request has the batches of the partitions that its broker leads. */
+/**
+ * Producers whose keys spread their records over twelve partitions. Each request has the batches of the partitions that
+ * its broker leads.
+ */
 const FOUR_BROKERS: Cluster = {
   brokers: 4,
   durability: 'synced',

@@ -1,6 +1,6 @@
 /**
- * The CPU time of the log cleaner. A round writes keyed records to a new topic, and is measured from the moment at which the topic becomes
- * compacted until `cleaner-offset-checkpoint` lists it.
+ * The CPU time of the log cleaner. A round writes keyed records to a new topic, and is measured from the moment at
+ * which the topic becomes compacted until `cleaner-offset-checkpoint` lists it.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
-/** What the disk alone charges for the bytes of the rows beside Kafka (load/append.c). Kafka's defaults pay none of it before they respond. */
+/**
+ * What the disk alone charges for the bytes of the rows beside Kafka (load/append.c). Kafka's defaults pay none of it
+ * before they respond.
+ */
 import { mkdirSync, rmSync } from 'node:fs'
 import { numberOf } from '../child.ts'
 import { SMALL_BATCH, VALUE_BYTES } from '../loads/replay.ts'

@@ -1,6 +1,6 @@
 /**
- * Compares Ottla with load/floor.c under the requests of Kafka's producer test: one connection with five requests in flight, each with a
- * batch of 16 KB for every partition. What the floor pays for fsync, any durable broker pays.
+ * Compares Ottla with load/floor.c under the requests of Kafka's producer test: one connection with five requests in
+ * flight, each with a batch of 16 KB for every partition. What the floor pays for fsync, any durable broker pays.
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { numberOf } from '../child.ts'

@@ -1,7 +1,7 @@
 /**
- * Consumer groups, classic and KIP-848. In some rows, the members of thousands of groups join at a rate of a thousand per second, and send
- * heartbeats at their normal intervals. Others measure the time for one large group to have all partitions assigned. An expired session
- * fails the row.
+ * Consumer groups, classic and KIP-848. In some rows, the members of thousands of groups join at a rate of a thousand
+ * per second, and send heartbeats at their normal intervals. Others measure the time for one large group to have all
+ * partitions assigned. An expired session fails the row.
  */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
@@ -16,7 +16,9 @@ interface Hold {
   readonly groups: number
   readonly members: number
   readonly partitions: number
-  /** How long the workload runs after all members have joined. With 0, it ends as soon as all partitions are assigned. */
+  /**
+   * How long the workload runs after all members have joined. With 0, it ends as soon as all partitions are assigned.
+   */
   readonly seconds: number
 }
 

@@ -1,7 +1,7 @@
 /**
- * The cost of a tenfold increase in partitions, topics, groups, connections or bytes per partition. The broker's time and memory must grow
- * at most linearly, and a request for a single entity must cost the same at every size. growth/ defines what is created and which requests
- * are measured.
+ * The cost of a tenfold increase in partitions, topics, groups, connections or bytes per partition. The broker's time
+ * and memory must grow at most linearly, and a request for a single entity must cost the same at every size. growth/
+ * defines what is created and which requests are measured.
  */
 import { statfsSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'

@@ -1,6 +1,6 @@
 /**
- * The latency of single records at a low rate: beside a reader of the backlog, and alone. It lasts from the time at which a record was due
- * until its acknowledgement, so a stall counts for every record that it delays.
+ * The latency of single records at a low rate: beside a reader of the backlog, and alone. It lasts from the time at
+ * which a record was due until its acknowledgement, so a stall counts for every record that it delays.
  */
 import { producePaced, secondsOf } from '../loads/paced.ts'
 import { cacheBacklog, readBacklog } from '../loads/replay.ts'

@@ -1,4 +1,6 @@
-/** The workload of the OpenMessaging Benchmark on three brokers with their defaults. load/KafkaTools.java describes it. */
+/**
+ * The workload of the OpenMessaging Benchmark on three brokers with their defaults. load/KafkaTools.java describes it.
+ */
 import { numberOf, parseResult } from '../child.ts'
 import { reachReplicas } from '../loads/steady.ts'
 import { GENERATOR, type Row, type Sample } from '../row.ts'

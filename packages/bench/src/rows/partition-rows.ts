@@ -1,6 +1,6 @@
 /**
- * The cost of a request that writes to many partitions, beside the last release. One request is in flight, so each is one round of writes,
- * fsyncs and fetches.
+ * The cost of a request that writes to many partitions, beside the last release. One request is in flight, so each is
+ * one round of writes, fsyncs and fetches.
  */
 import { type Produce, prepareProduce } from '../loads/replay.ts'
 import type { Row } from '../row.ts'

@@ -1,4 +1,7 @@
-/** Compares Ottla's client with other JavaScript clients on one Ottla broker. Each round is a process that warms itself up. */
+/**
+ * Compares Ottla's client with other JavaScript clients on one Ottla broker. Each round is a process that warms itself
+ * up.
+ */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { type Argv, numberOf, runGenerator } from '../child.ts'
 import { sourceFile } from '../paths.ts'
@@ -24,7 +27,9 @@ const MESSAGES = new Map([
   [SMALL_BYTES, 1_000_000],
   [LARGE_BYTES, 200_000],
 ])
-/** The workloads of results.md. They leave out Confluent's client, whose installation may have to compile librdkafka. */
+/**
+ * The workloads of results.md. They leave out Confluent's client, whose installation may have to compile librdkafka.
+ */
 const ON_PAGE = ['writes singly, 100 B', 'writes in batches, 1 KB', 'reads record by record, 100 B']
 
 export function raceRows(field: Field): Row[] {

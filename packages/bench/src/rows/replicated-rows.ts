@@ -1,6 +1,6 @@
 /**
- * Three brokers beside three of Kafka, as production runs them: three replicas and `min.insync.replicas=2`. Both have their defaults, except
- * in the rows that compare equal guarantees.
+ * Three brokers beside three of Kafka, as production runs them: three replicas and `min.insync.replicas=2`. Both have
+ * their defaults, except in the rows that compare equal guarantees.
  */
 import { produceKeyed, producerTest } from '../loads/kafka-tools.ts'
 import { VALUE_BYTES } from '../loads/replay.ts'

@@ -1,6 +1,7 @@
 /**
- * The costs of writing, from which docs/operate/performance.md derives its rules (page/sizing.ts): with and without TLS, for one replica,
- * and for the leader and a follower of three. Topics have the default durability, so every replica fsyncs.
+ * The costs of writing, from which docs/operate/performance.md derives its rules (page/sizing.ts): with and without
+ * TLS, for one replica, and for the leader and a follower of three. Topics have the default durability, so every
+ * replica fsyncs.
  */
 import { bytesOf, type Produce, prepareProduce, SMALL_BATCH } from '../loads/replay.ts'
 import { spentBetween, threadTimes } from '../process-usage.ts'

@@ -1,6 +1,7 @@
 /**
- * The latency at steady rates with both products' defaults, to the acknowledgement and to a consumer. One producer sends 1,000 records a
- * second to six partitions, and their size sets the throughput. page/pictures.ts draws these rows.
+ * The latency at steady rates with both products' defaults, to the acknowledgement and to a consumer. One producer
+ * sends 1,000 records a second to six partitions, and their size sets the throughput. page/pictures.ts draws these
+ * rows.
  */
 import { globSync } from 'node:fs'
 import { latenciesOf } from '../loads/paced.ts'

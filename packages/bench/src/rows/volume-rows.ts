@@ -1,6 +1,7 @@
 /**
- * Three brokers whose fsyncs take time, as on a network volume for each. Their files are in memory, and a preloaded library delays the
- * fsyncs. Kafka's defaults wait for no fsync, so it runs on the cluster that the other rows have warmed up.
+ * Three brokers whose fsyncs take time, as on a network volume for each. Their files are in memory, and a preloaded
+ * library delays the fsyncs. Kafka's defaults wait for no fsync, so it runs on the cluster that the other rows have
+ * warmed up.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { SlowDisks } from '../../../../tests/support/slow-disks.ts'

@@ -1,4 +1,7 @@
-/** Producers at full speed: Kafka's producer test, and prebuilt requests that saturate the broker. Each round has a new topic. */
+/**
+ * Producers at full speed: Kafka's producer test, and prebuilt requests that saturate the broker. Each round has a new
+ * topic.
+ */
 import type { Codec } from '@ottla/protocol/records'
 import { producerTest } from '../loads/kafka-tools.ts'
 import { bytesOf, LARGE_BATCH, prepareProduce, prepareProduceBytes, VALUE_BYTES } from '../loads/replay.ts'

@@ -1,4 +1,6 @@
-/** Watches a broker during the soak: its log, its metrics, its files, and what Linux reports about it and the machine. */
+/**
+ * Watches a broker during the soak: its log, its metrics, its files, and what Linux reports about it and the machine.
+ */
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { BrokerProcess } from '../../../../tests/support/broker-process.ts'
@@ -10,7 +12,9 @@ const SYSTEM_INTERVAL_MS = 100
 const METRICS_INTERVAL_MS = 500
 const COUNTER = /^ottla_((?:log|journal|cleaner|remote)_\w+)_total(?:\{.*\})? (\S+)$/gm
 const CHECKPOINT = /^ottla_journal_checkpoint_seconds\S* (\S+)$/m
-/** A checkpoint begins a journal file, a roll begins a segment, and compaction writes a segment under a temporary name. */
+/**
+ * A checkpoint begins a journal file, a roll begins a segment, and compaction writes a segment under a temporary name.
+ */
 const FILES = ['.ottla_journal_*', '*/*.log*']
 /** The length of a tick in `/proc/stat`. */
 const TICK_MS = 10
@@ -63,7 +67,10 @@ export function metricCounters(text: string): Record<string, number> {
   return counters
 }
 
-/** Parses a line of the broker or of load/stalls.ts. Other output, such as a warning of Node, has no time, and yields no event. */
+/**
+ * Parses a line of the broker or of load/stalls.ts. Other output, such as a warning of Node, has no time, and yields no
+ * event.
+ */
 export function eventsOfLine(line: string): Event[] {
   if (!line.startsWith('{')) return []
   const { time, message, event, topic, partition, durationMs = null } = JSON.parse(line)

@@ -1,4 +1,7 @@
-/** Finds the peaks in the latencies of the soak, and lists what was observed around each. It names no cause: that is for the reader. */
+/**
+ * Finds the peaks in the latencies of the soak, and lists what was observed around each. It names no cause: that is for
+ * the reader.
+ */
 import { summarize } from '../statistics.ts'
 import { numberText } from '../tables.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The soak: one broker takes a steady load for minutes, on a topic with retention, a compacted one and a tiered one. Segments are small and
- * the checks frequent, so that each kind of background work happens several times a minute.
+ * The soak: one broker takes a steady load for minutes, on a topic with retention, a compacted one and a tiered one.
+ * Segments are small and the checks frequent, so that each kind of background work happens several times a minute.
  */
 import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'

@@ -1,4 +1,6 @@
-/** Runs Apache Kafka with the JVM options of its standard start script. The first broker is also the only controller. */
+/**
+ * Runs Apache Kafka with the JVM options of its standard start script. The first broker is also the only controller.
+ */
 import { mkdirSync, rmSync } from 'node:fs'
 import { ApacheKafka, KAFKA_VERSION, kafkaJars, reserveKafkaPorts } from '../../../../tests/support/apache-kafka.ts'
 import { runCommand } from '../child.ts'

@@ -1,4 +1,7 @@
-/** Packs this clone and the last release with `npm pack`, and installs each into an empty project, as a user would. Both are cached. */
+/**
+ * Packs this clone and the last release with `npm pack`, and installs each into an empty project, as a user would. Both
+ * are cached.
+ */
 import { createHash } from 'node:crypto'
 import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * The JavaScript clients that are compared with Ottla's client, and their versions. When a selected workload needs a client, `npm install`
- * installs it into a cache outside the repository.
+ * The JavaScript clients that are compared with Ottla's client, and their versions. When a selected workload needs a
+ * client, `npm install` installs it into a cache outside the repository.
  */
 import { existsSync, globSync, mkdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -49,7 +49,10 @@ export async function installRacer(name: ForeignRacer): Promise<string> {
   return path
 }
 
-/** Packs this clone's adapter and installs it under the name `kafkajs`, so that it runs the program of kafkajs. Returns the directory. */
+/**
+ * Packs this clone's adapter and installs it under the name `kafkajs`, so that it runs the program of kafkajs. Returns
+ * the directory.
+ */
 export async function installAdapter(): Promise<string> {
   const path = join(REPOSITORY, 'node_modules/.cache/ottla-kafkajs-racer')
   rmSync(path, { recursive: true, force: true })

@@ -1,4 +1,6 @@
-/** Chooses the runtimes of the processes that the bench starts: this process's Node, and the newest JDK of the machine. */
+/**
+ * Chooses the runtimes of the processes that the bench starts: this process's Node, and the newest JDK of the machine.
+ */
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 
@@ -6,7 +8,10 @@ const JDK_HOMES = '/usr/lib/jvm/*'
 /** scripts/node26 sets these. An installed package runs without them. */
 const CLONE_VARIABLES = ['UV_THREADPOOL_SIZE', 'NODE_COMPILE_CACHE', 'NODE_COMPILE_CACHE_PORTABLE']
 
-/** Changes the environment of this process, which its children inherit. Without a known JDK, `java` stays the one on the PATH. */
+/**
+ * Changes the environment of this process, which its children inherit. Without a known JDK, `java` stays the one on the
+ * PATH.
+ */
 export function chooseRuntimes(): void {
   const jdk = newestJdk([...globSync(JDK_HOMES), process.env['JAVA_HOME'] ?? []].flat())
   const directories = [dirname(process.execPath), ...(jdk === null ? [] : [join(jdk, 'bin')])]

@@ -1,7 +1,7 @@
 /**
- * The brokers that the rows beside Kafka share, because a JVM needs minutes of load until it is warm. Each is started on first use, and is
- * warmed up. A single broker also gets the backlog, and is paused with SIGSTOP outside its own rounds. A cluster would take a pause for a
- * failure, so it idles instead, and serves only consecutive groups of rows.
+ * The brokers that the rows beside Kafka share, because a JVM needs minutes of load until it is warm. Each is started
+ * on first use, and is warmed up. A single broker also gets the backlog, and is paused with SIGSTOP outside its own
+ * rounds. A cluster would take a pause for a failure, so it idles instead, and serves only consecutive groups of rows.
  */
 import { systemTimers } from '@ottla/base/time'
 import { consumerTest, producerTest, type ToolLoad } from '../loads/kafka-tools.ts'

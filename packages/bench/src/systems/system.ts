@@ -1,4 +1,7 @@
-/** The types of the brokers under test. A system is a broker as its users install it, and a live broker is a running process of it. */
+/**
+ * The types of the brokers under test. A system is a broker as its users install it, and a live broker is a running
+ * process of it.
+ */
 
 /** What `acks=all` guarantees: whatever the system does by default, an fsync, or only the page cache. */
 export type Durability = 'default' | 'synced' | 'cached'

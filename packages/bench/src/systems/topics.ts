@@ -41,8 +41,8 @@ export async function createTopic(broker: Target, name: string, options: TopicOp
 }
 
 /**
- * Creates a topic for one round. Disposing it resolves when its files are removed, so that the kernel drops their dirty pages and the next
- * round reuses that memory.
+ * Creates a topic for one round. Disposing it resolves when its files are removed, so that the kernel drops their dirty
+ * pages and the next round reuses that memory.
  */
 export async function temporaryTopic(
   broker: LiveBroker,

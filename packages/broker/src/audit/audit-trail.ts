@@ -1,4 +1,7 @@
-/** The audit trail of one run of a broker. It decides which events are stored singly and which are counted. README.md has the invariant. */
+/**
+ * The audit trail of one run of a broker. It decides which events are stored singly and which are counted. README.md
+ * has the invariant.
+ */
 import { assert, type Random, randomUuid, truncatedText } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, type Timer, type Timers, withTimeout } from '@ottla/base/time'
@@ -81,8 +84,8 @@ export class AuditTrail implements AsyncDisposable {
   }
 
   /**
-   * Call this before a change is attempted. `repeatKey` is for requests that an application may send continuously: equal actions with the
-   * same key are counted.
+   * Call this before a change is attempted. `repeatKey` is for requests that an application may send continuously:
+   * equal actions with the same key are counted.
    */
   begin(sender: Actor, repeatKey?: string): Finish {
     const actor = copyOf(sender)

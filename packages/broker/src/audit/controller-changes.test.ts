@@ -12,7 +12,9 @@ const IMAGE = {
 } as unknown as MetadataImage
 const INVALID = new ProtocolError('INVALID_REQUEST')
 
-/** Returns the recorded actions, each as a line and the data of its resource. A `result` that is no outcome is thrown. */
+/**
+ * Returns the recorded actions, each as a line and the data of its resource. A `result` that is no outcome is thrown.
+ */
 async function recorded(method: ControllerMethod, args: unknown[], result: unknown): Promise<unknown[][]> {
   const actions: Action[] = []
   const client = clientOf(async () => (result instanceof TypeError ? Promise.reject(result) : result))

@@ -1,6 +1,7 @@
 /**
- * Records the commands that this broker sends to the controller. Every change of the metadata that a client causes is such a command, by
- * whichever API it came, so a new API or an automatic creation needs no code here. A new command does not compile without a row.
+ * Records the commands that this broker sends to the controller. Every change of the metadata that a client causes is
+ * such a command, by whichever API it came, so a new API or an automatic creation needs no code here. A new command
+ * does not compile without a row.
  */
 import {
   CLIENT_METRICS_RESOURCE_KEYS,
@@ -164,7 +165,10 @@ export function auditedController(client: ControllerClient, options: AuditedCont
   })
 }
 
-/** A request that cannot be described, such as a malformed command in an Envelope, still leaves an event, and still gets its response. */
+/**
+ * A request that cannot be described, such as a malformed command in an Envelope, still leaves an event, and still gets
+ * its response.
+ */
 export function describedOr(operation: string, describe: () => Action[]): Action[] {
   const undescribed: Action[] = [{ operation, activity: 'update', resource: CLUSTER, status: 'unknown' }]
   try {

@@ -1,4 +1,6 @@
-/** Events of all classes meet a small queue, and a topic that is slow, fails, and stores batches whose write has failed. */
+/**
+ * Events of all classes meet a small queue, and a topic that is slow, fails, and stores batches whose write has failed.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

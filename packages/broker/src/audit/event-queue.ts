@@ -1,6 +1,6 @@
 /**
- * The events of one run that are not stored yet. The queue numbers them, writes them in order, and retries until they are stored. If it is
- * full, it drops new events, and later stores an event with their number.
+ * The events of one run that are not stored yet. The queue numbers them, writes them in order, and retries until they
+ * are stored. If it is full, it drops new events, and later stores an event with their number.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -11,8 +11,8 @@ import { type AuditEvent, encodeEvent, type RunName } from './events.ts'
 /** The memory of the queued events. It suffices for about 30,000 changes. */
 export const QUEUE_BYTES_MAX = 32 * 1_048_576
 /**
- * The part of the queue that each class of events may fill. A flood of authentications or denied reads displaces no attempted change, and a
- * flood of attempts displaces no change.
+ * The part of the queue that each class of events may fill. A flood of authentications or denied reads displaces no
+ * attempted change, and a flood of attempts displaces no change.
  */
 const SHARES = { change: 1, attempt: 3 / 4, routine: 1 / 2 }
 export type EventClass = keyof typeof SHARES

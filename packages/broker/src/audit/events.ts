@@ -1,6 +1,6 @@
 /**
- * The events of the audit trail, and their encoding in the Open Cybersecurity Schema Framework (OCSF). No field is meant for a secret or a
- * record. An error is given by its code only, because its message may quote a rejected value.
+ * The events of the audit trail, and their encoding in the Open Cybersecurity Schema Framework (OCSF). No field is
+ * meant for a secret or a record. An error is given by its code only, because its message may quote a rejected value.
  */
 import { VERSION } from '@ottla/base'
 import { isAddress } from '../security/address-range.ts'

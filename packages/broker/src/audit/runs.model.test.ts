@@ -1,4 +1,7 @@
-/** Three brokers are killed, stop and lose their sessions. A reporter may itself be killed before it has stored its report. */
+/**
+ * Three brokers are killed, stop and lose their sessions. A reporter may itself be killed before it has stored its
+ * report.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

@@ -1,6 +1,7 @@
 /**
- * The run documents in the metadata store, which reveal events that were lost with a process. A broker writes its document before it serves
- * clients, and deletes it once all its events are stored. A document whose broker is gone therefore marks a possible gap.
+ * The run documents in the metadata store, which reveal events that were lost with a process. A broker writes its
+ * document before it serves clients, and deletes it once all its events are stored. A document whose broker is gone
+ * therefore marks a possible gap.
  */
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import {
@@ -13,8 +14,8 @@ import {
 } from '@ottla/metadata'
 
 /**
- * A run without a session is reported after this time. The other brokers revoke the session of a stopping broker as soon as it closes its
- * listeners, which is before it can delete its document.
+ * A run without a session is reported after this time. The other brokers revoke the session of a stopping broker as
+ * soon as it closes its listeners, which is before it can delete its document.
  */
 export const UNRESPONSIVE_MS = 10_000
 const COMMIT_RETRY_MS = 500

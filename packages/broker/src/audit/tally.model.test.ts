@@ -12,7 +12,10 @@ const PARTITIONS = ['t', 'u'].flatMap((topic) =>
 
 type Offset = (typeof PARTITIONS)[number] & { readonly offset: number }
 
-/** What a reader learns from events: the number of commits and the last offsets of each key, and the number of other occurrences. */
+/**
+ * What a reader learns from events: the number of commits and the last offsets of each key, and the number of other
+ * occurrences.
+ */
 function summaryOf(events: readonly AuditEvent[]): Map<string, number> {
   const summary = new Map<string, number>()
   for (const { what, count } of events) {

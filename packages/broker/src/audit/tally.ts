@@ -1,10 +1,14 @@
 /**
- * Counts the events that a client can cause at any rate, such as logins and denials. The first occurrence in an interval is passed on at
- * once, and its repetitions are passed on as one event when the interval ends. So the counts of the events add up to the occurrences.
+ * Counts the events that a client can cause at any rate, such as logins and denials. The first occurrence in an
+ * interval is passed on at once, and its repetitions are passed on as one event when the interval ends. So the counts
+ * of the events add up to the occurrences.
  */
 import type { AuditEvent, Occurrence, RunName } from './events.ts'
 
-/** The distinct occurrences in one interval that any client may use up. Further ones are only counted, in one event for each owner. */
+/**
+ * The distinct occurrences in one interval that any client may use up. Further ones are only counted, in one event for
+ * each owner.
+ */
 export const DISTINCT_MAX = 1000
 /** Beyond that, each owner still gets this many, so that one cannot hide the others, up to a total of RESERVED_MAX. */
 export const OWNER_SHARE_MAX = 100
@@ -39,7 +43,10 @@ export class Tally {
     this.#run = run
   }
 
-  /** Returns true if this is the first occurrence with this key, which the caller must then store. The owner is a principal or an address. */
+  /**
+   * Returns true if this is the first occurrence with this key, which the caller must then store. The owner is a
+   * principal or an address.
+   */
   note(event: AuditEvent, { key, owner }: { readonly key: string; readonly owner: string }): boolean {
     const known = this.#repeats.get(key)
     const ownCount = this.#distinctCounts.get(owner) ?? 0

@@ -1,4 +1,7 @@
-/** Appends batches to the audit topic. Before its first write, it creates the topic, or applies this broker's `audit.retention.ms` to it. */
+/**
+ * Appends batches to the audit topic. Before its first write, it creates the topic, or applies this broker's
+ * `audit.retention.ms` to it.
+ */
 import type { BrokerConfig } from '@ottla/config'
 import { AUDIT_MARK, isAuditTopic, type TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

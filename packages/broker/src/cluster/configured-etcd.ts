@@ -6,13 +6,19 @@ import { type EtcdStore, type EtcdStoreOptions, openEtcdStore, readPassword } fr
 
 type Ports = Pick<EtcdStoreOptions, 'clock' | 'timers' | 'backgroundThreads' | 'logger'> & { readonly disk: Disk }
 
-/** Rejects with DiskError if a file cannot be read, and with StoreUnavailable or StoreBroken if the store cannot be opened. */
+/**
+ * Rejects with DiskError if a file cannot be read, and with StoreUnavailable or StoreBroken if the store cannot be
+ * opened.
+ */
 export async function openConfiguredEtcd(location: EtcdLocation, { disk, ...ports }: Ports): Promise<EtcdStore> {
   const { addresses, prefix, compacts, tls } = location
   return openEtcdStore({ ...ports, addresses, prefix, compacts, tls, account: accountOf(location, disk) })
 }
 
-/** Returns the etcd credentials. The password file may have any text encoding. Throws DiskError if the file cannot be read. */
+/**
+ * Returns the etcd credentials. The password file may have any text encoding. Throws DiskError if the file cannot be
+ * read.
+ */
 export function accountOf({ account }: Pick<EtcdLocation, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
   if (account === null) return null
   const { user, password } = account

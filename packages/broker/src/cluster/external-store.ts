@@ -1,4 +1,7 @@
-/** Opens the store that `metadata.store` names. Each store is imported lazily, so that a process loads only the driver that it uses. */
+/**
+ * Opens the store that `metadata.store` names. Each store is imported lazily, so that a process loads only the driver
+ * that it uses.
+ */
 import type { Random } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'

@@ -1,4 +1,7 @@
-/** Announces the expiry of the certificates that a broker uses, as failures of two tasks: one to plan the renewal, and one that is urgent. */
+/**
+ * Announces the expiry of the certificates that a broker uses, as failures of two tasks: one to plan the renewal, and
+ * one that is urgent.
+ */
 import { X509Certificate } from 'node:crypto'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, formatIsoTime } from '@ottla/base/time'
@@ -24,7 +27,10 @@ export interface Expiry {
   /** The subject of the certificate. */
   readonly name: string
   readonly endMs: number
-  /** False for a trusted CA that has not issued the broker's own certificate. The broker cannot know whether any peer still needs it. */
+  /**
+   * False for a trusted CA that has not issued the broker's own certificate. The broker cannot know whether any peer
+   * still needs it.
+   */
   readonly isNeeded: boolean
 }
 

@@ -1,6 +1,6 @@
 /**
- * Announces that a disk will fill at its present rate. Only sustained growth counts: the rate is the lowest of several consecutive
- * intervals, so a burst, or the sawtooth of retention, forecasts nothing.
+ * Announces that a disk will fill at its present rate. Only sustained growth counts: the rate is the lowest of several
+ * consecutive intervals, so a burst, or the sawtooth of retention, forecasts nothing.
  */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, formatIsoTime } from '@ottla/base/time'
@@ -20,7 +20,10 @@ export interface SpaceSample {
   readonly freeBytes: number
 }
 
-/** Returns the time that is left, or null if it is beyond the horizon. The samples are about a minute apart, oldest first. */
+/**
+ * Returns the time that is left, or null if it is beyond the horizon. The samples are about a minute apart, oldest
+ * first.
+ */
 export function msUntilFull(samples: readonly SpaceSample[]): number | null {
   for (const { minutes, horizonMs } of WINDOWS) {
     if (samples.length <= INTERVALS * minutes) return null

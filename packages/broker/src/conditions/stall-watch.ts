@@ -1,20 +1,25 @@
 /**
- * Reports that the process stalls or is starved of CPU, with the cause that the system shows. Every timeout expires during a stall, and its
- * message would blame a peer, the store or a disk. `explaining` names the stall in those messages instead.
+ * Reports that the process stalls or is starved of CPU, with the cause that the system shows. Every timeout expires
+ * during a stall, and its message would blame a peer, the store or a disk. `explaining` names the stall in those
+ * messages instead.
  */
 import { type LogFields, type Logger, taskFields } from '@ottla/base/logging'
 import type { SchedulerStats } from '@ottla/base/process'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 
 const TICK_MS = 1_000
-/** A shorter delay is not logged, and a stall up to STALL_WARNED_MS only as information, because clients do not fail from it. */
+/**
+ * A shorter delay is not logged, and a stall up to STALL_WARNED_MS only as information, because clients do not fail
+ * from it.
+ */
 const STALL_MS_MIN = 2_000
 const STALL_WARNED_MS = 5_000
 /** A broker is starved if it waits for a core during half of this time. */
 const PERIOD_MS = 30_000
 /**
- * The problem ends after this time without a stall or starvation, so recurring stalls are one problem. OttlaBrokerStalled only waits for
- * the problem to last, and for longer than this, so that a single stall fires no alert.
+ * The problem ends after this time without a stall or starvation, so recurring stalls are one problem.
+ * OttlaBrokerStalled only waits for the problem to last, and for longer than this, so that a single stall fires no
+ * alert.
  */
 const RECOVERY_MS = 180_000
 /** A stall explains the timeouts that are logged within this time after it. */
@@ -74,7 +79,10 @@ export class StallWatch implements Disposable {
     this.#arm()
   }
 
-  /** Wraps a logger. The advice of a timeout that follows a stall, which is all but its first sentence, is replaced by the stall. */
+  /**
+   * Wraps a logger. The advice of a timeout that follows a stall, which is all but its first sentence, is replaced by
+   * the stall.
+   */
   explaining(logger: Logger): Logger {
     const at = (level: 'debug' | 'info' | 'warn' | 'error') => (message: string, fields?: LogFields) =>
       logger[level](TIMEOUT_EVENTS.has(fields?.event) ? this.#explained(message) : message, fields)

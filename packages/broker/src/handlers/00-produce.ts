@@ -1,19 +1,23 @@
 /**
- * Produce (0): appends one batch to each partition. An error in one partition does not affect the others. The response waits until all
- * batches are as durable as `acks` requires (produce/produce-response.ts). With acks=0 there is no response, and an error closes the
- * connection (gracefully after a change of leader: produce/misdirected-batches.ts).
+ * Produce (0): appends one batch to each partition. An error in one partition does not affect the others. The response
+ * waits until all batches are as durable as `acks` requires (produce/produce-response.ts). With acks=0 there is no
+ * response, and an error closes the connection (gracefully after a change of leader: produce/misdirected-batches.ts).
  *
- * A request is validated in Kafka's order: authorization, existence of the partition, record format, acks, internal topics.
+ * A request is validated in Kafka's order: authorization, existence of the partition, record format, acks, internal
+ * topics.
  *
- * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three cases a batch is
- * postponed, and the connection's next requests wait with it to preserve batch order:
+ * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three
+ * cases a batch is postponed, and the connection's next requests wait with it to preserve batch order:
  *
- * - its partition is being opened on this broker, moved to another log directory or leader, or compared with the object store
- *   (produce/pending-partitions.ts);
- * - it is expensive to decompress, compress or validate, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
- * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
+ * - its partition is being opened on this broker, moved to another log directory or leader, or compared with the object
+ *   store (produce/pending-partitions.ts);
+ * - it is expensive to decompress, compress or validate, and is inspected in a worker thread
+ *   (partition/leader/batch-inspector.ts);
+ * - it may begin a transaction in its partition, which the transaction coordinator has to confirm
+ *   (produce/transactional-batches.ts).
  *
- * Every failed batch is remembered, so that the producer's later batches cannot overtake its retry (partition/leader/rejected-batches.ts).
+ * Every failed batch is remembered, so that the producer's later batches cannot overtake its retry
+ * (partition/leader/rejected-batches.ts).
  */
 
 import { freeBuffer } from '@ottla/base'
@@ -61,8 +65,8 @@ const ADMIN_CLIENT_ID = '__admin_client'
 const ZSTD_FROM = 7
 
 /**
- * The minimum produce timeout. In Kafka, the timeout covers only replication, so it is irrelevant for a topic with one replica, and the
- * kafka_ex client sends 0 by default. In Ottla, the timeout also covers the fsync, which takes time.
+ * The minimum produce timeout. In Kafka, the timeout covers only replication, so it is irrelevant for a topic with one
+ * replica, and the kafka_ex client sends 0 by default. In Ottla, the timeout also covers the fsync, which takes time.
  */
 const TIMEOUT_MS_MIN = 1000
 
@@ -76,7 +80,10 @@ interface ProduceOperation {
   readonly request: Request
   /** The error that rejects every batch of the request, or null. */
   readonly rejection: BatchRejection | null
-  /** Postpones a batch until its partition is usable. Null on the second attempt, so that a batch waits for its partition only once. */
+  /**
+   * Postpones a batch until its partition is usable. Null on the second attempt, so that a batch waits for its
+   * partition only once.
+   */
   readonly pendingPartitions: PendingPartitions | null
   readonly inspections: RequestInspections
   readonly response: PendingResponse
@@ -89,10 +96,15 @@ interface RequestedBatch extends RequestedPartition {
   readonly records: Buffer
 }
 
-/** A well-formed batch, with the results of its inspection and its transaction's verification, if it has needed them. */
+/**
+ * A well-formed batch, with the results of its inspection and its transaction's verification, if it has needed them.
+ */
 type CheckedBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
 
-/** The batch's entry in the response. For a postponed batch, it is instead a promise for the function that continues with the batch. */
+/**
+ * The batch's entry in the response. For a postponed batch, it is instead a promise for the function that continues
+ * with the batch.
+ */
 type BatchOutcome = PartitionResponse | Promise<() => BatchOutcome>
 
 /** A postponed batch, whose entry belongs at `entries[position]`. */
@@ -245,8 +257,8 @@ function respond({ request, response }: ProduceOperation) {
   return request.acks === 0 ? response.closeOnError() : response.whenAcknowledged()
 }
 
-// The following functions handle batches that wait. They are separate from the steps above, because V8 allocates the variables that a
-// closure captures on every call of the enclosing function, even if the closure is not created.
+// The following functions handle batches that wait. They are separate from the steps above, because V8 allocates the
+// variables that a closure captures on every call of the enclosing function, even if the closure is not created.
 
 function produceWhenUsable(
   operation: ProduceOperation,
@@ -264,8 +276,8 @@ function produceWhenUsable(
 }
 
 /**
- * Appends a batch once its inspection completes. The batch does not wait for the request's other partitions, so that their transaction
- * verifications can be batched into one request.
+ * Appends a batch once its inspection completes. The batch does not wait for the request's other partitions, so that
+ * their transaction verifications can be batched into one request.
  */
 function appendWhenInspected(
   operation: ProduceOperation,
@@ -282,8 +294,8 @@ function appendWhenInspected(
       operation.inspections.release(inspected)
     }
   })
-  // Attach a handler now, because `appendPostponed` may still be awaiting an earlier batch, and an unhandled rejection would crash the
-  // process.
+  // Attach a handler now, because `appendPostponed` may still be awaiting an earlier batch, and an unhandled rejection
+  // would crash the process.
   void continued.catch(() => {}).then(() => batchHold.settled())
   return continued
 }
@@ -306,8 +318,8 @@ function appendWhenVerified(operation: ProduceOperation, partition: Partition, f
 }
 
 /**
- * Returns the entry for a batch of a diskless topic, whose records must first be uploaded to the object store. The entry is filled in
- * before the response is sent.
+ * Returns the entry for a batch of a diskless topic, whose records must first be uploaded to the object store. The
+ * entry is filled in before the response is sent.
  */
 function entryWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): PartitionResponse {
   const { partition } = waiter
@@ -329,7 +341,10 @@ function respondAfterPostponed(operation: ProduceOperation, postponed: readonly 
   return appended.then(() => respond(operation))
 }
 
-/** Appends the postponed batches in request order. A batch may be postponed again, for example by its inspection after its partition. */
+/**
+ * Appends the postponed batches in request order. A batch may be postponed again, for example by its inspection after
+ * its partition.
+ */
 async function appendPostponed({ parts }: ProduceOperation, postponed: readonly PostponedBatch[]): Promise<void> {
   for (let { outcome, sent, entries, position } of postponed) {
     while (outcome instanceof Promise) outcome = (await outcome)()

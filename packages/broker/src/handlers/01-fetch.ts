@@ -1,10 +1,11 @@
 /**
- * Fetch (1): reads whole batches, starting with the batch that contains the requested offset. The handler responds immediately if
- * `minBytes` are available, there is an error, or there is no partition to wait for. Otherwise it waits until a partition changes or
- * `maxWaitMs` has elapsed (fetch/fetch-operation.ts). Fetch sessions are implemented in fetch-session/.
+ * Fetch (1): reads whole batches, starting with the batch that contains the requested offset. The handler responds
+ * immediately if `minBytes` are available, there is an error, or there is no partition to wait for. Otherwise it waits
+ * until a partition changes or `maxWaitMs` has elapsed (fetch/fetch-operation.ts). Fetch sessions are implemented in
+ * fetch-session/.
  *
- * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset is its fsynced log end offset. While a
- * follower's fetch is waiting, a second request can add partitions to it.
+ * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset is its fsynced log end
+ * offset. While a follower's fetch is waiting, a second request can add partitions to it.
  *
  * Unlike Kafka, Ottla never ends a response with a partial batch.
  */
@@ -38,7 +39,10 @@ type Request = RequestOf<typeof Fetch>
 /** The first version whose response has a top-level error code. */
 const REQUEST_ERROR_FROM = 7
 
-/** The first version in which a consumer may fetch from followers, and a response may name a preferred read replica (KIP-392). */
+/**
+ * The first version in which a consumer may fetch from followers, and a response may name a preferred read replica
+ * (KIP-392).
+ */
 const FOLLOWER_READS_FROM = 11
 
 /** The isolation level of a consumer that reads only up to the last stable offset. */
@@ -83,7 +87,8 @@ export function fetch(parts: Parts): ServedApi<typeof Fetch> {
 }
 
 function sessionRequest(context: RequestContext, request: Request): FetchSessionRequest {
-  // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
+  // Authorization is required because any client can claim to be a follower, and a follower's session may evict
+  // consumers' sessions.
   const isFollower = followerOf(request) !== null && mayOnCluster(context, 'clusterAction')
   const partitions: FetchPartition[] = []
   for (const topic of request.topics) {
@@ -101,7 +106,8 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
         logStartOffset: requested.logStartOffset,
         cleanOffset: requested.cleanOffset,
         firstOpenOffset: requested.firstOpenOffset,
-        // Long.MAX means that the version is below 18, or that the follower needs no immediate high watermark updates (KIP-1166).
+        // Long.MAX means that the version is below 18, or that the follower needs no immediate high watermark updates
+        // (KIP-1166).
         knownHighWatermark: requested.highWatermark > OFFSET_MAX ? -1 : Number(requested.highWatermark),
       })
     }
@@ -119,7 +125,9 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
   }
 }
 
-/** Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted. */
+/**
+ * Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted.
+ */
 function followerOf({ replicaId, replicaState }: Request): FetchRequest['follower'] {
   if (replicaState.replicaId >= 0) return { replicaId: replicaState.replicaId, brokerEpoch: replicaState.replicaEpoch }
   return replicaId >= 0 ? { replicaId, brokerEpoch: -1 } : null

@@ -10,16 +10,20 @@
  * | −5        | 9       | the latest offset in tiered storage; nothing without it                        |
  * | −6        | 11      | the earliest offset that is not in tiered storage; nothing without it          |
  *
- * A new leader does not initially know how much of its log is committed. Until its high watermark has reached the start of its epoch,
- * requests for the end of the log, or beyond the high watermark, fail with OFFSET_NOT_AVAILABLE (KIP-207). Otherwise a consumer could see
- * the end offset move backwards. The same applies until the leader has finished its recovery (`LeaderRecovery`).
+ * A new leader does not initially know how much of its log is committed. Until its high watermark has reached the start
+ * of its epoch, requests for the end of the log, or beyond the high watermark, fail with OFFSET_NOT_AVAILABLE
+ * (KIP-207). Otherwise a consumer could see the end offset move backwards. The same applies until the leader has
+ * finished its recovery (`LeaderRecovery`).
  *
- * A leader returns the end offset only after it has confirmed its leadership (partition/leader/leadership-confirmations.ts). A deposed
- * leader would return an offset below acknowledged records, and a client that reads to the end would miss them.
+ * A leader returns the end offset only after it has confirmed its leadership
+ * (partition/leader/leadership-confirmations.ts). A deposed leader would return an offset below acknowledged records,
+ * and a client that reads to the end would miss them.
  *
- * Version 0 returns a list. Kafka 3 fills it with the start offsets of segments, by the times of their files. Ottla returns one exact offset.
+ * Version 0 returns a list. Kafka 3 fills it with the start offsets of segments, by the times of their files. Ottla
+ * returns one exact offset.
  *
- * A lookup by timestamp reads the log. Several such lookups run concurrently, because each may need several requests to the object store.
+ * A lookup by timestamp reads the log. Several such lookups run concurrently, because each may need several requests to
+ * the object store.
  */
 
 import { deferred } from '@ottla/base'
@@ -60,7 +64,10 @@ const NOT_AVAILABLE_FROM = 5
 /** The replica id that debugging tools use to query any replica, not only the leader. */
 const DEBUG_REPLICA = -2
 const CONSUMER = -1
-/** The limit for one request. It is below the default of `remote.log.reader.threads`, so that fetches are not queued behind the request. */
+/**
+ * The limit for one request. It is below the default of `remote.log.reader.threads`, so that fetches are not queued
+ * behind the request.
+ */
 const CONCURRENT_SEARCHES_MAX = 8
 
 interface Lookup {
@@ -140,7 +147,10 @@ function responseOf(
   return { partitionIndex, errorCode: 0, offset, timestamp, leaderEpoch }
 }
 
-/** Leadership is confirmed for one partition at a time, so stop waiting once the request as a whole has exceeded the timeout. */
+/**
+ * Leadership is confirmed for one partition at a time, so stop waiting once the request as a whole has exceeded the
+ * timeout.
+ */
 function isConfirmed({ clock }: Parts, { leaderRole }: Partition, startMs: number): boolean | Promise<boolean> {
   // A follower rejects the request later, with the error that matches the client's leader epoch.
   if (leaderRole === null) return true
@@ -170,8 +180,8 @@ async function listOne(
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
   // This replica was elected while it was truncating its log. Its offsets will be available shortly.
   if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
-  // This check applies only to leaders. A follower gets its tiered start offset from the leader, and the controller needs the follower's
-  // response before it can elect a leader.
+  // This check applies only to leaders. A follower gets its tiered start offset from the leader, and the controller
+  // needs the follower's response before it can elect a leader.
   if (partition.isLeader && partition.storage.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   if (request.replicaId !== DEBUG_REPLICA && partition.recovery.blocksRequest()) return 'NOT_LEADER_OR_FOLLOWER'
   // The searches of a client that has timed out would compete with those of its retry.
@@ -191,7 +201,9 @@ async function listOne(
   }
 }
 
-/** Returns the end offset that the client may see. Consumers see only committed records, and replicas see all records. */
+/**
+ * Returns the end offset that the client may see. Consumers see only committed records, and replicas see all records.
+ */
 function boundOf(partition: Partition, { replicaId, isolationLevel }: Request): number {
   if (replicaId !== CONSUMER) return partition.logEndOffset
   return isolationLevel === 1 ? partition.lastStableOffset : partition.highWatermark
@@ -201,8 +213,8 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
   const { log } = partition
   switch (timestamp) {
     case LATEST: {
-      // A follower returns the epoch of its last record, so that the controller can find the replica with the newest records
-      // (replica-log-queries.ts).
+      // A follower returns the epoch of its last record, so that the controller can find the replica with the newest
+      // records (replica-log-queries.ts).
       const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.log.lastRecordEpoch
       return { offset: bound, timestamp: -1, leaderEpoch }
     }

@@ -1,15 +1,18 @@
 /**
- * Metadata (3): returns brokers, topics, partitions and their leaders, either for all topics or for topics given by name or id.
+ * Metadata (3): returns brokers, topics, partitions and their leaders, either for all topics or for topics given by
+ * name or id.
  *
  * An unknown topic is auto-created if the request, the broker's settings and the ACLs allow it. Kafka first returns
- * UNKNOWN_TOPIC_OR_PARTITION, and the client retries. Ottla instead delays the response for the few milliseconds until the topic exists. If
- * the creation fails, Ottla returns the same error as Kafka: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an invalid name.
- * The creation is charged to the client's controller mutation quota, and is skipped if that quota is exceeded.
+ * UNKNOWN_TOPIC_OR_PARTITION, and the client retries. Ottla instead delays the response for the few milliseconds until
+ * the topic exists. If the creation fails, Ottla returns the same error as Kafka: UNKNOWN_TOPIC_OR_PARTITION, or
+ * INVALID_TOPIC_EXCEPTION for an invalid name. The creation is charged to the client's controller mutation quota, and
+ * is skipped if that quota is exceeded.
  *
- * The first request for a deleted topic receives the same response as Kafka would send, so that the application that deleted the topic can
- * observe the deletion.
+ * The first request for a deleted topic receives the same response as Kafka would send, so that the application that
+ * deleted the topic can observe the deletion.
  *
- * The controller id in the response is this broker's own id unless the broker is fenced, because every broker accepts admin requests.
+ * The controller id in the response is this broker's own id unless the broker is fenced, because every broker accepts
+ * admin requests.
  */
 
 import { withTimeout } from '@ottla/base/time'
@@ -49,15 +52,17 @@ type TopicReply = NonNullable<Response['topics']>[number]
 type PartitionReply = NonNullable<TopicReply['partitions']>[number]
 
 /**
- * The maximum time to wait for auto-creation. It is short, because later requests on the connection, including Produce and Fetch, wait for
- * this response.
+ * The maximum time to wait for auto-creation. It is short, because later requests on the connection, including Produce
+ * and Fetch, wait for this response.
  */
 const CREATE_MS_MAX = 1000
-/** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
+/**
+ * The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches.
+ */
 const CREATED_AT_ONCE_MAX = 100
 /**
- * The minimum interval between two logged creation failures for the same topic, and the maximum number of topics tracked for this
- * purpose.
+ * The minimum interval between two logged creation failures for the same topic, and the maximum number of topics
+ * tracked for this purpose.
  */
 const LOG_INTERVAL_MS = 60_000
 const LOGGED_TOPICS_MAX = 1000
@@ -163,8 +168,8 @@ class MissingTopics {
   }
 
   /**
-   * Resolves when the topics exist, when their creation has failed, or after CREATE_MS_MAX. The caller then checks which topics exist;
-   * another client may also have created one of them.
+   * Resolves when the topics exist, when their creation has failed, or after CREATE_MS_MAX. The caller then checks
+   * which topics exist; another client may also have created one of them.
    */
   async create(names: readonly string[], context: RequestContext): Promise<void> {
     const fresh = names.filter((name) => !this.#inFlight.has(name))
@@ -176,7 +181,10 @@ class MissingTopics {
     await withTimeout(() => made, { timers: this.#parts.timers, timeoutMs: CREATE_MS_MAX })
   }
 
-  /** Starts creating the topics in the background. If the creation fails, the next request for the topics retries the creation. */
+  /**
+   * Starts creating the topics in the background. If the creation fails, the next request for the topics retries the
+   * creation.
+   */
   start(names: readonly string[], context: RequestContext): void {
     this.create(names, context).catch(() => undefined)
   }
@@ -203,8 +211,8 @@ class MissingTopics {
   }
 
   /**
-   * Logs why the creation failed, because the client sees only that the topics do not exist. The client retries several times per second
-   * and may request thousands of topics, so a single line summarizes the failures.
+   * Logs why the creation failed, because the client sees only that the topics do not exist. The client retries several
+   * times per second and may request thousands of topics, so a single line summarizes the failures.
    */
   #logFailures(rejected: readonly Rejected[]): void {
     const [first, ...others] = rejected.filter(({ name, rejection }) => this.#shouldLog(name, rejection))

@@ -1,6 +1,6 @@
 /**
- * OffsetCommit (8): stores the offsets of a group. An error in one partition does not affect the others. A group-level error applies to all
- * partitions that were not already rejected.
+ * OffsetCommit (8): stores the offsets of a group. An error in one partition does not affect the others. A group-level
+ * error applies to all partitions that were not already rejected.
  */
 
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * OffsetFetch (9): returns the committed offsets of one group or, from version 8, of several groups, each with its own error. If the group
- * or a partition does not exist, the response has offset −1 and no error.
+ * OffsetFetch (9): returns the committed offsets of one group or, from version 8, of several groups, each with its own
+ * error. If the group or a partition does not exist, the response has offset −1 and no error.
  */
 
 import { type MetadataImage, ZERO_UUID } from '@ottla/metadata'
@@ -88,7 +88,10 @@ async function fetchGroup(
   }
 }
 
-/** Returns all offsets of the group. Topics that the client may not describe are omitted, as if the group had no offsets for them. */
+/**
+ * Returns all offsets of the group. Topics that the client may not describe are omitted, as if the group had no offsets
+ * for them.
+ */
 async function fetchAll(
   { groups, image }: Pick<BrokerParts, 'groups' | 'image'>,
   context: RequestContext,
@@ -125,8 +128,8 @@ async function fetchNamed(
 }
 
 /**
- * Resolves the name of a topic that is given by id. Also resolves the id of a topic that is given by name, because a deleted topic may have
- * had the same name.
+ * Resolves the name of a topic that is given by id. Also resolves the id of a topic that is given by name, because a
+ * deleted topic may have had the same name.
  */
 function checkTopic(
   image: MetadataImage,

@@ -1,7 +1,8 @@
 /**
- * FindCoordinator (10): finds the coordinators of groups, transactional ids and share-partitions. Any broker can respond, because the
- * coordinator is the leader of the partition that the key maps to. While the internal topic is being created, Kafka returns
- * COORDINATOR_NOT_AVAILABLE, whereas Ottla waits for the topic. Only brokers look up share coordinators.
+ * FindCoordinator (10): finds the coordinators of groups, transactional ids and share-partitions. Any broker can
+ * respond, because the coordinator is the leader of the partition that the key maps to. While the internal topic is
+ * being created, Kafka returns COORDINATOR_NOT_AVAILABLE, whereas Ottla waits for the topic. Only brokers look up share
+ * coordinators.
  */
 
 import { endpointOf, type MetadataImage, type PartitionImage } from '@ottla/metadata'
@@ -42,8 +43,8 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
 }
 
 /**
- * Builds the response for the request version. As in Kafka, the error message on success is "NONE" for a single key, and empty in a batched
- * response.
+ * Builds the response for the request version. As in Kafka, the error message on success is "NONE" for a single key,
+ * and empty in a batched response.
  */
 function shaped({ apiVersion }: RequestContext, keys: readonly string[], results: readonly Found[]): Response {
   if (apiVersion < BATCHES_FROM) {
@@ -91,7 +92,10 @@ function failedReply({ coordinatorKeys }: Request, { code, message, version }: F
   return version >= BATCHES_FROM ? { coordinators: coordinatorKeys.map((key) => ({ key, ...unknown })) } : unknown
 }
 
-/** Whether the response contains an error that should be logged. A coordinator that is not available yet is normal, and is not logged. */
+/**
+ * Whether the response contains an error that should be logged. A coordinator that is not available yet is normal, and
+ * is not logged.
+ */
 function hasPermanentError(reply: Response): boolean {
   const errors = [reply.errorCode ?? 0, ...(reply.coordinators ?? []).map(({ errorCode }) => errorCode)]
   return errors.some((code) => code !== 0 && code !== errorCode('COORDINATOR_NOT_AVAILABLE'))

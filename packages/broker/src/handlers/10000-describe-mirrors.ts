@@ -1,4 +1,6 @@
-/** DescribeMirrors (10000), an Ottla extension: returns the progress of the mirror partitions that this broker leads. */
+/**
+ * DescribeMirrors (10000), an Ottla extension: returns the progress of the mirror partitions that this broker leads.
+ */
 
 import { errorCode } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'

@@ -1,4 +1,7 @@
-/** DescribeShareRecords (10001), an Ottla extension: returns a share group's in-flight records in the partitions that this broker leads. */
+/**
+ * DescribeShareRecords (10001), an Ottla extension: returns a share group's in-flight records in the partitions that
+ * this broker leads.
+ */
 
 import { errorCode } from '@ottla/protocol'
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'

@@ -1,4 +1,7 @@
-/** DescribeRemoteLogs (10002), an Ottla extension: describes the remote logs of the tiered partitions that this broker leads. */
+/**
+ * DescribeRemoteLogs (10002), an Ottla extension: describes the remote logs of the tiered partitions that this broker
+ * leads.
+ */
 
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'

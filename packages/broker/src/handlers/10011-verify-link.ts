@@ -1,4 +1,6 @@
-/** VerifyLink (10011), an Ottla extension: compares this cluster with the source of a link, using `link/comparison.ts`. */
+/**
+ * VerifyLink (10011), an Ottla extension: compares this cluster with the source of a link, using `link/comparison.ts`.
+ */
 
 import { ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
@@ -14,7 +16,8 @@ export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<ty
   const handle: Handler<typeof VerifyLink> = async (context, request) => {
     // Both permissions are required, because the response reveals the topics, groups, ACLs and quotas of both clusters.
     const operations: AclOperation[] = ['describe', 'describeConfigs']
-    // A proposed link makes the broker connect to an address of the client's choice, so it needs the permission to create a link.
+    // A proposed link makes the broker connect to an address of the client's choice, so it needs the permission to
+    // create a link.
     if (request.proposed.length > 0) operations.push('alterConfigs')
     if (!operations.every((operation) => mayOnCluster(context, operation))) {
       return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))

@@ -1,4 +1,7 @@
-/** DescribeLoad (10012), an Ottla extension: returns how long this broker's event loop has been busy, and its clients' traffic. */
+/**
+ * DescribeLoad (10012), an Ottla extension: returns how long this broker's event loop has been busy, and its clients'
+ * traffic.
+ */
 
 import { VERSION } from '@ottla/base'
 import { errorCode } from '@ottla/protocol'

@@ -1,4 +1,6 @@
-/** FindTransactions (10020), an Ottla extension: sent by a partition leader that has a transaction which may be hanging. */
+/**
+ * FindTransactions (10020), an Ottla extension: sent by a partition leader that has a transaction which may be hanging.
+ */
 
 import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

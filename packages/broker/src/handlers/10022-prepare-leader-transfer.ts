@@ -1,4 +1,7 @@
-/** PrepareLeaderTransfer (10022), an Ottla extension: sent by the controller before it moves leaderships away from this broker. */
+/**
+ * PrepareLeaderTransfer (10022), an Ottla extension: sent by the controller before it moves leaderships away from this
+ * broker.
+ */
 
 import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import { drainForTransfer } from '../partition/leader/transfer-hold.ts'

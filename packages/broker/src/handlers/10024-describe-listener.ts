@@ -1,4 +1,7 @@
-/** DescribeListener (10024), an Ottla extension: sent by a broker that validates a change of its listeners. It returns no private key. */
+/**
+ * DescribeListener (10024), an Ottla extension: sent by a broker that validates a change of its listeners. It returns
+ * no private key.
+ */
 
 import { DescribeListener } from '@ottla/protocol/apis/10024-describe-listener.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,6 +1,7 @@
 /**
- * ExplainAccess (10030), an Ottla extension: evaluates this broker's rules for a principal, and reports which rule decides. Every client may
- * ask about itself. Asking about another principal or host reveals their ACLs, so it needs the same permission as DescribeAcls.
+ * ExplainAccess (10030), an Ottla extension: evaluates this broker's rules for a principal, and reports which rule
+ * decides. Every client may ask about itself. Asking about another principal or host reveals their ACLs, so it needs
+ * the same permission as DescribeAcls.
  */
 
 import {
@@ -90,8 +91,8 @@ function actionOf(check: Request['checks'][number]): Action {
 }
 
 /**
- * Runs the check that the handlers run, and explains its last question to the rules, which is the one that decided. Creating or deleting a
- * topic asks about the cluster first.
+ * Runs the check that the handlers run, and explains its last question to the rules, which is the one that decided.
+ * Creating or deleting a topic asks about the cluster first.
  */
 function explained(
   rules: AccessRules,

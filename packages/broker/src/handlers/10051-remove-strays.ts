@@ -1,4 +1,7 @@
-/** RemoveStrays (10051), an Ottla extension: sent by `ottla broker strays --remove`. The request selects strays, and never forms a path. */
+/**
+ * RemoveStrays (10051), an Ottla extension: sent by `ottla broker strays --remove`. The request selects strays, and
+ * never forms a path.
+ */
 
 import { resolve } from 'node:path'
 import { errorCode } from '@ottla/protocol'

@@ -1,4 +1,7 @@
-/** ProbeReplica (10061), an Ottla extension: sent by a replica before it gives way to this one, because it cannot read a batch. */
+/**
+ * ProbeReplica (10061), an Ottla extension: sent by a replica before it gives way to this one, because it cannot read a
+ * batch.
+ */
 
 import { ProbeReplica } from '@ottla/protocol/apis/10061-probe-replica.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

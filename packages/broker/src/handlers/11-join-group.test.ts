@@ -118,7 +118,8 @@ test('a broker responds to pending JoinGroup requests when it shuts down', async
   const { client } = fixture
   client.send(JoinGroup, 3, { ...JOIN, rebalanceTimeoutMs: 300_000, protocols: PROTOCOLS })
   using other = await fixture.base.connect()
-  // Requests on different connections are read in any order, so send this request only after the JoinGroup has been read.
+  // Requests on different connections are read in any order, so send this request only after the JoinGroup has been
+  // read.
   for (let waits = false; !waits; ) waits = (await phaseOf(other)) === 'PreparingRebalance'
   const stopped = fixture.base[Symbol.asyncDispose]()
   const reply = await client.receive(JoinGroup, 3)

@@ -1,6 +1,7 @@
 /**
- * JoinGroup (11): joins a classic group and takes part in its rebalance. The response is deferred (through the request's ticket) until all
- * members have joined, which may take minutes. See `announceGeneration` in coordinator/group/classic/rebalance.ts.
+ * JoinGroup (11): joins a classic group and takes part in its rebalance. The response is deferred (through the
+ * request's ticket) until all members have joined, which may take minutes. See `announceGeneration` in
+ * coordinator/group/classic/rebalance.ts.
  */
 
 import { errorName } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * Heartbeat (12): renews a member's session in a classic group, and notifies the member of a rebalance. While the group is being loaded,
- * the response has no error, because an error would make the member rejoin needlessly.
+ * Heartbeat (12): renews a member's session in a classic group, and notifies the member of a rebalance. While the group
+ * is being loaded, the response has no error, because an error would make the member rejoin needlessly.
  */
 
 import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'

@@ -1,4 +1,7 @@
-/** SyncGroup (14): receives the group's assignment from the group leader, and then returns each member's assignment to that member. */
+/**
+ * SyncGroup (14): receives the group's assignment from the group leader, and then returns each member's assignment to
+ * that member.
+ */
 
 import { errorName } from '@ottla/protocol'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'

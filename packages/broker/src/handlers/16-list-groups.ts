@@ -1,6 +1,6 @@
 /**
- * ListGroups (16): lists the groups that this broker coordinates. A client that may describe the cluster sees all groups; any other client
- * sees only the groups that it may describe.
+ * ListGroups (16): lists the groups that this broker coordinates. A client that may describe the cluster sees all
+ * groups; any other client sees only the groups that it may describe.
  */
 
 import { errorCode } from '@ottla/protocol'

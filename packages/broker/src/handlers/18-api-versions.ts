@@ -1,8 +1,8 @@
 /**
  * ApiVersions (18): lists the APIs and versions that this broker supports, as defined by the API schemas.
  *
- * An unknown version of this request receives a version 0 response with UNSUPPORTED_VERSION and the version range of this API only
- * (KIP-511). `handlers/dispatch/dispatcher` sends that response before it parses anything else.
+ * An unknown version of this request receives a version 0 response with UNSUPPORTED_VERSION and the version range of
+ * this API only (KIP-511). `handlers/dispatch/dispatcher` sends that response before it parses anything else.
  */
 
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf, type VersionRange } from '@ottla/protocol'
@@ -26,8 +26,8 @@ const NO_NODE = -1
 const KAFKA_KEY_MAX = 9_999
 const OWN_CLIENT = 'ottla-client'
 /**
- * librdkafka before 1.9 does not produce to a broker that does not advertise Produce version 0, so versions 0 to 2 are advertised but
- * rejected.
+ * librdkafka before 1.9 does not produce to a broker that does not advertise Produce version 0, so versions 0 to 2 are
+ * advertised but rejected.
  */
 const PRODUCE_KEY = 0
 const PRODUCE_ADVERTISED_FROM = 0
@@ -63,7 +63,8 @@ export function apiVersions(
       knowsCaller: caller !== null,
     }
   }
-  // ApiVersions is exempt from quotas, because other brokers also send it before they can be distinguished from clients.
+  // ApiVersions is exempt from quotas, because other brokers also send it before they can be distinguished from
+  // clients.
   return { ...serve(ApiVersions, handle, (_, { code }) => ({ errorCode: code, apiKeys: [] })), bytesQuota: () => null }
 }
 
@@ -77,7 +78,10 @@ function addressMismatch(
   return clusterId === image().clusterId && nodeId === brokerId ? null : 'REBOOTSTRAP_REQUIRED'
 }
 
-/** Returns the APIs to advertise. Inter-broker APIs are omitted, and Ottla's own APIs are included only for Ottla's client. */
+/**
+ * Returns the APIs to advertise. Inter-broker APIs are omitted, and Ottla's own APIs are included only for Ottla's
+ * client.
+ */
 function advertised(served: readonly Versions[], software: string): Response['apiKeys'] {
   const keyMax = software === OWN_CLIENT ? Number.POSITIVE_INFINITY : KAFKA_KEY_MAX
   const forClients = served.filter(({ api }) => api.listeners.includes('broker') && api.key <= keyMax)

@@ -1,6 +1,7 @@
 /**
- * CreateTopics (19): creates topics, and responds once each topic is usable on this broker. Kafka responds slightly earlier. The controller
- * validates names, settings and placement. This file contains the checks that depend on the request or the client.
+ * CreateTopics (19): creates topics, and responds once each topic is usable on this broker. Kafka responds slightly
+ * earlier. The controller validates names, settings and placement. This file contains the checks that depend on the
+ * request or the client.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,7 +1,7 @@
 /**
- * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. The handler responds once the topics
- * are removed from this broker's metadata, and their files are removed later. Unlike in Kafka, the response lists the topics in request
- * order.
+ * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. The handler
+ * responds once the topics are removed from this broker's metadata, and their files are removed later. Unlike in Kafka,
+ * the response lists the topics in request order.
  */
 
 import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -22,8 +22,8 @@ type Parts = Pick<BrokerParts, 'controllerAs' | 'config' | 'image' | 'newestImag
 const STRICT_SINCE = 5
 
 /**
- * A single error instance is reused, because a request may list thousands of topics, and capturing a stack trace would dominate the cost
- * per topic.
+ * A single error instance is reused, because a request may list thousands of topics, and capturing a stack trace would
+ * dominate the cost per topic.
  */
 const DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const MISSING = errorWithoutStack('UNKNOWN_TOPIC_OR_PARTITION')
@@ -70,7 +70,9 @@ function deletionDisabled({ apiVersion }: RequestContext): ProtocolError {
   return apiVersion >= 3 ? new ProtocolError('TOPIC_DELETION_DISABLED') : invalidRequest('Topic deletion is disabled.')
 }
 
-/** Looks up unknown topics again in the latest image, because they may just have been created through another broker. */
+/**
+ * Looks up unknown topics again in the latest image, because they may just have been created through another broker.
+ */
 async function validateOnLatestImage(
   parts: Parts,
   context: RequestContext,
@@ -102,8 +104,8 @@ function validateTopics(image: MetadataImage, context: RequestContext, targets: 
 }
 
 /**
- * Whether to hide the topic's name. If a request lists a topic both by name and by id, the duplicate error would otherwise reveal the name
- * that belongs to the id.
+ * Whether to hide the topic's name. If a request lists a topic both by name and by id, the duplicate error would
+ * otherwise reveal the name that belongs to the id.
  */
 function mustHideName(image: MetadataImage, context: RequestContext, same: readonly Target[]): boolean {
   const names = new Set(same.map(({ name }) => name))

@@ -1,7 +1,7 @@
 /**
- * DeleteRecords (21): advances the log start offset of partitions. Once the response is sent, the records below that offset can never be
- * read again, even after a crash or a leader change. Segments that lie entirely below the start offset are removed
- * from disk.
+ * DeleteRecords (21): advances the log start offset of partitions. Once the response is sent, the records below that
+ * offset can never be read again, even after a crash or a leader change. Segments that lie entirely below the start
+ * offset are removed from disk.
  */
 
 import { deferred } from '@ottla/base'
@@ -16,7 +16,10 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { protocolErrorOf } from './request/reply-errors.ts'
 
-/** How often the low watermark is polled. Polling is needed because waiters are not notified when an out-of-sync replica fails. */
+/**
+ * How often the low watermark is polled. Polling is needed because waiters are not notified when an out-of-sync replica
+ * fails.
+ */
 const RECHECK_MS = 500
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'timers'>
@@ -72,10 +75,11 @@ interface Deleted extends Pick<Partition, 'isLeader' | 'isOffline' | 'logStartOf
 }
 
 /**
- * Waits until the records are deleted on every live replica, and on every replica in the ISR or ELR, even if its broker is unavailable.
- * Otherwise the records would reappear when that replica becomes leader. Followers report their log start offset with each fetch. Resolves
- * with the low watermark once it has reached the requested offset; −1 requests the current log start offset. The low watermark may stay
- * below the leader's own log start offset, which can be far beyond the requested offset. Rejects with ProtocolError:
+ * Waits until the records are deleted on every live replica, and on every replica in the ISR or ELR, even if its broker
+ * is unavailable. Otherwise the records would reappear when that replica becomes leader. Followers report their log
+ * start offset with each fetch. Resolves with the low watermark once it has reached the requested offset; −1 requests
+ * the current log start offset. The low watermark may stay below the leader's own log start offset, which can be far
+ * beyond the requested offset. Rejects with ProtocolError:
  *
  * - REQUEST_TIMED_OUT: the records are deleted on this broker, but may reappear;
  * - NOT_LEADER_OR_FOLLOWER;

@@ -1,6 +1,7 @@
 /**
- * InitProducerId (22): allocates a producer id with epoch 0 to an idempotent producer. A transactional producer receives its id and the
- * next epoch from its transaction coordinator, which fences the previous producer with that transactional id.
+ * InitProducerId (22): allocates a producer id with epoch 0 to an idempotent producer. A transactional producer
+ * receives its id and the next epoch from its transaction coordinator, which fences the previous producer with that
+ * transactional id.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -53,7 +54,8 @@ function check(parts: Parts, context: RequestContext, request: Request): ErrorNa
   if (transactionalId !== null && !context.authorize('write', 'transactionalId', transactionalId)) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
-  // A two-phase commit transaction never times out and can block consumers indefinitely, so it requires its own permission.
+  // A two-phase commit transaction never times out and can block consumers indefinitely, so it requires its own
+  // permission.
   const isTwoPhase = enable2Pc && transactionalId !== null
   if (isTwoPhase && !context.authorize('twoPhaseCommit', 'transactionalId', transactionalId)) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'

@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch (23): returns the end offset of a leader epoch, so that a client can detect whether its position was truncated in a
- * leader change (KIP-320). Only the leader serves this request.
+ * OffsetForLeaderEpoch (23): returns the end offset of a leader epoch, so that a client can detect whether its position
+ * was truncated in a leader change (KIP-320). Only the leader serves this request.
  */
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'

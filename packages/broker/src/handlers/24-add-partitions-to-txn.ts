@@ -1,6 +1,7 @@
 /**
- * AddPartitionsToTxn (24): adds partitions to a transaction. Up to version 3, a producer sends the partitions that it is about to write to,
- * and all of them fail if one cannot be added. From version 4, partition leaders send the request, for several transactions at once.
+ * AddPartitionsToTxn (24): adds partitions to a transaction. Up to version 3, a producer sends the partitions that it
+ * is about to write to, and all of them fail if one cannot be added. From version 4, partition leaders send the
+ * request, for several transactions at once.
  */
 
 import { isInternalTopic } from '@ottla/metadata'

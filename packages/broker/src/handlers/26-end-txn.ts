@@ -1,6 +1,7 @@
 /**
- * EndTxn (26): commits or aborts a transaction. The response is sent as soon as the decision is stored; the markers are written in the
- * background. From version 5, the response contains the producer id and epoch of the next transaction (KIP-890).
+ * EndTxn (26): commits or aborts a transaction. The response is sent as soon as the decision is stored; the markers are
+ * written in the background. From version 5, the response contains the producer id and epoch of the next transaction
+ * (KIP-890).
  */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

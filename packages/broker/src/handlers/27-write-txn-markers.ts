@@ -1,6 +1,6 @@
 /**
- * WriteTxnMarkers (27): writes transaction markers to partitions. Sent by transaction coordinators, and by operators who abort a hanging
- * transaction.
+ * WriteTxnMarkers (27): writes transaction markers to partitions. Sent by transaction coordinators, and by operators
+ * who abort a hanging transaction.
  */
 
 import { ProtocolError } from '@ottla/protocol'

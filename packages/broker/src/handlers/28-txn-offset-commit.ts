@@ -1,6 +1,7 @@
 /**
- * TxnOffsetCommit (28): stores group offsets that take effect when the producer's transaction commits. Rejected partitions do not block the
- * others; an error from the group or transaction coordinator applies to all remaining partitions.
+ * TxnOffsetCommit (28): stores group offsets that take effect when the producer's transaction commits. Rejected
+ * partitions do not block the others; an error from the group or transaction coordinator applies to all remaining
+ * partitions.
  */
 
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -31,8 +32,8 @@ type Parts = Pick<BrokerParts, 'groups' | 'image' | 'leaderTransactions'>
 /** Clients below this version may crash on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296). */
 const LOADING_FROM = 2
 /**
- * The first version that supports TRANSACTION_ABORTABLE, and the first version in which the coordinator adds the offsets
- * partition to the transaction on the client's behalf.
+ * The first version that supports TRANSACTION_ABORTABLE, and the first version in which the coordinator adds the
+ * offsets partition to the transaction on the client's behalf.
  */
 const ABORTABLE_FROM = 4
 const BY_LEADER_FROM = 5

@@ -1,6 +1,6 @@
 /**
- * CreateAcls (30): creates ACLs. Valid ACLs are created even if others are rejected. Unlike Kafka, Ottla rejects a host or principal that
- * cannot match any client, because an ineffective DENY rule could otherwise go unnoticed.
+ * CreateAcls (30): creates ACLs. Valid ACLs are created even if others are rejected. Unlike Kafka, Ottla rejects a host
+ * or principal that cannot match any client, because an ineffective DENY rule could otherwise go unnoticed.
  */
 
 import {

@@ -1,6 +1,7 @@
 /**
- * DescribeConfigs (32): returns the effective settings of topics, this broker, all brokers (""), groups and client metrics, each with its
- * source. The documentation strings are Ottla's rather than Kafka's, and are loaded on first use.
+ * DescribeConfigs (32): returns the effective settings of topics, this broker, all brokers (""), groups and client
+ * metrics, each with its source. The documentation strings are Ottla's rather than Kafka's, and are loaded on first
+ * use.
  */
 
 import { CONFIG_SOURCE, type ConfigType } from '@ottla/config'
@@ -63,8 +64,8 @@ export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs>
 }
 
 /**
- * Merges duplicate resources, and combines their requested keys. Otherwise a small request that repeats a resource many times would produce
- * a huge response.
+ * Merges duplicate resources, and combines their requested keys. Otherwise a small request that repeats a resource many
+ * times would produce a huge response.
  */
 function eachOnce(resources: readonly Resource[]): Resource[] {
   const groups = Map.groupBy(resources, ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`)
@@ -151,8 +152,8 @@ function configReply(
 }
 
 /**
- * Version 0 has this flag instead of the source. For a topic it means that there is no override, as in Kafka before 1.1, so that a tool does
- * not mistake a broker's setting for the topic's own.
+ * Version 0 has this flag instead of the source. For a topic it means that there is no override, as in Kafka before
+ * 1.1, so that a tool does not mistake a broker's setting for the topic's own.
  */
 function isDefault({ source }: ConfigEntry, kind: ResourceKind): boolean {
   return kind === 'topic' ? source !== CONFIG_SOURCE.topic : source === CONFIG_SOURCE.default

@@ -1,6 +1,6 @@
 /**
- * AlterConfigs (33), the predecessor of IncrementalAlterConfigs: replaces all settings of a resource. Settings that the request omits are
- * removed.
+ * AlterConfigs (33), the predecessor of IncrementalAlterConfigs: replaces all settings of a resource. Settings that the
+ * request omits are removed.
  */
 
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'

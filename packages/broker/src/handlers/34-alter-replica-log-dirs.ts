@@ -1,9 +1,10 @@
 /**
- * AlterReplicaLogDirs (34): starts to move replicas to other log directories of this broker (partition/maintenance/replica-moves.ts). Responds
- * when the requests are durable; DescribeLogDirs shows the progress. Naming a replica's current directory cancels its move.
+ * AlterReplicaLogDirs (34): starts to move replicas to other log directories of this broker
+ * (partition/maintenance/replica-moves.ts). Responds when the requests are durable; DescribeLogDirs shows the progress.
+ * Naming a replica's current directory cancels its move.
  *
- * As in Kafka, the request fails for a replica that this broker does not host yet, but the replica is later created in the requested
- * directory.
+ * As in Kafka, the request fails for a replica that this broker does not host yet, but the replica is later created in
+ * the requested directory.
  */
 
 import { resolve } from 'node:path'

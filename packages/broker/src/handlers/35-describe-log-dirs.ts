@@ -1,7 +1,7 @@
 /**
- * DescribeLogDirs (35): returns the log directories and the partitions in each directory. Version 4 adds the total and free disk space, and
- * version 5 adds whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
- * A moving replica is also listed in its destination, as a future replica.
+ * DescribeLogDirs (35): returns the log directories and the partitions in each directory. Version 4 adds the total and
+ * free disk space, and version 5 adds whether a directory accepts new partitions. Partitions that are not on this
+ * broker are omitted from the response. A moving replica is also listed in its destination, as a future replica.
  */
 
 import { resolve } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * SaslAuthenticate (36): this handler serves only clients that are already authenticated, or whose listener does not use SASL.
- * network/sasl-authenticator.ts handles all others.
+ * SaslAuthenticate (36): this handler serves only clients that are already authenticated, or whose listener does not
+ * use SASL. network/sasl-authenticator.ts handles all others.
  */
 
 import { ProtocolError } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * CreatePartitions (37): adds partitions to topics. The controller validates counts and assignments. Responds when the partitions are
- * usable on this broker.
+ * CreatePartitions (37): adds partitions to topics. The controller validates counts and assignments. Responds when the
+ * partitions are usable on this broker.
  */
 
 import { ProtocolError } from '@ottla/protocol'

@@ -1,4 +1,6 @@
-/** CreateDelegationToken (38): creates a token with which applications authenticate on behalf of their user (KIP-48). */
+/**
+ * CreateDelegationToken (38): creates a token with which applications authenticate on behalf of their user (KIP-48).
+ */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CreateDelegationToken } from '@ottla/protocol/apis/38-create-delegation-token.ts'

@@ -1,4 +1,6 @@
-/** RenewDelegationToken (39): extends a token's expiry time, up to the maximum lifetime that was set at its creation. */
+/**
+ * RenewDelegationToken (39): extends a token's expiry time, up to the maximum lifetime that was set at its creation.
+ */
 
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,6 +1,6 @@
 /**
- * DescribeDelegationToken (41): returns the tokens that the client owns, has requested, may renew, or is authorized to describe. There may be
- * thousands of tokens, so they are scanned in time slices that yield to the event loop.
+ * DescribeDelegationToken (41): returns the tokens that the client owns, has requested, may renew, or is authorized to
+ * describe. There may be thousands of tokens, so they are scanned in time slices that yield to the event loop.
  */
 
 import type { MetadataImage, TokenImage } from '@ottla/metadata'

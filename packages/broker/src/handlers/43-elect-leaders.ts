@@ -1,6 +1,7 @@
 /**
- * ElectLeaders (43): elects the preferred leader of partitions or, in an unclean election, the most up-to-date live replica even if it is
- * not in the ISR (KIP-183, KIP-460). Responds once this broker's metadata has the new leaders. Version 0 supports only preferred elections.
+ * ElectLeaders (43): elects the preferred leader of partitions or, in an unclean election, the most up-to-date live
+ * replica even if it is not in the ISR (KIP-183, KIP-460). Responds once this broker's metadata has the new leaders.
+ * Version 0 supports only preferred elections.
  */
 
 import {
@@ -54,7 +55,9 @@ export function electLeaders(parts: Pick<BrokerParts, 'controllerAs' | 'image'>)
   return serve(ElectLeaders, handle, failedReply)
 }
 
-/** Builds a partition's result. After an unclean election, the message describes each replica's log, even on success. */
+/**
+ * Builds a partition's result. After an unclean election, the message describes each replica's log, even on success.
+ */
 function resultOf({ index, error, replicas }: ElectedPartition) {
   const message = error === null ? replicas : errorMessage(error) + (replicas === undefined ? '' : ` (${replicas})`)
   return { partitionId: index, errorCode: errorCode(error ?? 'NONE'), errorMessage: message ?? null }

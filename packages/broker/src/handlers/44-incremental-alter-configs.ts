@@ -1,6 +1,6 @@
 /**
- * IncrementalAlterConfigs (44): sets and removes settings of topics, brokers, groups and client metrics, and appends to or subtracts from
- * list settings.
+ * IncrementalAlterConfigs (44): sets and removes settings of topics, brokers, groups and client metrics, and appends to
+ * or subtracts from list settings.
  */
 
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'

@@ -1,7 +1,7 @@
 /**
- * AlterPartitionReassignments (45): starts or cancels partition reassignments (KIP-455, KIP-860). The handler responds once the change has
- * reached this broker. The new replicas catch up afterwards, and ListPartitionReassignments reports the reassignments that are still in
- * progress.
+ * AlterPartitionReassignments (45): starts or cancels partition reassignments (KIP-455, KIP-860). The handler responds
+ * once the change has reached this broker. The new replicas catch up afterwards, and ListPartitionReassignments reports
+ * the reassignments that are still in progress.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

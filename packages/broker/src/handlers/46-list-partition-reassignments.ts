@@ -1,6 +1,6 @@
 /**
- * ListPartitionReassignments (46): lists the reassignments that are in progress according to the controller (KIP-455). Partitions without a
- * reassignment are omitted.
+ * ListPartitionReassignments (46): lists the reassignments that are in progress according to the controller (KIP-455).
+ * Partitions without a reassignment are omitted.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

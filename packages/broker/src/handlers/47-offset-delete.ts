@@ -1,6 +1,7 @@
 /**
- * OffsetDelete (47): deletes the committed offsets of topics that no member of the group subscribes to. The coordinator is called even if
- * no partition passes validation, because the response must report whether the group exists and allows the deletion.
+ * OffsetDelete (47): deletes the committed offsets of topics that no member of the group subscribes to. The coordinator
+ * is called even if no partition passes validation, because the response must report whether the group exists and
+ * allows the deletion.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

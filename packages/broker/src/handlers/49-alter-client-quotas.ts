@@ -1,5 +1,6 @@
 /**
- * AlterClientQuotas (49): changes the quotas of users, client ids and IP addresses. Valid entries are applied even if others are rejected.
+ * AlterClientQuotas (49): changes the quotas of users, client ids and IP addresses. Valid entries are applied even if
+ * others are rejected.
  */
 
 import type { ProtocolError } from '@ottla/protocol'
@@ -57,8 +58,9 @@ async function hostProblem(
 }
 
 /**
- * Maps non-finite numbers to 0 or to the largest finite numbers, which the controller rejects. This is needed because the command may be
- * forwarded to the controller as JSON, which serializes non-finite numbers as null, and a null value removes a quota.
+ * Maps non-finite numbers to 0 or to the largest finite numbers, which the controller rejects. This is needed because
+ * the command may be forwarded to the controller as JSON, which serializes non-finite numbers as null, and a null value
+ * removes a quota.
  */
 function finite(value: number): number {
   if (Number.isNaN(value)) return 0

@@ -1,5 +1,6 @@
 /**
- * DescribeUserScramCredentials (50): lists the users that have SCRAM credentials, and their mechanisms. It never returns the credentials.
+ * DescribeUserScramCredentials (50): lists the users that have SCRAM credentials, and their mechanisms. It never
+ * returns the credentials.
  */
 
 import type { ScramUser } from '@ottla/metadata'

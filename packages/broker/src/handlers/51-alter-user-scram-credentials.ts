@@ -1,6 +1,6 @@
 /**
- * AlterUserScramCredentials (51): sets and deletes users' SCRAM credentials. Clients send a salted hash instead of the password, and only
- * keys derived from that hash are stored.
+ * AlterUserScramCredentials (51): sets and deletes users' SCRAM credentials. Clients send a salted hash instead of the
+ * password, and only keys derived from that hash are stored.
  */
 
 import { scramUserKey } from '@ottla/metadata'
@@ -50,7 +50,8 @@ async function alter(
 }
 
 /**
- * Validates a user's entries, and rejects duplicates. As in Kafka, an error in the first entry takes precedence over the duplicate error.
+ * Validates a user's entries, and rejects duplicates. As in Kafka, an error in the first entry takes precedence over
+ * the duplicate error.
  */
 function changeOfUser({ image }: Parts, entries: readonly Entry[]): ScramChange | ProtocolError {
   const first = changeOf(entries[0]!)

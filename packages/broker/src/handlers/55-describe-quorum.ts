@@ -1,8 +1,8 @@
 /**
- * DescribeQuorum (55): describes the metadata store in the terms of Kafka's metadata log. An offset is a revision of the store. The
- * controller is the leader. Every registered broker is listed as a voter, like Kafka's combined nodes, because each can become the
- * controller; tools also compute `MaxFollowerLag` from the voters alone. Their revisions are requested for each call, so no broker keeps
- * state for this API.
+ * DescribeQuorum (55): describes the metadata store in the terms of Kafka's metadata log. An offset is a revision of
+ * the store. The controller is the leader. Every registered broker is listed as a voter, like Kafka's combined nodes,
+ * because each can become the controller; tools also compute `MaxFollowerLag` from the voters alone. Their revisions
+ * are requested for each call, so no broker keeps state for this API.
  */
 
 import { withTimeout } from '@ottla/base/time'

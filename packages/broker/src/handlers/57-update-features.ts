@@ -1,7 +1,7 @@
 /**
- * UpdateFeatures (57): upgrades and downgrades finalized feature levels, atomically for the whole request. Responds once this broker has
- * applied the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade requires version 1 or later, because
- * Kafka's controller ignores `allowDowngrade` in version 0.
+ * UpdateFeatures (57): upgrades and downgrades finalized feature levels, atomically for the whole request. Responds
+ * once this broker has applied the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade
+ * requires version 1 or later, because Kafka's controller ignores `allowDowngrade` in version 0.
  */
 
 import { errorCode, ProtocolError } from '@ottla/protocol'
@@ -36,8 +36,9 @@ export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): Served
 }
 
 /**
- * `kafka-features.sh --release-version` names every feature of a Kafka release. One is `kraft.version`, the version of a Raft protocol that
- * Ottla does not have, so it is skipped and never finalized. A request without `metadata.version` is not for a release, and is rejected.
+ * `kafka-features.sh --release-version` names every feature of a Kafka release. One is `kraft.version`, the version of
+ * a Raft protocol that Ottla does not have, so it is skipped and never finalized. A request without `metadata.version`
+ * is not for a release, and is rejected.
  */
 function withoutKraftVersion(updates: readonly FeatureUpdate[]): readonly FeatureUpdate[] {
   if (!updates.some(({ name }) => name === 'metadata.version')) return updates

@@ -111,7 +111,10 @@ const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; sign
   reportFailedLogs: { args: [{ brokerId: 2, brokerEpoch: 1, logs: [] }], signed: DENIED_CLUSTER },
 }
 
-/** A controller with ACLs, a topic `t`, and a delegation token for User:ann. Broker 3 also has an authorizer; broker 2 has none. */
+/**
+ * A controller with ACLs, a topic `t`, and a delegation token for User:ann. Broker 3 also has an authorizer; broker 2
+ * has none.
+ */
 async function guarded() {
   const one = await controllerFixture({
     settings: { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' },

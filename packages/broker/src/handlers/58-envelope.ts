@@ -1,10 +1,11 @@
 /**
- * Envelope (58): carries a command that another broker forwards to the controller (cluster/commands/forwarded-call.ts), or the proof that
- * the peer is a broker of this cluster (cluster/commands/introduction.ts). With an authorizer, only brokers may send commands. Without one,
- * any client that can reach the `inter.broker.listener.name` listener can send them.
+ * Envelope (58): carries a command that another broker forwards to the controller (cluster/commands/forwarded-call.ts),
+ * or the proof that the peer is a broker of this cluster (cluster/commands/introduction.ts). With an authorizer, only
+ * brokers may send commands. Without one, any client that can reach the `inter.broker.listener.name` listener can send
+ * them.
  *
- * As in Kafka, the controller's authorizer decides whether the original client may run the command. Versions before the first release do
- * not forward that client's identity:
+ * As in Kafka, the controller's authorizer decides whether the original client may run the command. Versions before the
+ * first release do not forward that client's identity:
  *
  * | the forwarding broker | the controller |
  * | --- | --- |
@@ -118,8 +119,8 @@ function authorizerFor({ authorizer, image }: Parts, { caller }: ForwardedCall, 
 }
 
 /**
- * Allows the operations that brokers request on their own behalf: all ClusterAction operations, and the creation of the coordinators'
- * internal topics.
+ * Allows the operations that brokers request on their own behalf: all ClusterAction operations, and the creation of the
+ * coordinators' internal topics.
  */
 const isForBrokers: Authorize = (operation, type, name) =>
   operation === 'clusterAction' || (operation === 'create' && type === 'topic' && isInternalTopic(name))
@@ -135,8 +136,8 @@ type Check<Method extends ControllerMethod> = (access: Access, command: Command<
 
 /**
  * Authorizes a forwarded command. Returns the authorization error, or null if the caller may run the command. The
- * broker that received the client's request also checks these permissions to build its response. That check is not sufficient, because that
- * broker may have no authorizer, or different super users than the controller.
+ * broker that received the client's request also checks these permissions to build its response. That check is not
+ * sufficient, because that broker may have no authorizer, or different super users than the controller.
  */
 function rejectionOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
   return (CHECKS[method] as (access: Access, command: unknown) => ProtocolError | null)(access, command)

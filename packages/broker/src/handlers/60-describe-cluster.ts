@@ -1,7 +1,7 @@
 /**
- * DescribeCluster (60): returns the cluster id, and the brokers on the client's listener. This API reports the elected controller, because
- * it is meant for operators. The Metadata API reports the responding broker as the controller instead, because clients send admin
- * requests to the reported controller.
+ * DescribeCluster (60): returns the cluster id, and the brokers on the client's listener. This API reports the elected
+ * controller, because it is meant for operators. The Metadata API reports the responding broker as the controller
+ * instead, because clients send admin requests to the reported controller.
  */
 
 import { endpointOf } from '@ottla/metadata'

@@ -1,6 +1,6 @@
 /**
- * DescribeProducers (61): returns a partition's idempotent producers, and the start offsets of their open transactions (KIP-664). Admin
- * clients query the leader unless they specify a broker. Every replica responds from its own log.
+ * DescribeProducers (61): returns a partition's idempotent producers, and the start offsets of their open transactions
+ * (KIP-664). Admin clients query the leader unless they specify a broker. Every replica responds from its own log.
  */
 
 import { topicNameProblem } from '@ottla/metadata'

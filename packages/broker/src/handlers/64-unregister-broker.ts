@@ -1,6 +1,7 @@
 /**
- * UnregisterBroker (64): removes the registration of a decommissioned broker. Unlike Kafka, Ottla rejects the request for a live broker,
- * which would re-register immediately, and for a broker that holds the only complete replica of a partition.
+ * UnregisterBroker (64): removes the registration of a decommissioned broker. Unlike Kafka, Ottla rejects the request
+ * for a live broker, which would re-register immediately, and for a broker that holds the only complete replica of a
+ * partition.
  */
 
 import { ProtocolError } from '@ottla/protocol'

@@ -1,7 +1,7 @@
 /**
- * ListTransactions (66): lists the transactional ids that this broker coordinates, filtered by state, producer, duration and pattern
- * (KIP-664). There may be thousands of ids, and matching a client-supplied pattern may take milliseconds, so the ids are scanned in time
- * slices that yield to the event loop.
+ * ListTransactions (66): lists the transactional ids that this broker coordinates, filtered by state, producer,
+ * duration and pattern (KIP-664). There may be thousands of ids, and matching a client-supplied pattern may take
+ * milliseconds, so the ids are scanned in time slices that yield to the event loop.
  */
 
 import { clientPattern } from '@ottla/config'

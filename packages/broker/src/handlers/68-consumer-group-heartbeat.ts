@@ -34,7 +34,10 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
   )
 }
 
-/** Authorizes and validates the request. A regex subscription is not denied; unauthorized topics that match it are filtered out instead. */
+/**
+ * Authorizes and validates the request. A regex subscription is not denied; unauthorized topics that match it are
+ * filtered out instead.
+ */
 function rejection(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,

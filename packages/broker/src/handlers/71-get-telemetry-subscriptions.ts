@@ -1,4 +1,7 @@
-/** GetTelemetrySubscriptions (71): returns which metrics a client should push, and how often (KIP-714). It requires no authorization. */
+/**
+ * GetTelemetrySubscriptions (71): returns which metrics a client should push, and how often (KIP-714). It requires no
+ * authorization.
+ */
 
 import { randomUuid } from '@ottla/base'
 import { errorCode, type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
@@ -27,7 +30,8 @@ export function getTelemetrySubscriptions(
       acceptedCompressionTypes: CODECS,
       pushIntervalMs: subscription.intervalMs,
       telemetryMaxBytes: parts.config().int('telemetry.max.bytes'),
-      // Request cumulative counters, because they do not depend on earlier pushes, which another broker may have received.
+      // Request cumulative counters, because they do not depend on earlier pushes, which another broker may have
+      // received.
       deltaTemporality: false,
       requestedMetrics: subscription.metrics,
     }

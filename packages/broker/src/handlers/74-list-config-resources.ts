@@ -1,6 +1,7 @@
 /**
- * ListConfigResources (74): lists the resources that can have settings: all topics and brokers, and the groups and client-metrics
- * subscriptions that have dynamic settings (KIP-1142). Version 0 lists only client-metrics subscriptions.
+ * ListConfigResources (74): lists the resources that can have settings: all topics and brokers, and the groups and
+ * client-metrics subscriptions that have dynamic settings (KIP-1142). Version 0 lists only client-metrics
+ * subscriptions.
  */
 
 import { configuredNames, type MetadataImage } from '@ottla/metadata'

@@ -1,6 +1,6 @@
 /**
- * DescribeTopicPartitions (75): describes topics in name order. The response is limited to a number of partitions, and has a cursor at
- * which the next request continues. A partition without a leader has leader −1 and no error.
+ * DescribeTopicPartitions (75): describes topics in name order. The response is limited to a number of partitions, and
+ * has a cursor at which the next request continues. A partition without a leader has leader −1 and no error.
  */
 
 import { isInternalTopic, type MetadataImage, NO_LEADER, topicNameProblem, ZERO_UUID } from '@ottla/metadata'

@@ -1,10 +1,10 @@
 /**
- * ShareFetch (78): a share consumer acquires records that no other consumer of its group holds (KIP-932), and acknowledges earlier records
- * in the same request. The request waits for records like a Fetch (share-partition/share-fetch.ts). The share session
- * (share-partition/share-sessions.ts) caches the partitions.
+ * ShareFetch (78): a share consumer acquires records that no other consumer of its group holds (KIP-932), and
+ * acknowledges earlier records in the same request. The request waits for records like a Fetch
+ * (share-partition/share-fetch.ts). The share session (share-partition/share-sessions.ts) caches the partitions.
  *
- * A client that exceeds its quota receives its records, and is throttled afterwards. Kafka instead sends an empty response, although the
- * acquired records stay locked.
+ * A client that exceeds its quota receives its records, and is throttled afterwards. Kafka instead sends an empty
+ * response, although the acquired records stay locked.
  */
 
 import { pause } from '@ottla/base/time'
@@ -210,8 +210,8 @@ function withAcknowledgements(rows: readonly TopicRow[], results: readonly Ackno
 }
 
 /**
- * Delays the error response, as Kafka does, because Kafka's clients retry immediately after this error. The delay ends early when a session
- * slot becomes free, for example because a consumer has just closed its connection.
+ * Delays the error response, as Kafka does, because Kafka's clients retry immediately after this error. The delay ends
+ * early when a session slot becomes free, for example because a consumer has just closed its connection.
  */
 function failedLater(
   { timers, shareDelivery }: Parts,

@@ -1,6 +1,7 @@
 /**
- * ShareAcknowledge (79): a share consumer accepts, releases or rejects records, or renews their locks (KIP-932). A request with the final
- * session epoch also closes the session, which releases the consumer's remaining records to other consumers.
+ * ShareAcknowledge (79): a share consumer accepts, releases or rejects records, or renews their locks (KIP-932). A
+ * request with the final session epoch also closes the session, which releases the consumer's remaining records to
+ * other consumers.
  */
 
 import { type ErrorName, errorCode, errorName, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,4 +1,7 @@
-/** WriteShareGroupState (85): stores partition leaders' changes to share-partition state. Only brokers send this request. */
+/**
+ * WriteShareGroupState (85): stores partition leaders' changes to share-partition state. Only brokers send this
+ * request.
+ */
 
 import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import { writeStates } from '../coordinator/share/share-requests.ts'

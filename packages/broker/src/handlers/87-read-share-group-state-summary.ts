@@ -1,6 +1,6 @@
 /**
- * ReadShareGroupStateSummary (87): returns the start offset of each share-partition, and the number of records after that offset whose
- * delivery is complete. Only brokers send this request.
+ * ReadShareGroupStateSummary (87): returns the start offset of each share-partition, and the number of records after
+ * that offset whose delivery is complete. Only brokers send this request.
  */
 
 import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'

@@ -1,4 +1,7 @@
-/** StreamsGroupHeartbeat (88): joins a streams group, renews a Kafka Streams member's session, or leaves the group (KIP-1071). */
+/**
+ * StreamsGroupHeartbeat (88): joins a streams group, renews a Kafka Streams member's session, or leaves the group
+ * (KIP-1071).
+ */
 
 import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -21,7 +24,9 @@ import { type Handler, neverLogged, type RequestContext, type ServedApi, serve }
 import { mayCreateTopic } from './request/permissions.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
 
-/** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
+/**
+ * The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches.
+ */
 const CREATED_AT_ONCE_MAX = 100
 /** The maximum number of cached topic creation failures. */
 const FAILURES_MAX = 1000
@@ -101,8 +106,9 @@ interface Failure {
 }
 
 /**
- * Creates the internal topics of Kafka Streams applications, on behalf of the requesting client and with its permissions. A heartbeat does
- * not wait for the topics: the next heartbeat either detects them or reports why they are missing.
+ * Creates the internal topics of Kafka Streams applications, on behalf of the requesting client and with its
+ * permissions. A heartbeat does not wait for the topics: the next heartbeat either detects them or reports why they are
+ * missing.
  */
 class InternalTopics {
   readonly #parts: TopicParts
@@ -114,7 +120,8 @@ class InternalTopics {
   }
 
   /**
-   * Starts creating the topics, unless the client is not authorized to create one of them. Returns a description of any failure, or null.
+   * Starts creating the topics, unless the client is not authorized to create one of them. Returns a description of any
+   * failure, or null.
    */
   create(topics: readonly CreateTopic[], context: RequestContext, retryMs: number): string | null {
     const denied = topics.filter((topic) => !mayCreateTopic(context, topic)).map(({ name }) => name)

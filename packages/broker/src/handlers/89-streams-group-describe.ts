@@ -29,7 +29,10 @@ export function streamsGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): S
   }))
 }
 
-/** Sets the assignor name to null for a group with an error. The describe APIs of other group types use an empty string instead. */
+/**
+ * Sets the assignor name to null for a group with an error. The describe APIs of other group types use an empty string
+ * instead.
+ */
 function withoutAssignor<Group extends object>(group: Group) {
   return { ...group, assignorName: null }
 }

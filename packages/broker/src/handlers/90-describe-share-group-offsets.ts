@@ -58,8 +58,8 @@ async function describeAll(parts: Parts, context: RequestContext, groupId: strin
 }
 
 /**
- * Describes the requested topics. A topic that does not exist, or that the group has not consumed, is returned without offsets and without
- * an error.
+ * Describes the requested topics. A topic that does not exist, or that the group has not consumed, is returned without
+ * offsets and without an error.
  */
 async function describeNamed(
   parts: Parts,

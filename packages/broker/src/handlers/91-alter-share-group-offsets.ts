@@ -1,4 +1,7 @@
-/** AlterShareGroupOffsets (91): sets the start offsets of an empty share group. The group is created if it does not exist. */
+/**
+ * AlterShareGroupOffsets (91): sets the start offsets of an empty share group. The group is created if it does not
+ * exist.
+ */
 
 import { ZERO_UUID } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

@@ -49,7 +49,10 @@ const [CLUSTER, LITERAL, PREFIXED, MATCH, ALL, ANYBODY] = [4, 3, 4, 2, 2, 'User:
 const [READ, WRITE, DENY] = [3, 4, 2]
 const ADMIN_HOST = '10.0.0.1'
 
-/** A broker on which clients at ADMIN_HOST have all permissions, and other clients have only the permissions that a test grants. */
+/**
+ * A broker on which clients at ADMIN_HOST have all permissions, and other clients have only the permissions that a test
+ * grants.
+ */
 async function guarded(): Promise<{ fixture: BrokerFixture; admin: RawClient; client: RawClient } & AsyncDisposable> {
   const settings = { 'authorizer.class.name': AUTHORIZER, 'allow.everyone.if.no.acl.found': 'true' }
   const fixture = await BrokerFixture.start({ settings })

@@ -1,4 +1,7 @@
-/** Tests delayed delivery to share groups, with the header `ottla-deliver-at` and the topic setting `share.delivery.delay.ms`. */
+/**
+ * Tests delayed delivery to share groups, with the header `ottla-deliver-at` and the topic setting
+ * `share.delivery.delay.ms`.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'

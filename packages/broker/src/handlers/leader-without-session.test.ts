@@ -1,7 +1,7 @@
 /**
- * Tests a leader whose broker session is presumed expired because the metadata store is unreachable. As long as all in-sync followers
- * still fetch from this leader, no other broker has been elected, so it keeps serving. Once the followers stop fetching, clients must not
- * block on this leader for records that will never be committed.
+ * Tests a leader whose broker session is presumed expired because the metadata store is unreachable. As long as all
+ * in-sync followers still fetch from this leader, no other broker has been elected, so it keeps serving. Once the
+ * followers stop fetching, clients must not block on this leader for records that will never be committed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Tests a leader that has a live session but a possibly stale image, for example after a network partition from the metadata store. */
+/**
+ * Tests a leader that has a live session but a possibly stale image, for example after a network partition from the
+ * metadata store.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'

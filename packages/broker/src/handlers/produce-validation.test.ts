@@ -1,4 +1,7 @@
-/** Tests `produce.validation=checksum`: which topics may have it, what it accepts, and how the broker reads the batches of a faulty producer. */
+/**
+ * Tests `produce.validation=checksum`: which topics may have it, what it accepts, and how the broker reads the batches
+ * of a faulty producer.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * The identity of a broker's own work, on three brokers whose inter-broker user has no ACLs and is no super user. Time is simulated.
- * `npm run interop -- secured-parts` tests each part that acts by itself, with real processes.
+ * The identity of a broker's own work, on three brokers whose inter-broker user has no ACLs and is no super user. Time
+ * is simulated. `npm run interop -- secured-parts` tests each part that acts by itself, with real processes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Tests the data that a broker writes to make the object store self-contained: topic names, settings, and merged diskless records. */
+/**
+ * Tests the data that a broker writes to make the object store self-contained: topic names, settings, and merged
+ * diskless records.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

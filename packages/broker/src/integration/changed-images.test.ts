@@ -1,6 +1,6 @@
 /**
- * Broker components apply each new image as a delta. For any sequence of images, their state must be the same as if they
- * had loaded only the newest image.
+ * Broker components apply each new image as a delta. For any sequence of images, their state must be the same as if
+ * they had loaded only the newest image.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

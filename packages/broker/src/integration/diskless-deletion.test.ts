@@ -1,4 +1,7 @@
-/** Tests when a whole broker deletes the shared objects of diskless topics, and how a partition recovers from their loss. */
+/**
+ * Tests when a whole broker deletes the shared objects of diskless topics, and how a partition recovers from their
+ * loss.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'

@@ -1,6 +1,7 @@
 /**
- * Runs the sweep of broker 1, and its offset queries, against a model of one replicated partition with clean elections. Replication,
- * elections and metadata updates interleave with each request. No replica that can be elected may reference a deleted, unmerged object.
+ * Runs the sweep of broker 1, and its offset queries, against a model of one replicated partition with clean elections.
+ * Replication, elections and metadata updates interleave with each request. No replica that can be elected may
+ * reference a deleted, unmerged object.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Tests a broker with a failing disk: the errors that clients receive during the failure, and recovery without operator intervention. */
+/**
+ * Tests a broker with a failing disk: the errors that clients receive during the failure, and recovery without operator
+ * intervention.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'

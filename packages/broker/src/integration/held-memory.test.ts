@@ -15,7 +15,9 @@ const CLIENTS = 100
 const MEMORY_BYTES = 64 * MEBIBYTE
 const BATCHES = 30
 const BATCH_BYTES = 900_000
-/** The budgets for requests, responses and log tails, plus an allowance for the in-memory network's copies of sent data. */
+/**
+ * The budgets for requests, responses and log tails, plus an allowance for the in-memory network's copies of sent data.
+ */
 const HELD_BYTES_MAX = (3 / 8) * MEMORY_BYTES + MEMORY_BYTES / 8
 
 const KINDS: readonly [what: string, act: (client: RawClient, index: number) => void][] = [

@@ -1,6 +1,6 @@
 /**
- * Tests that groups and transactional IDs keep their state under bulk operations on all topics. A script that adds partitions, sets
- * retention or deletes old records also affects the internal topics.
+ * Tests that groups and transactional IDs keep their state under bulk operations on all topics. A script that adds
+ * partitions, sets retention or deletes old records also affects the internal topics.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -160,7 +160,9 @@ class Run {
     await this.#client.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false })
   }
 
-  /** Sends AlterConfigs, which replaces all settings of a topic, so that the topic inherits the broker's cleanup policy. */
+  /**
+   * Sends AlterConfigs, which replaces all settings of a topic, so that the topic inherits the broker's cleanup policy.
+   */
   async #replaceConfigs(): Promise<void> {
     const configs = this.#pick([[], [{ name: 'retention.ms', value: '1000' }]])
     const resources = TOPICS.map((resourceName) => ({ resourceType: RESOURCE.topic, resourceName, configs }))

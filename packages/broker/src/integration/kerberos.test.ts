@@ -1,4 +1,6 @@
-/** Ottla's client and broker with a fake Kerberos library, in fake time. tests/compat/kerberos uses the real library. */
+/**
+ * Ottla's client and broker with a fake Kerberos library, in fake time. tests/compat/kerberos uses the real library.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'

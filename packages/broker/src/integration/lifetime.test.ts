@@ -1,4 +1,7 @@
-/** Startup and shutdown: the resources that a broker releases, its responses while it shuts down, and its isolation from other brokers. */
+/**
+ * Startup and shutdown: the resources that a broker releases, its responses while it shuts down, and its isolation from
+ * other brokers.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -132,7 +135,8 @@ test('the clean shutdown marker is not written after a failed startup or if a lo
   const list = machine.disk.list.bind(machine.disk)
   let lists = 0
   machine.disk.list = (path) => {
-    // Fail the second directory listing. The first listing only checks for a journal, before anything on disk is modified.
+    // Fail the second directory listing. The first listing only checks for a journal, before anything on disk is
+    // modified.
     if (path === '/data' && ++lists === 2) throw new DiskError(`Cannot list "${path}"`, 'EIO')
     return list(path)
   }

@@ -1,6 +1,6 @@
 /**
- * The broker reuses the memory of records and requests, or frees it immediately. These tests use real sockets, because the kernel decides
- * when a response has been sent.
+ * The broker reuses the memory of records and requests, or frees it immediately. These tests use real sockets, because
+ * the kernel decides when a response has been sent.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,12 +20,15 @@ const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const PARTITIONS = 12
 const FROM_START: readonly number[] = Array.from({ length: PARTITIONS }, () => 0)
 const PRODUCERS = 3
-/** The topic size. It exceeds the few megabytes that the kernel buffers, so that part of an unread response stays in the broker. */
+/**
+ * The topic size. It exceeds the few megabytes that the kernel buffers, so that part of an unread response stays in the
+ * broker.
+ */
 const TOPIC_BYTES = 12_000_000
 const FETCH_BYTES_MAX = 50_000_000
 /**
- * The position from which the leader leaves a batch unchanged. Before this position, it overwrites only the base offset and the leader
- * epoch.
+ * The position from which the leader leaves a batch unchanged. Before this position, it overwrites only the base offset
+ * and the leader epoch.
  */
 const OWN_BYTES_AT = 16
 
@@ -54,7 +57,9 @@ class Load {
     return batch
   }
 
-  /** Verifies the fetched batches byte for byte, and returns the next offset of each partition that returned records. */
+  /**
+   * Verifies the fetched batches byte for byte, and returns the next offset of each partition that returned records.
+   */
   check({ responses }: ResponseOf<typeof Fetch>): Map<number, number> {
     const next = new Map<number, number>()
     for (const { partitionIndex, errorCode, records } of responses[0]!.partitions) {

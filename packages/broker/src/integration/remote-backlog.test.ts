@@ -26,7 +26,10 @@ const CONSUMERS: Record<string, Consumer> = {
   'that is slow': { hasSession: true, partitionMaxBytes: MIB, maxBytes: 50 * MIB, pauseMs: 8000 },
 }
 
-/** Reads all partitions of `t` from the start. Each fetch may wait for a minute, so a download that wakes no fetch fails the test. */
+/**
+ * Reads all partitions of `t` from the start. Each fetch may wait for a minute, so a download that wakes no fetch fails
+ * the test.
+ */
 async function readAll(fixture: BrokerFixture, ends: readonly number[], consumer: Consumer): Promise<void> {
   const { hasSession, partitionMaxBytes, maxBytes, pauseMs } = consumer
   const { time } = fixture

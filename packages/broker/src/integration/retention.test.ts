@@ -1,4 +1,7 @@
-/** Tests retention and deletion from a client's point of view, on a whole broker with days of simulated time between requests. */
+/**
+ * Tests retention and deletion from a client's point of view, on a whole broker with days of simulated time between
+ * requests.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName, ZERO_UUID } from '@ottla/protocol'

@@ -1,4 +1,6 @@
-/** Tests share fetches of records that are costly to read: large compressed batches, and records in the object store. */
+/**
+ * Tests share fetches of records that are costly to read: large compressed batches, and records in the object store.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EventLoopThreads } from '@ottla/base/threads'
@@ -11,7 +13,10 @@ import { BrokerFixture, batchOf, NOW_MS, produceError } from '../testing/broker-
 import type { RawClient } from '../testing/raw-client.ts'
 import { openTieredBroker } from '../testing/tiered-broker.ts'
 
-/** Subscribes to `t` from its earliest offset. Returns a function that fetches from partition 0, and resolves to the bytes received. */
+/**
+ * Subscribes to `t` from its earliest offset. Returns a function that fetches from partition 0, and resolves to the
+ * bytes received.
+ */
 async function joinShareGroup({ time }: BrokerFixture, client: RawClient, topicId: string) {
   const configs = [{ name: 'share.auto.offset.reset', value: 'earliest', configOperation: 0 }]
   const resources = [{ resourceType: 32, resourceName: 'g', configs }]

@@ -1,4 +1,6 @@
-/** Tests that consumers make progress while the object store is slow or unresponsive, on a broker with little memory. */
+/**
+ * Tests that consumers make progress while the object store is slow or unresponsive, on a broker with little memory.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -24,8 +26,8 @@ const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.r
 const DISKLESS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 
 /**
- * Starts a broker with empty caches. By default, it has 4 MiB for responses and room for two chunks. Each partition of `t` and the untiered
- * topic `local` have one batch. Each download of records waits for `delay`.
+ * Starts a broker with empty caches. By default, it has 4 MiB for responses and room for two chunks. Each partition of
+ * `t` and the untiered topic `local` have one batch. Each download of records waits for `delay`.
  */
 async function open(
   configs: Settings,
@@ -280,7 +282,10 @@ test('a corrupt download does not stay in the cache while a consumer retries it'
   assert.equal(await fetchByte(), 'v')
 })
 
-/** Joins a share group that reads committed records from the start of `t`, and returns the first offset of its first fetch. */
+/**
+ * Joins a share group that reads committed records from the start of `t`, and returns the first offset of its first
+ * fetch.
+ */
 async function shareFetch(
   fixture: BrokerFixture,
   indexes = [0],

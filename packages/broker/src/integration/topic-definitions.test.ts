@@ -1,4 +1,7 @@
-/** Sends the requests with which Terraform's Kafka provider applies a topic's definition, to a cluster of three machines. */
+/**
+ * Sends the requests with which Terraform's Kafka provider applies a topic's definition, to a cluster of three
+ * machines.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Client, openClient } from '@ottla/client'

@@ -1,7 +1,7 @@
 /**
- * Upgrades from release a42e959d, which begins a transaction without a coordinator record. The archive contains the files and metadata of
- * one broker of that release, once after `kill -9` and once after a clean shutdown. Three producers had committed "T1", and written "T2"
- * with epoch 1 to the first of their topics:
+ * Upgrades from release a42e959d, which begins a transaction without a coordinator record. The archive contains the
+ * files and metadata of one broker of that release, once after `kill -9` and once after a clean shutdown. Three
+ * producers had committed "T1", and written "T2" with epoch 1 to the first of their topics:
  *
  * | transactional id | topics           | then                                                                                      |
  * | ---------------- | ---------------- | ----------------------------------------------------------------------------------------- |

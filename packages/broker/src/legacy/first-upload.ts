@@ -1,4 +1,7 @@
-/** Earlier releases wrote a partition's manifest only after its first upload, so a crash could leave a segment without a manifest. */
+/**
+ * Earlier releases wrote a partition's manifest only after its first upload, so a crash could leave a segment without a
+ * manifest.
+ */
 import { parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 
 interface LocalLog {

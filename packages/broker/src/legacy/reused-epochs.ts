@@ -1,6 +1,7 @@
 /**
- * Below level 5 of `ottla.metadata`, topics have no `tierId`. A log that was restored from before tiering was enabled may then have appended
- * in an epoch that the manifest also has. Its records are newer than the uploaded ones, so this check normally downloads nothing.
+ * Below level 5 of `ottla.metadata`, topics have no `tierId`. A log that was restored from before tiering was enabled
+ * may then have appended in an epoch that the manifest also has. Its records are newer than the uploaded ones, so this
+ * check normally downloads nothing.
  */
 import type { BatchHeader } from '@ottla/protocol/records'
 import { CorruptLogError } from '@ottla/storage'

@@ -8,9 +8,10 @@ import {
 } from '../coordinator/transaction/transaction.ts'
 
 /**
- * Handles a transaction that an earlier release began without a coordinator record. Earlier releases skipped that record if the transaction
- * wrote to the partitions of the previous transaction. Returns the state to store for that transaction once the markers of `ended` are
- * committed, or null if there is no such transaction. `openAt` contains the partitions whose marker response reported the open transaction.
+ * Handles a transaction that an earlier release began without a coordinator record. Earlier releases skipped that
+ * record if the transaction wrote to the partitions of the previous transaction. Returns the state to store for that
+ * transaction once the markers of `ended` are committed, or null if there is no such transaction. `openAt` contains the
+ * partitions whose marker response reported the open transaction.
  */
 export function unrecordedNext(
   ended: Transaction,
@@ -26,8 +27,8 @@ export function unrecordedNext(
     startMs: nowMs,
     updatedMs: nowMs,
   }
-  // If a next producer id was assigned although the epochs are not exhausted, the earlier release decided to abort the transaction. Any
-  // partition may still lack the abort marker.
+  // If a next producer id was assigned although the epochs are not exhausted, the earlier release decided to abort the
+  // transaction. Any partition may still lack the abort marker.
   if (ended.nextProducerId !== NO_PRODUCER_ID) return timedOut(next, context)
   return openAt.size === 0 ? null : { ...next, partitions: openAt }
 }

@@ -1,10 +1,10 @@
 /**
- * Creates each long-lived component of a broker once, and wires the components together. At this point no listener is bound, no log is
- * open, and the broker is not registered. `lifecycle/startup.ts` performs those steps.
+ * Creates each long-lived component of a broker once, and wires the components together. At this point no listener is
+ * bound, no log is open, and the broker is not registered. `lifecycle/startup.ts` performs those steps.
  *
- * Some components depend on each other. For example, partitions call the controller, and the controller queries replicas. In such a cycle,
- * the component that is created first receives a function that returns the other. No component calls such a function before all components
- * exist.
+ * Some components depend on each other. For example, partitions call the controller, and the controller queries
+ * replicas. In such a cycle, the component that is created first receives a function that returns the other. No
+ * component calls such a function before all components exist.
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -74,7 +74,10 @@ import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMa
 import type { BrokerStorage } from './open-storage.ts'
 import { previousReplicas } from './previous-replicas.ts'
 
-/** The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need them. */
+/**
+ * The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need
+ * them.
+ */
 const OPEN_FILES_SHARE = 1 / 2
 /** The fraction of the response memory that is used to cache records from the object store. */
 const OBJECTS_SHARE = 1 / 3
@@ -145,17 +148,22 @@ export interface Assembly extends CommonParts, Handling, Logs {
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   /**
-   * This stack is disposed after all client-facing components and before the controller, so that the broker has a session while it serves
-   * requests.
+   * This stack is disposed after all client-facing components and before the controller, so that the broker has a
+   * session while it serves requests.
    */
   readonly afterClients: AsyncDisposableStack
   /** The components that receive metadata images from the beginning of startup. */
   readonly withoutLogs: readonly ImageReceiver[]
-  /** The components that start to receive metadata images once the log directories are known to belong to this broker. */
+  /**
+   * The components that start to receive metadata images once the log directories are known to belong to this broker.
+   */
   readonly withLogs: readonly ImageReceiver[]
 }
 
-/** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
+/**
+ * Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or
+ * UnsupportedFeatureError.
+ */
 export async function assemble(
   storage: BrokerStorage,
   { ports: given, lifetime, services, restrict }: Pick<CommonParts, 'ports' | 'lifetime' | 'services' | 'restrict'>,
@@ -243,7 +251,8 @@ export async function assemble(
   })
   const { partitions, remoteStorage } = logs
   const watcher = await lifetime.open(openWatcher(basis))
-  // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
+  // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be
+  // raised.
   lifetime.parts.defer(() => partitions.stopDeleting())
   const controller = lifetime.parts.use(
     makeController(basis, { watcher, quotas, network, partitions, lines: () => handling.lines }),
@@ -681,8 +690,8 @@ type MakeRemoteStorage = (
 ) => ObjectRemoteStorage
 
 /**
- * Loads tiered storage only if it is enabled, because most brokers have no object store. Returns null if it is disabled. Rejects with
- * ConfigError.
+ * Loads tiered storage only if it is enabled, because most brokers have no object store. Returns null if it is
+ * disabled. Rejects with ConfigError.
  */
 async function loadRemoteStorage(config: BrokerConfig, ports: BrokerPorts): Promise<MakeRemoteStorage | null> {
   if (!config.hasTieredStorage) return null

@@ -1,8 +1,10 @@
 /**
- * Runs a broker, and restarts it within its process when its cluster goes on hold or is recovered. A restart disposes every component, so no
- * state survives from one timeline to the next, and a hold always begins at the same point of the startup.
+ * Runs a broker, and restarts it within its process when its cluster goes on hold or is recovered. A restart disposes
+ * every component, so no state survives from one timeline to the next, and a hold always begins at the same point of
+ * the startup.
  *
- * Only the first start fails for a missing dependency, because a typo is then the likely cause. A restart waits until the dependency is back.
+ * Only the first start fails for a missing dependency, because a typo is then the likely cause. A restart waits until
+ * the dependency is back.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
@@ -23,8 +25,8 @@ import { WaitingProbes } from './waiting-probes.ts'
 const RETRY_MS = 1_000
 
 /**
- * The errors of a store, a file or a port that is missing, rejects the broker, or belongs to someone else. The session of the previous run
- * looks like a duplicate until it expires, which an outage of the store can delay.
+ * The errors of a store, a file or a port that is missing, rejects the broker, or belongs to someone else. The session
+ * of the previous run looks like a duplicate until it expires, which an outage of the store can delay.
  */
 const DEPENDENCY_ERRORS = [
   StoreUnavailable,

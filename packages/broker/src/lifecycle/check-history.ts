@@ -1,6 +1,6 @@
 /**
- * Compares the history in the metadata store with this broker's disks, before the broker reads or writes any other metadata. If the store
- * has gone back in time, this puts the cluster on hold (`cluster/history/README.md`).
+ * Compares the history in the metadata store with this broker's disks, before the broker reads or writes any other
+ * metadata. If the store has gone back in time, this puts the cluster on hold (`cluster/history/README.md`).
  */
 import type { StoreNames } from '@ottla/config'
 import {

@@ -1,6 +1,6 @@
 /**
- * Checks what a broker can reject at startup without its data or its cluster: the settings, the first users, and the certificates, keytabs
- * and password files. It binds no port, and opens no log directory and no store.
+ * Checks what a broker can reject at startup without its data or its cluster: the settings, the first users, and the
+ * certificates, keytabs and password files. It binds no port, and opens no log directory and no store.
  */
 import { type IgnoredKey, type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
 import { addedUser } from '../security/sasl/added-users.ts'

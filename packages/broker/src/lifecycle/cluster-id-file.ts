@@ -1,7 +1,7 @@
 /**
- * A mistyped or unmounted log directory looks like a first start, and so does a new broker with a mistyped `metadata.store`. Only a file
- * outside the log directories can show the difference: `cluster.id.file` has the cluster id and a line feed. It is written at the first start,
- * before the broker serves, and never changed.
+ * A mistyped or unmounted log directory looks like a first start, and so does a new broker with a mistyped
+ * `metadata.store`. Only a file outside the log directories can show the difference: `cluster.id.file` has the cluster
+ * id and a line feed. It is written at the first start, before the broker serves, and never changed.
  */
 import { resolve } from 'node:path'
 import { type BlockingDisk, DiskError } from '@ottla/base/disk'

@@ -1,4 +1,7 @@
-/** Runs the checks of a broker's own conditions: certificates that expire, disks that fill, and strays that wait for an operator. */
+/**
+ * Runs the checks of a broker's own conditions: certificates that expire, disks that fill, and strays that wait for an
+ * operator.
+ */
 import { bytesText, decodeText } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { taskFields } from '@ottla/base/logging'

@@ -1,6 +1,6 @@
 /**
- * Holds the broker's latest metadata image, and the broker's settings including the dynamic settings from that image. A new image reaches
- * the other components only through `publish`.
+ * Holds the broker's latest metadata image, and the broker's settings including the dynamic settings from that image. A
+ * new image reaches the other components only through `publish`.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -56,15 +56,18 @@ export class CurrentImage {
     this.#config = this.#written.withDynamic(this.#overrides)
   }
 
-  /** Sets the components that receive images, in order from lower to higher layers. They receive the current image immediately. */
+  /**
+   * Sets the components that receive images, in order from lower to higher layers. They receive the current image
+   * immediately.
+   */
   setReceivers(receivers: readonly ImageReceiver[]): void {
     this.#receivers = receivers
     this.#publishToReceivers()
   }
 
   /**
-   * Passes the image to all components synchronously, so that no component works with an older image than another. Throws
-   * UnsupportedFeatureError.
+   * Passes the image to all components synchronously, so that no component works with an older image than another.
+   * Throws UnsupportedFeatureError.
    */
   publish(image: MetadataImage): void {
     const { features, logger } = this.#options
@@ -75,8 +78,8 @@ export class CurrentImage {
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.#securityMismatchLog.publish(image, nodeId)
     this.#image = image
-    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition would have to apply the
-    // new `#config`.
+    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition would
+    // have to apply the new `#config`.
     const overrides = dynamicOverrides(image, nodeId)
     if (overrides.broker !== this.#overrides.broker || overrides.cluster !== this.#overrides.cluster) {
       this.#overrides = overrides
@@ -90,7 +93,10 @@ export class CurrentImage {
   }
 }
 
-/** Logs when other brokers stop, are fenced and are unfenced, so that an operator finds these events in every broker's log. */
+/**
+ * Logs when other brokers stop, are fenced and are unfenced, so that an operator finds these events in every broker's
+ * log.
+ */
 export function logBrokerChanges(
   { before, image, ownId }: { readonly before: MetadataImage; readonly image: MetadataImage; readonly ownId: number },
   logger: Logger,
@@ -99,7 +105,8 @@ export function logBrokerChanges(
   for (const { id: brokerId, fenced } of image.brokers.values()) {
     const known = before.brokers.get(brokerId)
     if (brokerId === ownId || known === undefined || known.fenced === fenced) continue
-    // In a clean shutdown, a broker ends its session and fences itself in one commit. Otherwise the controller fences it later.
+    // In a clean shutdown, a broker ends its session and fences itself in one commit. Otherwise the controller fences
+    // it later.
     const hasStopped = before.sessions.has(brokerId) && !image.sessions.has(brokerId)
     if (fenced && hasStopped)
       logger.info('A broker has shut down; its replicated partitions are served by other brokers', {
@@ -116,9 +123,9 @@ export function logBrokerChanges(
 }
 
 /**
- * Logs a warning if other brokers have different security settings than this broker. Each broker authorizes its own clients, so a broker
- * without an authorizer, or with an extra listener, may expose data that the other brokers protect. Both brokers log the difference once,
- * and again when the settings of either broker change.
+ * Logs a warning if other brokers have different security settings than this broker. Each broker authorizes its own
+ * clients, so a broker without an authorizer, or with an extra listener, may expose data that the other brokers
+ * protect. Both brokers log the difference once, and again when the settings of either broker change.
  */
 export class SecurityMismatchLog {
   readonly #logger: Pick<Logger, 'warn'>

@@ -1,6 +1,6 @@
 /**
- * Checks that the log directories and the metadata store belong to one cluster. A mismatch usually means that a setting is wrong and the
- * data is intact, so each message names that setting.
+ * Checks that the log directories and the metadata store belong to one cluster. A mismatch usually means that a setting
+ * is wrong and the data is intact, so each message names that setting.
  */
 import { resolve } from 'node:path'
 import type { Disk } from '@ottla/base/disk'

@@ -1,6 +1,6 @@
 /**
- * Creates the topics of `ottla start --topic`. It runs before this broker serves clients, because a client that was already waiting for the
- * port could otherwise auto-create such a topic, with the default number of partitions.
+ * Creates the topics of `ottla start --topic`. It runs before this broker serves clients, because a client that was
+ * already waiting for the port could otherwise auto-create such a topic, with the default number of partitions.
  */
 import type { Logger } from '@ottla/base/logging'
 import { ConfigError } from '@ottla/config'

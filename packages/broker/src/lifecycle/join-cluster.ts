@@ -1,6 +1,6 @@
 /**
- * The steps by which a broker joins its cluster. It registers, claims its log directories, opens the logs, and publishes their data
- * generation. Each step depends on the previous step.
+ * The steps by which a broker joins its cluster. It registers, claims its log directories, opens the logs, and
+ * publishes their data generation. Each step depends on the previous step.
  */
 
 import type { Disk } from '@ottla/base/disk'
@@ -60,7 +60,8 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
       return proposedId
     },
     session,
-    // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending records.
+    // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending
+    // records.
     onSession: () => {
       for (const partition of partitions.all()) partition.update(partition.image)
     },
@@ -99,7 +100,10 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
   return registration
 }
 
-/** A clone, or another machine with the same `node.id`, looks like a broker that has moved. Only the operator knows which it is. */
+/**
+ * A clone, or another machine with the same `node.id`, looks like a broker that has moved. Only the operator knows
+ * which it is.
+ */
 function logNewAddress(before: BrokerRegistration, { ports, brokerId, config, image }: Assembly): void {
   const { listeners, interBrokerListenerName: listener } = config()
   const [from, to] = [before, image().brokers.get(brokerId)].map((one) => one && endpointOf(one, listener))
@@ -130,7 +134,8 @@ function registrationOf(parts: Assembly): RegisterBroker {
     features: ports.features,
     controlsAccess,
     protection: protectionOf(config),
-    // The boot id identifies the machine. All containers on a machine share its boot id, whereas each virtual machine has its own.
+    // The boot id identifies the machine. All containers on a machine share its boot id, whereas each virtual machine
+    // has its own.
     machine: ports.bootId(),
     cordoned: config.cordonedDirectories,
   }
@@ -226,7 +231,10 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
   await lifetime.step(lifetime.parts.use(generations).begin())
 }
 
-/** Lets other brokers take over while a disk of this one is impaired, and list its offline replicas. A standalone broker needs neither. */
+/**
+ * Lets other brokers take over while a disk of this one is impaired, and list its offline replicas. A standalone broker
+ * needs neither.
+ */
 export function watchDisks(parts: Assembly, registration: Registration): void {
   const { ports, lifetime, storage, partitions, brokerId, image, config, session, lines, controller } = parts
   if (storage.isAlone) return
@@ -297,8 +305,9 @@ function logReturnedData({ missing, outdated, intactLogs, returned }: ReturnedDa
 }
 
 /**
- * Returns the security settings that a broker publishes to the other brokers, because a broker with different settings may expose data that
- * the other brokers protect. The result contains no secrets, because every broker can read it. List values are sorted.
+ * Returns the security settings that a broker publishes to the other brokers, because a broker with different settings
+ * may expose data that the other brokers protect. The result contains no secrets, because every broker can read it.
+ * List values are sorted.
  */
 export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> {
   const settings = new Map([

@@ -1,14 +1,14 @@
 /**
- * Tracks a broker from the beginning of startup to the end of shutdown. It records the components to dispose, and the failure that stopped
- * the broker, if any. This file does not depend on the components themselves.
+ * Tracks a broker from the beginning of startup to the end of shutdown. It records the components to dispose, and the
+ * failure that stopped the broker, if any. This file does not depend on the components themselves.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 
 export class BrokerLifetime {
   /**
-   * The components in creation order. They are disposed in reverse order. If a component must be disposed later than its creation order
-   * implies, a nested stack reserves its position.
+   * The components in creation order. They are disposed in reverse order. If a component must be disposed later than
+   * its creation order implies, a nested stack reserves its position.
    */
   readonly parts: AsyncDisposableStack
   /** Reports what the shutdown is waiting for. It is undefined if the broker's owner does not ask. */
@@ -72,7 +72,10 @@ export class BrokerLifetime {
     return Promise.race([step, this.failed])
   }
 
-  /** Awaits a step that opens a component, and adds the component to `parts`. If the startup ends first, it is disposed once it is open. */
+  /**
+   * Awaits a step that opens a component, and adds the component to `parts`. If the startup ends first, it is disposed
+   * once it is open.
+   */
   async open<Part extends AsyncDisposable>(opening: Promise<Part>): Promise<Part> {
     try {
       return this.parts.use(await this.step(opening))

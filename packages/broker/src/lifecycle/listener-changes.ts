@@ -1,7 +1,7 @@
 /**
- * Changes this broker's listeners and certificates at an operator's request (KIP-226). Only this broker can read its files and bind its
- * ports, so it validates a change before the controller stores it. Changes run one at a time, because two valid changes may be invalid
- * together. `lifecycle/listeners.ts` applies what is stored.
+ * Changes this broker's listeners and certificates at an operator's request (KIP-226). Only this broker can read its
+ * files and bind its ports, so it validates a change before the controller stores it. Changes run one at a time,
+ * because two valid changes may be invalid together. `lifecycle/listeners.ts` applies what is stored.
  */
 
 import { Semaphore } from '@ottla/base'
@@ -113,7 +113,10 @@ export class ListenerChanges {
     return invalid(`The change is stored, but not in effect. Correct the cause, and repeat the request: ${problem}`)
   }
 
-  /** Applies the controller's rules. The returned command has no APPEND or SUBTRACT of listeners, whose static value only this broker knows. */
+  /**
+   * Applies the controller's rules. The returned command has no APPEND or SUBTRACT of listeners, whose static value
+   * only this broker knows.
+   */
   #plan(given: AlterConfig): { command: AlterConfig; change: Change } {
     const image = this.#options.image()
     const config = this.#options.config()
@@ -161,7 +164,10 @@ export class ListenerChanges {
     )
   }
 
-  /** During a rolling change of `inter.broker.listener.name`, other brokers connect to a listener that is not this broker's choice. */
+  /**
+   * During a rolling change of `inter.broker.listener.name`, other brokers connect to a listener that is not this
+   * broker's choice.
+   */
   async #checkRemoval(name: string): Promise<void> {
     const peer = (await this.#askPeers(name)).find(({ response }) => response?.isInterBroker === true)
     if (peer !== undefined) throw invalid(`Cannot remove listener ${name}: broker ${peer.id} connects to it`)
@@ -247,7 +253,10 @@ export class ListenerChanges {
     await listening.stop()
   }
 
-  /** The options for loading proposed settings. A pipe or a device has the size 0, and reading it could block the broker forever. */
+  /**
+   * The options for loading proposed settings. A pipe or a device has the size 0, and reading it could block the broker
+   * forever.
+   */
   #trial(after: BrokerConfig): Pick<ListenerTlsOptions, 'config' | 'files' | 'logger'> {
     const files = this.#options.ports.certificateFiles
     const readFile = (path: string): Buffer => {

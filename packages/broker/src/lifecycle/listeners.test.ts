@@ -39,8 +39,8 @@ interface Opening extends Pick<StartOptions, 'services'> {
 }
 
 /**
- * The listeners of a broker without request handlers. `lists` has each list of listeners that the services received, `served` the client of
- * each request, and `resolved` each host name that was looked up.
+ * The listeners of a broker without request handlers. `lists` has each list of listeners that the services received,
+ * `served` the client of each request, and `resolved` each host name that was looked up.
  */
 function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAGE) {
   const time = new FakeTime({ wallMs: Date.now() })

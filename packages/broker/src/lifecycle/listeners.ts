@@ -1,6 +1,7 @@
 /**
- * The listeners of a broker, and the resources that they share: connection limits, certificates and request buffers. Outgoing connections
- * to other brokers use the certificates and credentials of these listeners too. The listeners follow the broker's dynamic settings.
+ * The listeners of a broker, and the resources that they share: connection limits, certificates and request buffers.
+ * Outgoing connections to other brokers use the certificates and credentials of these listeners too. The listeners
+ * follow the broker's dynamic settings.
  */
 import { assert, type ByteBudget, decodeText, errorMessageOf, type LimitUse } from '@ottla/base'
 import { type Connection, NetworkError } from '@ottla/base/network'
@@ -35,7 +36,10 @@ import { memoryPools } from './memory-pools.ts'
 /** The pseudo listener name under which the HTTP endpoint's TLS settings are configured. */
 const HTTP = 'HTTP'
 const FRAME_POOL_BYTES_MAX = 32 * 1_048_576
-/** The buffer pool is limited to a fraction of the request budget, because pooled buffers are not charged to that budget. */
+/**
+ * The buffer pool is limited to a fraction of the request budget, because pooled buffers are not charged to that
+ * budget.
+ */
 const POOL_DIVISOR = 4
 const NO_SECRETS: ReadonlyMap<string, string> = new Map()
 
@@ -92,7 +96,10 @@ export class BrokerListeners implements AsyncDisposable {
     this.#options = options
   }
 
-  /** The open listeners in their configured order, with their bound ports. It is a new array after each change, and empty before `open`. */
+  /**
+   * The open listeners in their configured order, with their bound ports. It is a new array after each change, and
+   * empty before `open`.
+   */
   get opened(): readonly OpenListener[] {
     return this.#opened
   }
@@ -131,8 +138,9 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /**
-   * Binds all addresses. Until `serve` is called, connecting clients wait, or are redirected to other brokers. Rejects with ConfigError or
-   * NetworkError. A broker never falls back to its static settings by itself, because they may trust a CA that an operator has withdrawn.
+   * Binds all addresses. Until `serve` is called, connecting clients wait, or are redirected to other brokers. Rejects
+   * with ConfigError or NetworkError. A broker never falls back to its static settings by itself, because they may
+   * trust a CA that an operator has withdrawn.
    */
   async open(requests: RequestDispatcher, options: OpenOptions): Promise<void> {
     const { frames, boundBefore, onListeners, ...shared } = options
@@ -217,7 +225,9 @@ export class BrokerListeners implements AsyncDisposable {
     if (this.#isServing) socket.serve()
   }
 
-  /** Updates `opened`, if a listener, an address or a TLS setting has changed. The services then restart their threads. */
+  /**
+   * Updates `opened`, if a listener, an address or a TLS setting has changed. The services then restart their threads.
+   */
   #list(config: BrokerConfig): void {
     const opened = config.listeners.flatMap((listener) => {
       const { socket, security } = this.#bound.get(listener.name) ?? {}
@@ -256,7 +266,10 @@ export class BrokerListeners implements AsyncDisposable {
     if (isChanged) void this.apply()
   }
 
-  /** Makes the listeners, their certificates and the registration follow the settings. Resolves with what has failed, which is logged. */
+  /**
+   * Makes the listeners, their certificates and the registration follow the settings. Resolves with what has failed,
+   * which is logged.
+   */
   async apply(): Promise<string[]> {
     const changing = this.#changing.then(() => this.#follow(this.#options.config()))
     this.#changing = changing.catch(() => {})
@@ -311,8 +324,8 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /**
-   * Returns the TLS settings for connecting to the given listener of a peer. During a rolling change of `inter.broker.listener.name`, the
-   * controller may use a different listener than this broker.
+   * Returns the TLS settings for connecting to the given listener of a peer. During a rolling change of
+   * `inter.broker.listener.name`, the controller may use a different listener than this broker.
    */
   peerTlsFor(listener: string): ClientTls | null {
     const own = this.#options.config().interBrokerListenerName
@@ -320,8 +333,8 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /**
-   * Returns the credentials for connecting to the given listener of a peer. As with `peerTlsFor`, this broker may not have the listener
-   * that the controller uses.
+   * Returns the credentials for connecting to the given listener of a peer. As with `peerTlsFor`, this broker may not
+   * have the listener that the controller uses.
    */
   credentialsFor(listener: string): ReturnType<typeof brokerCredentials> {
     const config = this.#options.config()
@@ -330,7 +343,10 @@ export class BrokerListeners implements AsyncDisposable {
     return brokerCredentials(config.withValues(this.#bound.get(name)?.security.secrets ?? NO_SECRETS), name)
   }
 
-  /** Returns a function that supplies the HTTP endpoint's certificates for each new connection. Rejects with ConfigError. */
+  /**
+   * Returns a function that supplies the HTTP endpoint's certificates for each new connection. Rejects with
+   * ConfigError.
+   */
   async httpCertificates(): Promise<() => ServerTls> {
     const { ports, config } = this.#options
     try {
@@ -382,7 +398,10 @@ export class BrokerListeners implements AsyncDisposable {
     }
   }
 
-  /** Creates what a listener's protocol needs, by default from the current settings. The caller disposes it. Rejects with ConfigError. */
+  /**
+   * Creates what a listener's protocol needs, by default from the current settings. The caller disposes it. Rejects
+   * with ConfigError.
+   */
   securityOf(
     { name, securityProtocol }: Listener,
     overrides?: Pick<ListenerTlsOptions, 'config' | 'files' | 'logger'>,
@@ -396,8 +415,8 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /**
-   * Whether another broker is serving. This checks the sessions, because a broker that failed at the same time as this broker may not be
-   * fenced yet.
+   * Whether another broker is serving. This checks the sessions, because a broker that failed at the same time as this
+   * broker may not be fenced yet.
    */
   #isAnotherBrokerServing(): boolean {
     const { brokers, sessions } = this.#options.image()
@@ -423,7 +442,10 @@ async function close({ socket, security }: Bound): Promise<void> {
   await socket[Symbol.asyncDispose]()
 }
 
-/** Adds the dynamic settings that may have caused a failed startup, because the operator will not find them in the broker's file. */
+/**
+ * Adds the dynamic settings that may have caused a failed startup, because the operator will not find them in the
+ * broker's file.
+ */
 function withWayBack(error: unknown, { config, listener }: { config: BrokerConfig; listener: string | null }): unknown {
   const prefix = listener === null ? '' : `listener.name.${listener.toLowerCase()}.`
   const names = [...config.storedListenerSettings.keys()].filter(
@@ -442,7 +464,8 @@ function withWayBack(error: unknown, { config, listener }: { config: BrokerConfi
 export async function httpTls(ports: BrokerPorts, config: () => BrokerConfig): Promise<ListenerTls> {
   const { certificateFiles: files, environment, clock, timers, logger } = ports
   const { ListenerTls } = await import('../network/listener-tls.ts')
-  // Browsers authenticate with a password, so a client certificate is requested only if the HTTP listener's own setting requires it.
+  // Browsers authenticate with a password, so a client certificate is requested only if the HTTP listener's own setting
+  // requires it.
   const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
   return new ListenerTls({ ...kind, config, files, environment, clock, timers, logger })
 }
@@ -457,8 +480,8 @@ interface ListenerSecurity extends AsyncDisposable {
 }
 
 /**
- * Creates the certificates (for TLS) and the mechanisms (for SASL) that a listener's security protocol needs. The code is loaded lazily,
- * because most brokers use neither. Rejects with ConfigError.
+ * Creates the certificates (for TLS) and the mechanisms (for SASL) that a listener's security protocol needs. The code
+ * is loaded lazily, because most brokers use neither. Rejects with ConfigError.
  */
 export async function listenerSecurity(
   protocol: SecurityProtocol,

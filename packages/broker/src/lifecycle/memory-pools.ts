@@ -1,9 +1,10 @@
 /**
- * Computes the size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of at
- * least a gigabyte. With a lower limit, each of the four pools gets an eighth of the limit, and the remaining half is left for the idle
- * process, V8's heap and allocator overhead. Explicit settings take precedence.
+ * Computes the size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a
+ * memory limit of at least a gigabyte. With a lower limit, each of the four pools gets an eighth of the limit, and the
+ * remaining half is left for the idle process, V8's heap and allocator overhead. Explicit settings take precedence.
  *
- * Limits at which the broker closes a connection or forgets a producer grow with the memory, so that they apply only when it is short.
+ * Limits at which the broker closes a connection or forgets a producer grow with the memory, so that they apply only
+ * when it is short.
  */
 import type { BrokerConfig } from '@ottla/config'
 import type { IdleProducerLimits } from '@ottla/storage'
@@ -37,7 +38,10 @@ export interface MemoryPools {
   readonly replyBytes: number
   /** The buffers into which ranges of files are read for TLS. Their encrypted copies take as much again. */
   readonly sliceBytes: number
-  /** Responses without records that clients have not read. Connections are closed at this limit, so it grows with the memory. */
+  /**
+   * Responses without records that clients have not read. Connections are closed at this limit, so it grows with the
+   * memory.
+   */
   readonly unsentBytes: number
   readonly newestRecordBytes: number
   /** The size of the log cleaner's key map. */
@@ -53,8 +57,8 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
   const { queuedRequestBytesMax, requestBytesMax } = config
   const shareBytes = Math.max(SHARE_BYTES_MIN, Math.floor(processBytesMax / SHARE_DIVISOR))
   return {
-    // The pool is at least as large as the maximum request size, unless memory is constrained. In that case, a request that exceeds the
-    // pool is admitted alone.
+    // The pool is at least as large as the maximum request size, unless memory is constrained. In that case, a request
+    // that exceeds the pool is admitted alone.
     requestBytes:
       queuedRequestBytesMax > 0
         ? Math.max(queuedRequestBytesMax, requestBytesMax)

@@ -1,4 +1,7 @@
-/** Finds the log directory with the metadata store of a standalone broker, so that the order of `log.dirs` does not matter. */
+/**
+ * Finds the log directory with the metadata store of a standalone broker, so that the order of `log.dirs` does not
+ * matter.
+ */
 import { CLUSTER_KEY, decodeCluster } from '@ottla/metadata'
 import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import { LogDirectoryError } from '../partition/storage/log-directories.ts'

@@ -1,6 +1,7 @@
 /**
- * Refuses to give an empty data directory the id of a broker on another host. Registration would notice the collision only while that broker
- * runs, and would otherwise conclude that it has lost its disk. A replacement keeps the host name, so it is accepted.
+ * Refuses to give an empty data directory the id of a broker on another host. Registration would notice the collision
+ * only while that broker runs, and would otherwise conclude that it has lost its disk. A replacement keeps the host
+ * name, so it is accepted.
  */
 import { hostOf } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'

@@ -1,4 +1,6 @@
-/** Tests a broker whose disk is a clone of a production broker's, and which starts at another address on an empty etcd. */
+/**
+ * Tests a broker whose disk is a clone of a production broker's, and which starts at another address on an empty etcd.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'

@@ -1,10 +1,10 @@
 /**
- * A broker on hold. It opens no log and does not register. It reports its copy of the metadata to the store, and restarts when the hold
- * ends. Meanwhile it authenticates clients against its copy, and reports that no partition has a leader, so that they keep retrying and
- * operators can see the reason.
+ * A broker on hold. It opens no log and does not register. It reports its copy of the metadata to the store, and
+ * restarts when the hold ends. Meanwhile it authenticates clients against its copy, and reports that no partition has a
+ * leader, so that they keep retrying and operators can see the reason.
  *
- * The disk may be a clone, and the addresses in its copy then lead to the original cluster. So the image of a broker on hold has no address
- * but those of this process, and no handler can return or contact another.
+ * The disk may be a clone, and the addresses in its copy then lead to the original cluster. So the image of a broker on
+ * hold has no address but those of this process, and no handler can return or contact another.
  */
 import { assert } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'

@@ -24,7 +24,10 @@ import { externalStoreOf } from './directory-owners.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { findMetadataDirectory } from './metadata-directory.ts'
 
-/** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker claims the same id first. */
+/**
+ * The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker claims the
+ * same id first.
+ */
 const CLAIMS_MAX = 100
 
 export interface BrokerStorage extends HistoryCheck {
@@ -111,11 +114,12 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
 }
 
 /**
- * Assigns an id to a new broker without `node.id`. The broker gets the next id that no current or former broker has used. It claims the id
- * with a fenced registration that has no listeners, so two brokers that start concurrently never get the same id.
+ * Assigns an id to a new broker without `node.id`. The broker gets the next id that no current or former broker has
+ * used. It claims the id with a fenced registration that has no listeners, so two brokers that start concurrently never
+ * get the same id.
  *
- * The broker writes its id to its log directories once it is registered. If it crashes before that, it claims another id at its next
- * startup, and its first registration remains until UnregisterBroker removes it.
+ * The broker writes its id to its log directories once it is registered. If it crashes before that, it claims another
+ * id at its next startup, and its first registration remains until UnregisterBroker removes it.
  *
  * Rejects with StoreUnavailable.
  */

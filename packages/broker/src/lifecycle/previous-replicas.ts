@@ -1,7 +1,9 @@
 /** Finds the replicas that this broker had when it last ran, from the copy of the metadata that it stored then. */
 import { DocumentError, emptyImage, imageOf, type MetadataImage, type Snapshot } from '@ottla/metadata'
 
-/** Without a usable copy, no partition is known to have been a replica. The copy is decoded only if there is a stray. */
+/**
+ * Without a usable copy, no partition is known to have been a replica. The copy is decoded only if there is a stray.
+ */
 export function previousReplicas(copy: Snapshot | undefined, brokerId: number) {
   let image: MetadataImage | undefined
   return (topicId: string, index: number): boolean => {

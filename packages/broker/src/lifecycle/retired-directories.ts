@@ -3,8 +3,8 @@ import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 
 /**
- * The bookkeeping that `partition/storage/log-directories.ts` lists, and the copy of the metadata. Anything else stays, because it was
- * preserved for the operator, as strays and damaged journals are, or was put there by the operator.
+ * The bookkeeping that `partition/storage/log-directories.ts` lists, and the copy of the metadata. Anything else stays,
+ * because it was preserved for the operator, as strays and damaged journals are, or was put there by the operator.
  */
 const BOOKKEEPING = /^(\.lock|\.kafka_cleanshutdown|\.ottla_\w+|[a-z-]+-checkpoint)$/
 

@@ -1,6 +1,6 @@
 /**
- * Retires a broker that `brokers.per.host` no longer includes. The broker is cordoned, so it gains no replicas. It serves those that it has
- * until an operator has drained it, and then unregisters at its shutdown.
+ * Retires a broker that `brokers.per.host` no longer includes. The broker is cordoned, so it gains no replicas. It
+ * serves those that it has until an operator has drained it, and then unregisters at its shutdown.
  *
  * Invariant: a broker unregisters itself only if the metadata assigns no replica to it.
  */

@@ -1,4 +1,7 @@
-/** Starts the components of a broker in order (see README.md). They are disposed in reverse order, even if a later startup step fails. */
+/**
+ * Starts the components of a broker in order (see README.md). They are disposed in reverse order, even if a later
+ * startup step fails.
+ */
 
 import type { LimitUse } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -34,7 +37,10 @@ import type { WaitingProbes } from './waiting-probes.ts'
 
 /** How long a stopping broker waits for other brokers to take over the partitions that it leads. */
 const LEAVE_TIMEOUT_MS = 30_000
-/** How long it then keeps its connections open, so that producers learn of the new leaders from a response instead of a disconnect. */
+/**
+ * How long it then keeps its connections open, so that producers learn of the new leaders from a response instead of a
+ * disconnect.
+ */
 const REDIRECT_MS = 500
 
 /** The components that `Broker` needs after startup. */
@@ -57,8 +63,8 @@ export interface Serving
 }
 
 /**
- * The lazy APIs that a controlled shutdown and `ottla cluster restart` need. A broker process in a cluster loads them at startup, because
- * an upgrade may have replaced their files by then.
+ * The lazy APIs that a controlled shutdown and `ottla cluster restart` need. A broker process in a cluster loads them
+ * at startup, because an upgrade may have replaced their files by then.
  */
 const RESTART_APIS: ReadonlySet<string> = new Set([
   ...['Envelope', 'PrepareLeaderTransfer', 'ElectLeaders', 'DescribeCluster', 'DescribeQuorum', 'DescribeRevision'],
@@ -107,12 +113,12 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   await openLogs(parts)
   await beginGeneration(parts)
   watchDisks(parts, registration)
-  // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
-  // broker.
+  // The broker joins the controller election only now, because a controller that is still recovering its logs would
+  // block every other broker.
   parts.controller.joinElection(options.isShuttingDown)
   await lifetime.step(registration.serve())
-  // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A hold leaves no
-  // broker to take over.
+  // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A
+  // hold leaves no broker to take over.
   lifetime.parts.defer(() => (lifetime.isRestarting ? undefined : leave(parts, registration)))
   if (parts.audit !== null) {
     await lifetime.step(parts.audit.start())
@@ -210,8 +216,8 @@ async function listen(
       ...memoryPools(current.config, bytesMax),
     })
   }
-  // These components are disposed before the listeners, because a listener waits for its pending responses, and disposing the groups
-  // completes the pending joins.
+  // These components are disposed before the listeners, because a listener waits for its pending responses, and
+  // disposing the groups completes the pending joins.
   lifetime.parts.use(parts.lines)
   lifetime.parts.use(parts.groups)
   lifetime.parts.use(parts.transactions.coordinator)
@@ -323,10 +329,11 @@ interface FirstUsersOptions {
 }
 
 /**
- * Adds the initial SCRAM users at startup. Without an initial user, no client could authenticate to create other users, and brokers could
- * not authenticate to each other. The broker writes the users itself, because there may be no controller yet. An existing user is left
- * unchanged, so several brokers can add the same users concurrently, at every startup. A marker is stored for each user, so that a user who
- * was removed, perhaps because the password leaked, is not recreated.
+ * Adds the initial SCRAM users at startup. Without an initial user, no client could authenticate to create other users,
+ * and brokers could not authenticate to each other. The broker writes the users itself, because there may be no
+ * controller yet. An existing user is left unchanged, so several brokers can add the same users concurrently, at every
+ * startup. A marker is stored for each user, so that a user who was removed, perhaps because the password leaked, is
+ * not recreated.
  *
  * Resolves when this broker's image contains all users that were not removed.
  */

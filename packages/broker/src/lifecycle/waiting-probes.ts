@@ -1,6 +1,6 @@
 /**
- * Answers the probes of a broker whose restart waits for a dependency, and so has no HTTP endpoint. The liveness probe passes, because a new
- * process would exit for the same cause. Every other request fails.
+ * Answers the probes of a broker whose restart waits for a dependency, and so has no HTTP endpoint. The liveness probe
+ * passes, because a new process would exit for the same cause. Every other request fails.
  */
 import type { HttpResponse } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'

@@ -1,6 +1,6 @@
 /**
- * Copies and compares the ACLs and quotas of a link's source cluster. Only additions are copied: entries that are removed or changed in the
- * source remain unchanged in this cluster.
+ * Copies and compares the ACLs and quotas of a link's source cluster. Only additions are copied: entries that are
+ * removed or changed in the source remain unchanged in this cluster.
  */
 
 import type { Client } from '@ottla/client'
@@ -98,7 +98,10 @@ export async function copyQuotas(clusters: Clusters): Promise<void> {
   if (rejected != null) throw rejected
 }
 
-/** Returns why this cluster would reject the quotas, or null. Earlier versions of Kafka accept more, such as a quota of 0. */
+/**
+ * Returns why this cluster would reject the quotas, or null. Earlier versions of Kafka accept more, such as a quota
+ * of 0.
+ */
 function quotaRejection({ entity, values }: ClientQuotas, image: MetadataImage): string | null {
   const [plan] = planAlterQuotas(image, [
     {

@@ -1,7 +1,7 @@
 /**
- * Batches the partitions that are added to or removed from a link's fetcher at about the same time. Batching is needed because, on each
- * change, the fetcher scans all its partitions and requests metadata for unknown topics one by one, and a starting broker may lead
- * thousands of mirrors.
+ * Batches the partitions that are added to or removed from a link's fetcher at about the same time. Batching is needed
+ * because, on each change, the fetcher scans all its partitions and requests metadata for unknown topics one by one,
+ * and a starting broker may lead thousands of mirrors.
  */
 import type { Client } from '@ottla/client'
 import type { Fetcher, PartitionPosition } from '@ottla/client/consumer'

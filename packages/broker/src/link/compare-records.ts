@@ -22,7 +22,10 @@ export interface SharedTopic {
   /** False if the topic was promoted or created in this cluster. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
-  /** Whether the topic's leader epochs prove that it was mirrored from another cluster. A value of false is inconclusive. */
+  /**
+   * Whether the topic's leader epochs prove that it was mirrored from another cluster. A value of false is
+   * inconclusive.
+   */
   readonly wasCopied: boolean
   /** The mirror state of each partition. */
   readonly mirrors: ReadonlyMap<number, MirrorDescription>
@@ -47,12 +50,15 @@ export const COPY_AGAIN = 'Delete the topic in this cluster so that the link cop
 const FETCH_BYTES_MAX = 1024 * 1024
 /** The time after which a full comparison stops and responds with its current progress. */
 const ROUND_MS = 3000
-/** The number of trailing abort markers that are skipped, with one fetch each. A log with more is reported as different. */
+/**
+ * The number of trailing abort markers that are skipped, with one fetch each. A log with more is reported as different.
+ */
 const ABORTS_MAX = 1000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
   const { source, own, bounds, differences } = clusters
-  // Read the source first. A mirror that has reached the source's end offset then contains everything that the source had at that moment.
+  // Read the source first. A mirror that has reached the source's end offset then contains everything that the source
+  // had at that moment.
   const theirs = await rangesOf(source, topic, bounds)
   const ours = await rangesOf(own, topic, bounds)
   const logs = theirs.map((range, partition) => {
@@ -126,20 +132,27 @@ async function ofMirror(
   }
   if (ours.start === theirs.start) return null
   const reason = `${partitionName} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
-  // Check the start offset last, so that a start offset mismatch cannot mask a mirror that still lacks the source's last records.
+  // Check the start offset last, so that a start offset mismatch cannot mask a mirror that still lacks the source's
+  // last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
     return { status: 'different', reason: `${reason}: records were deleted in this cluster`, remedy: COPY_AGAIN }
   }
   return { status: 'pending', reason, remedy: WAIT }
 }
 
-/** Reads the source's log start offset again, because the mirror may have applied a record deletion since the source was last read. */
+/**
+ * Reads the source's log start offset again, because the mirror may have applied a record deletion since the source was
+ * last read.
+ */
 async function sourceStart({ source, bounds }: ComparedClusters, { topic, partition }: ComparedLog) {
   const [found] = await listOffsets(source, [{ topic, partition, at: 'beginning' }], bounds)
   return found!.offset
 }
 
-/** Compares a writable topic's log, in which locally produced records follow the mirrored records, and retention runs independently. */
+/**
+ * Compares a writable topic's log, in which locally produced records follow the mirrored records, and retention runs
+ * independently.
+ */
 async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
   const { theirs, ours } = log
   if (theirs.start === theirs.end) return null
@@ -158,8 +171,8 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
 }
 
 /**
- * The source's end offset without the abort markers at the end of its log. The source aborts the transactions of stopped producers when
- * they time out, which may be after the promotion has aborted them in this cluster.
+ * The source's end offset without the abort markers at the end of its log. The source aborts the transactions of
+ * stopped producers when they time out, which may be after the promotion has aborted them in this cluster.
  */
 async function endBeforeAborts({ source, bounds }: ComparedClusters, { topic, partition, theirs }: ComparedLog) {
   let { end } = theirs
@@ -179,20 +192,21 @@ async function haveDiverged({ source, own, bounds }: ComparedClusters, log: Comp
   const read = async (client: Client) => (await fetchBatches(client, { topic, partition, offset }, bounds))?.[0]
   const [there, here] = await Promise.all([read(source), read(own)])
   if (there === undefined || here === undefined) return false
-  // A fetch skips the control record that ends mirroring. A source record at that offset was written after the promotion.
+  // A fetch skips the control record that ends mirroring. A source record at that offset was written after the
+  // promotion.
   const isSkipped = batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
   if (!isSkipped || batchRecordCount(there, 0) === 0) return batchesConflict(there, here)
   const leaderEpoch = batchLeaderEpoch(there, 0)
-  // Compaction may have removed the batch in this cluster. If the batch was copied, its offsets lie within the range of its leader epoch in
-  // this log.
+  // Compaction may have removed the batch in this cluster. If the batch was copied, its offsets lie within the range of
+  // its leader epoch in this log.
   return (
     !isCompacted || (leaderEpoch >= 0 && offset >= (await endOfEpoch(own, { topic, partition, leaderEpoch }, bounds)))
   )
 }
 
 /**
- * Compares all batches, starting at the given positions, for a few seconds, and returns the positions at which to resume. `isCompacted`
- * identifies the topics in which a batch may be missing in one of the clusters.
+ * Compares all batches, starting at the given positions, for a few seconds, and returns the positions at which to
+ * resume. `isCompacted` identifies the topics in which a batch may be missing in one of the clusters.
  */
 export async function compareBatches(
   clusters: ComparedClusters,
@@ -236,8 +250,8 @@ async function compareFetch(clusters: ComparedClusters, position: BatchPosition,
 }
 
 /**
- * If retention has deleted the offset being compared, returns the higher log start offset to resume at. Returns null if the offset is
- * beyond the end of a log.
+ * If retention has deleted the offset being compared, returns the higher log start offset to resume at. Returns null if
+ * the offset is beyond the end of a log.
  */
 async function laterStart({ source, own, bounds }: ComparedClusters, { topic, partition, offset }: BatchPosition) {
   const startOffsetOf = async (client: Client) =>

@@ -61,7 +61,8 @@ export async function compareEach<Item>(
 ): Promise<void> {
   let lost: unknown = null
   const attempt = async (item: Item): Promise<void> => {
-    // Skip the remaining items once a cluster is unreachable. Otherwise each of thousands of items would wait for the same timeout.
+    // Skip the remaining items once a cluster is unreachable. Otherwise each of thousands of items would wait for the
+    // same timeout.
     if (lost !== null) return differences.unknown(nameOf(item), lost)
     await compare(item).catch((error: unknown) => {
       if (!(error instanceof ProtocolError)) lost = error

@@ -1,7 +1,7 @@
 /**
- * Compares this cluster with the source of a link. The comparison reads both clusters with new clients and uses none of the link's cached
- * state. Every item in the link's scope is either verified as equal or listed as a difference; items that cannot be read are listed as
- * unknown.
+ * Compares this cluster with the source of a link. The comparison reads both clusters with new clients and uses none of
+ * the link's cached state. Every item in the link's scope is either verified as equal or listed as a difference; items
+ * that cannot be read are listed as unknown.
  */
 import { matchesWildcards } from '@ottla/base'
 import { Coordinator } from '@ottla/client'
@@ -209,7 +209,8 @@ export class Comparison {
       const effective = await effectiveValues(own, { type: 'topic', name }, bounds)
       if (isMirror)
         await this.#compareSettings(ours, effective).catch((error) => differences.unknown(`settings:${name}`, error))
-      // A promoted topic keeps its pinned values, but no longer depends on the source's settings, which may be unreadable by now.
+      // A promoted topic keeps its pinned values, but no longer depends on the source's settings, which may be
+      // unreadable by now.
       else
         await this.#sourceSettings(name).then(
           (settings) => this.#notePinned(settings, ours),

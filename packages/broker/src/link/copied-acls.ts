@@ -14,7 +14,10 @@ export interface AclScope extends AclTarget {
   readonly linkUser: string | null
 }
 
-/** ACLs on cluster, user and delegation token resources may belong to the source cluster's operators, so they are only reported. */
+/**
+ * ACLs on cluster, user and delegation token resources may belong to the source cluster's operators, so they are only
+ * reported.
+ */
 const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
 
 /** Whether to copy the ACL. The source may have ACLs that cannot match any client, which this cluster would reject. */

@@ -1,4 +1,7 @@
-/** Pure functions that decide what a mirror appends and deletes, whether it still matches its source, and whether it has ended. */
+/**
+ * Pure functions that decide what a mirror appends and deletes, whether it still matches its source, and whether it has
+ * ended.
+ */
 import type { OffsetRange } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import {
@@ -29,7 +32,10 @@ export function copyError(partition: MirrorLog, batch: Buffer): ErrorName | null
   return isAfterLogEnd ? null : 'CORRUPT_MESSAGE'
 }
 
-/** Returns the offset below which the mirror deletes its records, as the source has, or null if there is nothing to delete. */
+/**
+ * Returns the offset below which the mirror deletes its records, as the source has, or null if there is nothing to
+ * delete.
+ */
 export function startToFollow(
   { logStartOffset, highWatermark }: Pick<Partition, 'logStartOffset' | 'highWatermark'>,
   sourceStartOffset: number,
@@ -50,8 +56,9 @@ export interface GapOptions {
 }
 
 /**
- * Returns the batches that stand in for offsets that the source has deleted: abort markers for open transactions, whose original markers
- * may have been deleted too, or otherwise an empty batch. The next record thus receives the same offset as in the source.
+ * Returns the batches that stand in for offsets that the source has deleted: abort markers for open transactions, whose
+ * original markers may have been deleted too, or otherwise an empty batch. The next record thus receives the same
+ * offset as in the source.
  */
 export function gapBatches(
   { first, last }: OffsetRange,
@@ -68,8 +75,8 @@ export function gapBatches(
 }
 
 /**
- * Whether the last batch of a mirror ends its mirroring. An end record alone is not conclusive: if the source was once a mirror itself, the
- * record may have been copied from the source.
+ * Whether the last batch of a mirror ends its mirroring. An end record alone is not conclusive: if the source was once
+ * a mirror itself, the record may have been copied from the source.
  */
 export function endsMirroring(last: Buffer, topicId: string): boolean {
   if (!isControl(batchAttributes(last, 0))) return false
@@ -79,8 +86,9 @@ export function endsMirroring(last: Buffer, topicId: string): boolean {
 }
 
 /**
- * Whether two logs have diverged, given the batch that each returns for the same offset. Each cluster compacts independently, so batches
- * that do not overlap are no evidence of divergence, and a compacted batch is matched by its header.
+ * Whether two logs have diverged, given the batch that each returns for the same offset. Each cluster compacts
+ * independently, so batches that do not overlap are no evidence of divergence, and a compacted batch is matched by its
+ * header.
  */
 export function batchesConflict(one: Buffer, other: Buffer): boolean {
   const [a, b] = [readBatchHeader(one, 0), readBatchHeader(other, 0)]

@@ -1,4 +1,7 @@
-/** Reports a link component's failures to the broker's `TaskHealth`. Each failure and each recovery is reported only once. */
+/**
+ * Reports a link component's failures to the broker's `TaskHealth`. Each failure and each recovery is reported only
+ * once.
+ */
 import { errorMessageOf } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 

@@ -21,7 +21,10 @@ const EMPTY = {
   log: { isUsable: true, lastRecordEpoch: -1 },
 }
 
-/** Creates an empty mirror partition that this broker leads. `steps` records each appended batch and the end of mirroring. */
+/**
+ * Creates an empty mirror partition that this broker leads. `steps` records each appended batch and the end of
+ * mirroring.
+ */
 function ledMirror(fields: object): { partition: Partition; steps: string[] } {
   const steps: string[] = []
   const log = {

@@ -1,6 +1,7 @@
 /**
- * Fetches from one source cluster for all mirror partitions that this broker leads, and appends the batches. `Mirror` tracks the state of
- * each partition. A partition that cannot be copied is removed from the reader, and retried later or when the cluster metadata changes.
+ * Fetches from one source cluster for all mirror partitions that this broker leads, and appends the batches. `Mirror`
+ * tracks the state of each partition. A partition that cannot be copied is removed from the reader, and retried later
+ * or when the cluster metadata changes.
  */
 import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -48,11 +49,16 @@ const CHECK_INTERVAL_MS = 500
 const ENDS_TIMEOUT_MS = 5000
 /** Backoff after a retriable error. */
 const RETRY_MS = 10_000
-/** Backoff after the mirror's last batch could not be verified against the source, for example because of a leader change. */
+/**
+ * Backoff after the mirror's last batch could not be verified against the source, for example because of a leader
+ * change.
+ */
 const VERIFY_RETRY_MS = 1000
 /** Limit on fetched bytes that are not yet appended. */
 const BUFFER_BYTES_MAX = 16 * 1024 * 1024
-/** The reader waits for an fsync after appending this many bytes, because the source may be much faster than the disk. */
+/**
+ * The reader waits for an fsync after appending this many bytes, because the source may be much faster than the disk.
+ */
 const UNSYNCED_BYTES_MAX = 16 * 1024 * 1024
 
 const COPY_AGAIN = 'delete the mirror in this cluster to copy the topic again, or promote it with --now'
@@ -179,8 +185,8 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * Returns the mirror that the batch belongs to, or null if the batch's position was removed from the reader. The partition may since have
-   * been re-added at another offset.
+   * Returns the mirror that the batch belongs to, or null if the batch's position was removed from the reader. The
+   * partition may since have been re-added at another offset.
    */
   #mirrorOf(batch: FetchedBatch): Mirror | null {
     const mirror = this.#copied.get(partitionKey(batch))
@@ -201,8 +207,9 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * Verifies that the source has not diverged from the mirror's log. A fetch by topic name cannot detect that the topic was recreated, so
-   * the batches of a response are appended only if a later request confirms that the source still has the mirror's last batch.
+   * Verifies that the source has not diverged from the mirror's log. A fetch by topic name cannot detect that the topic
+   * was recreated, so the batches of a response are appended only if a later request confirms that the source still has
+   * the mirror's last batch.
    */
   async #verify(mirror: Mirror, batch: FetchedBatch): Promise<void> {
     const fetchedOffset = batch.position!.offset
@@ -228,14 +235,15 @@ export class LinkReader implements AsyncDisposable {
     const ours = await mirror.lastBatch()
     if (ours === null) return 'continues'
     const theirs = (await fetchBatches(client, { ...topicPartition, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
-    // If the source has already deleted the mirror's last batch, assume that the logs have not diverged. The mirror will delete that batch
-    // too.
+    // If the source has already deleted the mirror's last batch, assume that the logs have not diverged. The mirror
+    // will delete that batch too.
     return theirs !== undefined && batchesConflict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
   }
 
   /** Returns whether the batch was appended. */
   #append(mirror: Mirror, batch: Buffer): boolean {
-    // The source's log may start inside this batch. The whole batch is copied, and `#followStart` hides the records below the start offset.
+    // The source's log may start inside this batch. The whole batch is copied, and `#followStart` hides the records
+    // below the start offset.
     const gap = mirror.isSkipping ? mirror.gapBefore(batchBaseOffset(batch, 0)) : []
     mirror.isSkipping = false
     return this.#appendAll(mirror, [...gap, batch])
@@ -269,7 +277,8 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * Handles a partition whose fetch has stopped, because its offset is out of range, the topic was deleted, or the source denied access.
+   * Handles a partition whose fetch has stopped, because its offset is out of range, the topic was deleted, or the
+   * source denied access.
    */
   async #stopped(position: PartitionPosition, error: Error): Promise<void> {
     const mirror = this.#copied.get(partitionKey(position))
@@ -326,7 +335,9 @@ export class LinkReader implements AsyncDisposable {
     })
   }
 
-  /** Reports a single failure for all partitions, because an unavailable source makes thousands of them fail at once. */
+  /**
+   * Reports a single failure for all partitions, because an unavailable source makes thousands of them fail at once.
+   */
   #report(): void {
     const failed = this.mirrors.find(({ reportedState }) => reportedState === 'failed')
     if (failed === undefined) return this.#failures.recovered('records')
@@ -386,9 +397,9 @@ export class LinkReader implements AsyncDisposable {
 }
 
 /**
- * Appends a batch from the source cluster, preserving its offset and leader epoch. The caller has checked that the batch is complete.
- * Rejects it with UNKNOWN_LEADER_EPOCH until the controller has raised the partition's leader epoch above the batch's: see
- * `LeadingEpochs.isBelowCopied`.
+ * Appends a batch from the source cluster, preserving its offset and leader epoch. The caller has checked that the
+ * batch is complete. Rejects it with UNKNOWN_LEADER_EPOCH until the controller has raised the partition's leader epoch
+ * above the batch's: see `LeadingEpochs.isBelowCopied`.
  */
 function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | null {
   const error = copyError(partition, batch)
@@ -418,8 +429,8 @@ function endMirror(partition: Partition, timestampMs: number): BatchRejection | 
 }
 
 /**
- * Makes the leader fsync and replicate a batch that was just appended. This call does not wait for the commit, because the link watches the
- * high watermark itself.
+ * Makes the leader fsync and replicate a batch that was just appended. This call does not wait for the commit, because
+ * the link watches the high watermark itself.
  */
 function replicate({ log, leaderRole }: Partition, baseOffset: number): BatchRejection | null {
   if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')

@@ -1,9 +1,9 @@
 /**
- * The cluster-wide work of a link, which runs on the controller: creates mirror topics, syncs their partition counts and settings, copies
- * group offsets, and makes topics writable once mirroring has ended.
+ * The cluster-wide work of a link, which runs on the controller: creates mirror topics, syncs their partition counts
+ * and settings, copies group offsets, and makes topics writable once mirroring has ended.
  *
- * The reconciler is a client of both clusters and holds no state that it cannot fetch again, so another controller can take over at any
- * point.
+ * The reconciler is a client of both clusters and holds no state that it cannot fetch again, so another controller can
+ * take over at any point.
  */
 import { forEachAtOnce, Notifier } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -48,7 +48,10 @@ export interface LinkReconcilerOptions {
 
 /** Interval between comparisons of a topic's settings. It is long because a cluster may have thousands of topics. */
 const COMPARE_MS = 30_000
-/** Interval between checks of pending promotions. It is short because producers are blocked until the promotion completes. */
+/**
+ * Interval between checks of pending promotions. It is short because producers are blocked until the promotion
+ * completes.
+ */
 const PROMOTING_MS = 200
 const TIMEOUT_MS = 30_000
 
@@ -183,8 +186,8 @@ export class LinkReconciler implements AsyncDisposable {
   }
 
   /**
-   * Throws if the topic was created in this cluster instead of being promoted. A promotion appends a batch to each log, so an empty topic
-   * cannot have been promoted.
+   * Throws if the topic was created in this cluster instead of being promoted. A promotion appends a batch to each log,
+   * so an empty topic cannot have been promoted.
    */
   async #checkPromoted(topic: string): Promise<void> {
     const query = { topic, partition: 0, at: 'end' } as const

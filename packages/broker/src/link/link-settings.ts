@@ -1,6 +1,6 @@
 /**
- * The settings of a link to another cluster. Names and values follow Kafka's client settings where those exist. The only I/O in this file
- * is reading the files referenced by the TLS settings.
+ * The settings of a link to another cluster. Names and values follow Kafka's client settings where those exist. The
+ * only I/O in this file is reading the files referenced by the TLS settings.
  */
 import { KEYTAB_EXAMPLE, parseJaas, parseKrb5Login } from '@ottla/base'
 import { type ClientTls, clientTls } from '@ottla/base/tls'
@@ -31,8 +31,8 @@ export interface LinkSecurity {
 export const OWN_GROUPS = 'own.groups'
 
 /**
- * The groups that consume a mirror in this cluster. Each item is `GROUP/TOPIC`, with the group URL-encoded. Earlier releases wrote only the
- * group id. Such an item applies to all topics.
+ * The groups that consume a mirror in this cluster. Each item is `GROUP/TOPIC`, with the group URL-encoded. Earlier
+ * releases wrote only the group id. Such an item applies to all topics.
  */
 export class OwnGroups {
   readonly #items: ReadonlySet<string>
@@ -73,8 +73,8 @@ export function linkSettings(values: Values): LinkSettings {
 }
 
 /**
- * Builds the link's TLS and SASL options. Throws TlsSettingsError, or an Error that names the missing setting. Error messages never contain
- * any part of a password.
+ * Builds the link's TLS and SASL options. Throws TlsSettingsError, or an Error that names the missing setting. Error
+ * messages never contain any part of a password.
  */
 export function linkSecurity(values: Values, readFile: (path: string) => Buffer): LinkSecurity {
   const protocol = values.get('security.protocol') ?? 'PLAINTEXT'

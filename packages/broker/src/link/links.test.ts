@@ -251,7 +251,8 @@ test('copies application ACLs and quotas if enabled, but not the cluster adminis
   } as const
   const ofTopic = { ...entry, resourceType: 'topic', resourceName: 'orders' } as const
   const ofCluster = { ...entry, resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'alter' } as const
-  // Add an ACL with a Group principal. Kafka and earlier versions allow it, but this cluster rejects it because no broker reads groups.
+  // Add an ACL with a Group principal. Kafka and earlier versions allow it, but this cluster rejects it because no
+  // broker reads groups.
   const { content } = clusters.source
   const revision = ++content.revision
   const ofGroup = { key: aclKey({ ...ofTopic, principal: 'Group:readers' }), value: encodeAcl(), revision }

@@ -1,6 +1,6 @@
 /**
- * Runs all cluster links on this broker: fetches from the sources for the partitions that the broker leads, and runs the reconcilers while
- * it is the controller. `lifecycle/lazy-links.ts` loads this file when the first link exists.
+ * Runs all cluster links on this broker: fetches from the sources for the partitions that the broker leads, and runs
+ * the reconcilers while it is the controller. `lifecycle/lazy-links.ts` loads this file when the first link exists.
  */
 
 import { errorMessageOf, getOrInsert, type Random } from '@ottla/base'
@@ -59,7 +59,10 @@ interface Open {
   reconciler: { readonly work: LinkReconciler; readonly source: Client; readonly own: Client } | null
 }
 
-/** The polling interval for detecting a controller change, newly opened logs, or a source that has become reachable again. */
+/**
+ * The polling interval for detecting a controller change, newly opened logs, or a source that has become reachable
+ * again.
+ */
 const CHECK_INTERVAL_MS = 1000
 /** Limit on concurrent comparisons. Each has its own connections to all brokers of both clusters. */
 const COMPARISONS_MAX = 8
@@ -98,7 +101,10 @@ export class Links implements AsyncDisposable {
     return [...this.#open].flatMap(([link, { tls }]) => (tls === null ? [] : [{ link, tls }]))
   }
 
-  /** Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the link exists or is proposed. */
+  /**
+   * Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the
+   * link exists or is proposed.
+   */
   async verify(request: VerifyRequest): Promise<Verification> {
     if (this.#comparisons.size >= COMPARISONS_MAX) {
       throw new ProtocolError(
@@ -197,8 +203,8 @@ export class Links implements AsyncDisposable {
   }
 
   /**
-   * Creates the client of the source cluster. It does not connect yet, because an unavailable source must not prevent the promotion of its
-   * mirrors.
+   * Creates the client of the source cluster. It does not connect yet, because an unavailable source must not prevent
+   * the promotion of its mirrors.
    */
   #sourceClient(name: string, values: Values): Client {
     const { network, clock, timers, random, disk } = this.#options
@@ -269,8 +275,8 @@ interface OwnNetworkOptions {
 }
 
 /**
- * The network through which a link reaches its own cluster. Connections to this broker need no socket and no authentication, because a
- * single broker may have only authenticated listeners and no inter-broker user.
+ * The network through which a link reaches its own cluster. Connections to this broker need no socket and no
+ * authentication, because a single broker may have only authenticated listeners and no inter-broker user.
  */
 class OwnNetwork implements Network {
   readonly #options: OwnNetworkOptions

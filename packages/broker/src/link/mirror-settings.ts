@@ -5,7 +5,10 @@ import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
 import { DEFAULT_PREFIX, MIRRORED_DEFAULTS } from '../cluster/controller/topic-defaults.ts'
 
-/** Before Kafka 3.6, this setting limits timestamps in both directions. Until 4.0, it applies to a direction that has no limit of its own. */
+/**
+ * Before Kafka 3.6, this setting limits timestamps in both directions. Until 4.0, it applies to a direction that has no
+ * limit of its own.
+ */
 const TIMESTAMP_DIFFERENCE = 'message.timestamp.difference.max.ms'
 const TIMESTAMP_LIMITS = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
 
@@ -27,10 +30,16 @@ export interface MirrorSettings {
   readonly pinned: readonly string[]
 }
 
-/** For each setting of `MIRRORED_DEFAULTS`, the values that the brokers of this cluster give a topic without an override. */
+/**
+ * For each setting of `MIRRORED_DEFAULTS`, the values that the brokers of this cluster give a topic without an
+ * override.
+ */
 export type ClusterDefaults = ReadonlyMap<string, ReadonlySet<string>>
 
-/** A value that the source topic inherits is pinned, that is, becomes an override of the mirror, only if this cluster's default differs. */
+/**
+ * A value that the source topic inherits is pinned, that is, becomes an override of the mirror, only if this cluster's
+ * default differs.
+ */
 export function mirrorSettings(entries: readonly ConfigEntry[], defaults: ClusterDefaults): MirrorSettings {
   const pinned: string[] = []
   const missing: string[] = []
@@ -72,12 +81,16 @@ function withTimestampLimits(entries: readonly ConfigEntry[]): readonly ConfigEn
   return [...others, ...unset.map((name) => ({ ...difference, name }))]
 }
 
-/** Returns the nearest valid value, or null if there is none. This is needed because earlier Kafka versions allow wider ranges. */
+/**
+ * Returns the nearest valid value, or null if there is none. This is needed because earlier Kafka versions allow wider
+ * ranges.
+ */
 function nearestValid(key: ConfigKey, value: string): string | null {
   if (violation(key, value) === null) return canonical(key, value)
   const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } = key.valid
   const number = Number(value)
-  // Clamp to the minimum. For retention settings this preserves the meaning, because Kafka treats any negative value like −1 (unlimited).
+  // Clamp to the minimum. For retention settings this preserves the meaning, because Kafka treats any negative value
+  // like −1 (unlimited).
   if (number < min) return String(min)
   return number > max ? String(max) : null
 }
@@ -90,13 +103,19 @@ export function newMirror(
   return { name, partitions: partitions.length, configs }
 }
 
-/** Whether the source topic is still the topic that the mirror was created from. Kafka before 2.8 has no topic ids to compare. */
+/**
+ * Whether the source topic is still the topic that the mirror was created from. Kafka before 2.8 has no topic ids to
+ * compare.
+ */
 export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescription): boolean {
   const known = configs.get('mirror.source.id') ?? ZERO_UUID
   return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
 }
 
-/** An override of this setting stays, because an operator or an earlier release has chosen it for this cluster's machines. */
+/**
+ * An override of this setting stays, because an operator or an earlier release has chosen it for this cluster's
+ * machines.
+ */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
 /** Returns the changes that are needed to give the mirror the desired settings. */

@@ -1,9 +1,9 @@
 /**
- * One partition of a mirror topic that this broker leads: its position and its state, from the start of mirroring to the end. `LinkReader`
- * supplies the batches.
+ * One partition of a mirror topic that this broker leads: its position and its state, from the start of mirroring to
+ * the end. `LinkReader` supplies the batches.
  *
- * The log itself records the end of mirroring: its last batch is then a `CONTROL_MIRROR_END` control record. A new leader can therefore
- * resume without any state from the previous leader.
+ * The log itself records the end of mirroring: its last batch is then a `CONTROL_MIRROR_END` control record. A new
+ * leader can therefore resume without any state from the previous leader.
  */
 import type { Clock } from '@ottla/base/time'
 import type { MirrorState } from '@ottla/client/admin'
@@ -14,7 +14,10 @@ import { endsMirroring, gapBatches } from './copy-rules.ts'
 /** The promotion mode that an operator has requested (`mirror.promote`). */
 export type Promotion = 'caught-up' | 'now' | null
 
-/** The time without a response after which the source is considered unresponsive. A healthy source responds at least every 500 ms. */
+/**
+ * The time without a response after which the source is considered unresponsive. A healthy source responds at least
+ * every 500 ms.
+ */
 const UNRESPONSIVE_MS = 15_000
 
 export class Mirror {
@@ -28,11 +31,19 @@ export class Mirror {
   /** Monotonic time of the next attempt after a retriable failure, in ms. */
   retryAtMs = Number.POSITIVE_INFINITY
   position: PartitionPosition | null = null
-  /** The source's final end offset, which the mirror must reach before mirroring ends. Null until it has been fetched. */
+  /**
+   * The source's final end offset, which the mirror must reach before mirroring ends. Null until it has been fetched.
+   */
   lastOffset: number | null = null
-  /** Whether the mirror is skipping offsets that the source has deleted. The next fetched batch determines where the gap ends. */
+  /**
+   * Whether the mirror is skipping offsets that the source has deleted. The next fetched batch determines where the gap
+   * ends.
+   */
   isSkipping = false
-  /** The offset up to which fetched batches are verified to come from the original source topic, and not from a recreated one. */
+  /**
+   * The offset up to which fetched batches are verified to come from the original source topic, and not from a
+   * recreated one.
+   */
   verifiedOffset = 0
   /** The value of `Log.truncations` at the last `begin`, or −1 if a truncation was in progress. */
   #truncations = 0
@@ -48,7 +59,10 @@ export class Mirror {
     this.#clock = options.clock
   }
 
-  /** Sets the fetch position in the source: the mirror's log end offset, or the source's log start offset if that is higher. */
+  /**
+   * Sets the fetch position in the source: the mirror's log end offset, or the source's log start offset if that is
+   * higher.
+   */
   begin(offset = this.partition.logEndOffset): PartitionPosition {
     const { topicName: topic, index: partition, log, logEndOffset } = this.partition
     this.isSkipping = offset > logEndOffset
@@ -67,7 +81,10 @@ export class Mirror {
     return position
   }
 
-  /** Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). */
+  /**
+   * Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its
+   * records).
+   */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset } = this.partition
     if (offset <= logEndOffset) return []
@@ -78,7 +95,10 @@ export class Mirror {
     )
   }
 
-  /** Whether the log was reset since mirroring began. That happens when a tiered log is reset to the end of its remote records. */
+  /**
+   * Whether the log was reset since mirroring began. That happens when a tiered log is reset to the end of its remote
+   * records.
+   */
   get isPositionStale(): boolean {
     return this.partition.log.truncations !== this.#truncations
   }
@@ -102,8 +122,8 @@ export class Mirror {
     }
     this.#sourceOffset = Math.max(this.position.highWatermark, this.#sourceOffset)
     const isLagging = this.#sourceOffset > this.partition.highWatermark
-    // Only a mirror that is caught up can detect an unresponsive source. A lagging mirror may be blocked on the local disk, and then sends
-    // no fetches.
+    // Only a mirror that is caught up can detect an unresponsive source. A lagging mirror may be blocked on the local
+    // disk, and then sends no fetches.
     if (!isLagging && nowMs - this.#respondedMs > UNRESPONSIVE_MS) this.error ??= 'The source is not responding'
     if (!isLagging && this.error === null) this.#laggingSinceMs = null
     else this.#laggingSinceMs ??= nowMs
@@ -119,7 +139,9 @@ export class Mirror {
     return this.#sourceOffset
   }
 
-  /** For how long the mirror has not been known to be caught up, or −1 if it is starting. Never 0 for a failed mirror. */
+  /**
+   * For how long the mirror has not been known to be caught up, or −1 if it is starting. Never 0 for a failed mirror.
+   */
   get behindMs(): number {
     const sinceMs = this.#laggingSinceMs
     const behindMs = sinceMs === null ? 0 : this.#clock.monotonicMs() - sinceMs
@@ -129,8 +151,8 @@ export class Mirror {
 
   /** Whether mirroring has ended, possibly under another leader. */
   async hasEnded(promotion: Promotion): Promise<boolean> {
-    // Read the last batch only if a promotion was requested. Otherwise a starting broker would read the last batches of thousands of
-    // mirrors at once.
+    // Read the last batch only if a promotion was requested. Otherwise a starting broker would read the last batches of
+    // thousands of mirrors at once.
     const last = promotion === null ? null : await this.lastBatch()
     return last !== null && endsMirroring(last, this.partition.topicId)
   }

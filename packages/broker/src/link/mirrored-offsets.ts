@@ -1,10 +1,10 @@
 /**
- * Copies group offsets from the source of a link, topic by topic and never beyond the mirrored records. An offset moves backwards only if
- * the link is known to have committed it.
+ * Copies group offsets from the source of a link, topic by topic and never beyond the mirrored records. An offset moves
+ * backwards only if the link is known to have committed it.
  *
- * A group that consumes a mirror in this cluster keeps its own offsets for that topic. Such a group is detected by its subscription, or by
- * an offset that the link did not commit. The link's settings record these groups, because another controller may take over while the group
- * is idle.
+ * A group that consumes a mirror in this cluster keeps its own offsets for that topic. Such a group is detected by its
+ * subscription, or by an offset that the link did not commit. The link's settings record these groups, because another
+ * controller may take over while the group is idle.
  */
 import { forEachAtOnce, getOrInsert } from '@ottla/base'
 import { type Client, Coordinator, retryRequest } from '@ottla/client'
@@ -20,7 +20,10 @@ export interface MirroredOffsetsOptions {
   readonly own: Client
   readonly isWanted: (groupId: string) => boolean
   readonly ownGroups: () => OwnGroups
-  /** Whether this broker is still the controller. After a controller change, the new controller commits offsets for the link. */
+  /**
+   * Whether this broker is still the controller. After a controller change, the new controller commits offsets for the
+   * link.
+   */
   readonly isController: () => boolean
   readonly signal: AbortSignal
 }
@@ -29,7 +32,10 @@ type Offsets = ReadonlyMap<string, number>
 
 interface FollowedGroup {
   readonly groupId: string
-  /** The group's coordinator in the source cluster. It is cached, because thousands of groups may be queried every few seconds. */
+  /**
+   * The group's coordinator in the source cluster. It is cached, because thousands of groups may be queried every few
+   * seconds.
+   */
   readonly there: Coordinator
   readonly here: Coordinator
   /** The offsets in this cluster that the link is known to have committed, by partition. */
@@ -50,8 +56,8 @@ export class MirroredOffsets {
   readonly #options: MirroredOffsetsOptions
   readonly #groups = new Map<string, FollowedGroup>()
   /**
-   * The current sync round. Rounds are serialized, because concurrent rounds would mistake each other's commits for those of local
-   * consumers.
+   * The current sync round. Rounds are serialized, because concurrent rounds would mistake each other's commits for
+   * those of local consumers.
    */
   #round: Promise<unknown> = Promise.resolve()
 
@@ -60,8 +66,9 @@ export class MirroredOffsets {
   }
 
   /**
-   * Copies the offsets of all groups. Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is
-   * unavailable, or if a group is temporarily unreadable; in the second case, the offsets of all other groups have been copied.
+   * Copies the offsets of all groups. Resolves with the errors of the groups that a cluster rejects permanently.
+   * Rejects if a cluster is unavailable, or if a group is temporarily unreadable; in the second case, the offsets of
+   * all other groups have been copied.
    */
   async syncOffsets(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
     const round = this.#round.then(async () => await this.#syncGroup(mirrors))
@@ -82,7 +89,8 @@ export class MirroredOffsets {
     const marks = ownGroups()
     let passing: Error | null = null
     const follow = async (groupId: string): Promise<void> => {
-      // Skip the remaining groups once a cluster is unavailable. Otherwise each of thousands of groups would wait for the same timeout.
+      // Skip the remaining groups once a cluster is unavailable. Otherwise each of thousands of groups would wait for
+      // the same timeout.
       if (passing !== null && !(passing instanceof ProtocolError)) return
       try {
         await this.#follow(this.#groupOf(groupId), { ends, marks })
@@ -138,7 +146,8 @@ export class MirroredOffsets {
       return present !== undefined && own !== undefined && present !== own && present !== row.offset
     }
     if (wanted.some(isForeign)) return await this.#mark('append', OwnGroups.item(groupId, topic))
-    // Treat an offset that equals the source's as committed by the link, so that a new controller can recognize previously synced offsets.
+    // Treat an offset that equals the source's as committed by the link, so that a new controller can recognize
+    // previously synced offsets.
     for (const row of wanted)
       if (ours.get(partitionKey(row)) === row.offset) committed.set(partitionKey(row), row.offset)
     const offsets = wanted.filter((row) => {
@@ -174,7 +183,8 @@ export class MirroredOffsets {
 
   async #mark(operation: 'append' | 'subtract', value: string): Promise<void> {
     const { own, link: name, isController, signal } = this.#options
-    // If this broker is no longer the controller, the offset may have been committed by the new controller instead of a local consumer.
+    // If this broker is no longer the controller, the offset may have been committed by the new controller instead of a
+    // local consumer.
     if (!isController()) return
     const changes = [{ name: OWN_GROUPS, operation, value }]
     const [outcome] = await incrementalAlterConfigs(own, [{ resource: { type: 'link', name }, changes }], { signal })

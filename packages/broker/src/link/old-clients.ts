@@ -1,6 +1,7 @@
 /**
- * Reports the clients of a source that need the message formats from before Kafka 0.11. Kafka's protocol shows neither producers nor request
- * versions, so this can only recognize the members of groups by the default client ids of old libraries.
+ * Reports the clients of a source that need the message formats from before Kafka 0.11. Kafka's protocol shows neither
+ * producers nor request versions, so this can only recognize the members of groups by the default client ids of old
+ * libraries.
  */
 import { forEachAtOnce } from '@ottla/base'
 import { adminRequest, describeGroups } from '@ottla/client/admin'

@@ -1,4 +1,7 @@
-/** Finds out, before a topic is mirrored, whether its source stores or writes the message formats from before Kafka 0.11. */
+/**
+ * Finds out, before a topic is mirrored, whether its source stores or writes the message formats from before Kafka
+ * 0.11.
+ */
 import { type ConfigEntry, hasError } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import { type OffsetRange, rangesOf } from './compare-records.ts'
@@ -8,7 +11,9 @@ import { type BatchPosition, fetchBatches } from './stored-batches.ts'
 type Source = Pick<ComparedClusters, 'source' | 'bounds'>
 type IsOld = (offset: number) => Promise<boolean>
 
-/** The number of partitions of a topic for which the end of the old records is searched. The others are only counted. */
+/**
+ * The number of partitions of a topic for which the end of the old records is searched. The others are only counted.
+ */
 const SEARCHED_MAX = 10
 
 /** Returns the topic's effective `message.format.version` if that selects an old format, and otherwise null. */
@@ -17,7 +22,9 @@ export function oldFormatSetting(entries: readonly ConfigEntry[]): string | null
   return /^0\.(8|9|10)\b/.test(value) ? `message.format.version=${value}` : null
 }
 
-/** Reads the first and the last batch of each partition. A log's format only rises, unless an operator has lowered it. */
+/**
+ * Reads the first and the last batch of each partition. A log's format only rises, unless an operator has lowered it.
+ */
 export async function findOldFormats(
   clusters: Source,
   topic: { readonly name: string; readonly partitions: number; readonly entries: readonly ConfigEntry[] },

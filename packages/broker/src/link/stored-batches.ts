@@ -32,8 +32,9 @@ export interface Bounds {
 }
 
 /**
- * Returns the batches starting at the offset. The list is empty only at the end of the log. Returns null if the offset is out of range.
- * Rejects with ProtocolError or a connection error, and with UNSUPPORTED_FOR_MESSAGE_FORMAT if the offset is in message format 0 or 1.
+ * Returns the batches starting at the offset. The list is empty only at the end of the log. Returns null if the offset
+ * is out of range. Rejects with ProtocolError or a connection error, and with UNSUPPORTED_FOR_MESSAGE_FORMAT if the
+ * offset is in message format 0 or 1.
  */
 export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
   const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
@@ -58,7 +59,8 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
     const message = `The record at offset ${offset} of ${topic}-${partition} has a message format from before Kafka 0.11`
     throw new ProtocolError('UNSUPPORTED_FOR_MESSAGE_FORMAT', message)
   }
-  // Remove the mirror end records, because a source of an earlier release returns them in fetches and this cluster does not.
+  // Remove the mirror end records, because a source of an earlier release returns them in fetches and this cluster does
+  // not.
   const batches = [...batchesIn(withoutMirrorEnds(records))]
   // A broker responds without records if its read from tiered storage takes too long.
   if (batches.length === 0 && offset < row.highWatermark) throw failure('REQUEST_TIMED_OUT')
@@ -66,7 +68,8 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
 }
 
 /**
- * Returns the end offset of the leader epoch (the start offset of the next epoch), or −1 if the log has neither this epoch nor a later one.
+ * Returns the end offset of the leader epoch (the start offset of the next epoch), or −1 if the log has neither this
+ * epoch nor a later one.
  */
 export async function endOfEpoch(
   client: Client,
@@ -82,7 +85,9 @@ export async function endOfEpoch(
   return row.endOffset
 }
 
-/** Whether the leader supports topic IDs in Fetch (KIP-516, Kafka 3.1), and so rejects a fetch for a recreated topic. */
+/**
+ * Whether the leader supports topic IDs in Fetch (KIP-516, Kafka 3.1), and so rejects a fetch for a recreated topic.
+ */
 export async function fetchesById(client: Client, topicPartition: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
   return (await leaderConnection(client, topicPartition, bounds)).versionOf(Fetch, {}) > FETCH_BY_NAME_MAX
 }

@@ -1,7 +1,8 @@
 /**
- * Reports what the applications have in the source cluster and the link does not copy: users, group settings, inherited settings, and the
- * ACLs and quotas outside the link's scope. Only an operator knows which of these matter, so each finding is a note. That includes a part
- * that cannot be read, because the link needs no permission for what it does not copy.
+ * Reports what the applications have in the source cluster and the link does not copy: users, group settings, inherited
+ * settings, and the ACLs and quotas outside the link's scope. Only an operator knows which of these matter, so each
+ * finding is a note. That includes a part that cannot be read, because the link needs no permission for what it does
+ * not copy.
  */
 import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -35,7 +36,9 @@ export interface UncopiedOptions extends AclTarget {
 export class Uncopied {
   readonly #clusters: ComparedClusters
   readonly #options: UncopiedOptions
-  /** The inherited settings that differ. They are reported once, because all topics or groups inherit the same values. */
+  /**
+   * The inherited settings that differ. They are reported once, because all topics or groups inherit the same values.
+   */
   readonly #defaults = new Set<string>()
 
   constructor(clusters: ComparedClusters, options: UncopiedOptions) {
@@ -43,7 +46,10 @@ export class Uncopied {
     this.#options = options
   }
 
-  /** Compares the effective values of the settings that the source topic inherits and the mirror does not get from the link. */
+  /**
+   * Compares the effective values of the settings that the source topic inherits and the mirror does not get from the
+   * link.
+   */
   addTopic(inherited: readonly ConfigEntry[], ours: EffectiveValues): void {
     const comparable = inherited.filter((entry) => isCopiedIfSet(entry.name))
     for (const { text } of differing(comparable, ours)) this.#defaults.add(text)
@@ -146,7 +152,10 @@ export async function effectiveValues(
   return new Map(entries.map(({ name, value }) => [name, value]))
 }
 
-/** The source's settings that have another effective value here. An inherited setting that this cluster lacks is ignored. */
+/**
+ * The source's settings that have another effective value here. An inherited setting that this cluster lacks is
+ * ignored.
+ */
 function differing(theirs: readonly ConfigEntry[], values: EffectiveValues) {
   return theirs.flatMap(({ name, value, source }) => {
     const isInherited = source !== 'topic' && source !== 'group'

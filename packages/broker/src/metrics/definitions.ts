@@ -1,6 +1,7 @@
 /**
- * Defines every metric of a broker. Both `/metrics` and docs/reference/metrics.md are generated from these tables, and `metric` accepts no
- * other name. The names follow the Prometheus conventions. The help text names the corresponding Kafka metric if there is one.
+ * Defines every metric of a broker. Both `/metrics` and docs/reference/metrics.md are generated from these tables, and
+ * `metric` accepts no other name. The names follow the Prometheus conventions. The help text names the corresponding
+ * Kafka metric if there is one.
  */
 import { family, head, type MetricDefinition, type Values } from '@ottla/base/metrics'
 import { deprecatedFamily } from '../legacy/metric-names.ts'

@@ -9,8 +9,9 @@ export interface LocalReplicas {
 }
 
 /**
- * Returns the partitions, as TOPIC-INDEX, whose ISR this broker has yet to rejoin. Partitions without a leader are omitted, because no
- * replica can catch up there. Replicas that a reassignment is adding are omitted, because the partition does not rely on them yet.
+ * Returns the partitions, as TOPIC-INDEX, whose ISR this broker has yet to rejoin. Partitions without a leader are
+ * omitted, because no replica can catch up there. Replicas that a reassignment is adding are omitted, because the
+ * partition does not rely on them yet.
  */
 export function outOfSyncReplicas({ brokerId, topics }: LocalReplicas): string[] {
   const isOutOfSync = ({ leader, replicas, isr, addingReplicas }: Replication): boolean =>

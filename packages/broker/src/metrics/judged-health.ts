@@ -5,7 +5,10 @@ export interface HealthScope {
   readonly brokerId: number
   /** The groups that it coordinates. */
   readonly groups: readonly string[]
-  /** Whether it reports the problems of the cluster. The controller does, and so does a broker without a session, which may know none. */
+  /**
+   * Whether it reports the problems of the cluster. The controller does, and so does a broker without a session, which
+   * may know none.
+   */
   readonly hasCluster: boolean
 }
 

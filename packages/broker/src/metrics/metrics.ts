@@ -1,6 +1,6 @@
 /**
- * Writes the counters of the broker's components in the Prometheus text format (version 0.0.4) when `/metrics` is requested. definitions.ts
- * defines their names, types and help texts.
+ * Writes the counters of the broker's components in the Prometheus text format (version 0.0.4) when `/metrics` is
+ * requested. definitions.ts defines their names, types and help texts.
  */
 
 import { type ByteBudget, type Counter, type Histogram, type LimitUse, VERSION } from '@ottla/base'
@@ -78,7 +78,10 @@ export interface MetricSources {
 }
 
 const QUANTILES = [0.5, 0.99, 0.999]
-/** The bucket bounds for the event loop delay, as exponents of two. They range from 0.25 ms to 4 s, at the histogram's own resolution. */
+/**
+ * The bucket bounds for the event loop delay, as exponents of two. They range from 0.25 ms to 4 s, at the histogram's
+ * own resolution.
+ */
 const DELAY_EXPONENTS = { first: -2, last: 12, step: 0.25 }
 /** The bucket bounds for the request latency, as exponents of two. They range from 0.25 ms to 16 s. */
 const LATENCY_EXPONENTS = { first: -2, last: 14, step: 1 }
@@ -393,7 +396,10 @@ function deletions({ retention, appendEvents, removalCount }: Partitions): strin
   ].join('')
 }
 
-/** The replication throttling metrics, which correspond to byte-rate in kafka.server:type=LeaderReplication and FollowerReplication. */
+/**
+ * The replication throttling metrics, which correspond to byte-rate in kafka.server:type=LeaderReplication and
+ * FollowerReplication.
+ */
 function throttled({ quotas }: Partitions): string {
   return metric('ottla_throttled_replication_bytes_total', [
     [{ role: 'leader' }, quotas.leader.throttledBytes.value],
@@ -416,7 +422,10 @@ function latencies(counters: readonly RequestCounters[]): string {
   return metric(name, quantiles) + sums.join('') + counts.join('') + durations(used)
 }
 
-/** Exposes the request latency as a histogram, because rates and alerts cannot be computed from quantiles that accumulate since startup. */
+/**
+ * Exposes the request latency as a histogram, because rates and alerts cannot be computed from quantiles that
+ * accumulate since startup.
+ */
 function durations(used: readonly RequestCounters[]): string {
   const name = 'ottla_request_duration_seconds'
   const shape = { bounds: boundsMs(LATENCY_EXPONENTS), scale: MS_IN_SECONDS }
@@ -524,8 +533,9 @@ export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
 }
 
 /**
- * Client telemetry metrics: the number of pushing clients and the outcomes of their pushes, as in Kafka's client-metrics group. The pushed
- * metrics have their own names (telemetry/pushed-metrics.ts). `telemetry` is null until the broker receives its first telemetry request.
+ * Client telemetry metrics: the number of pushing clients and the outcomes of their pushes, as in Kafka's
+ * client-metrics group. The pushed metrics have their own names (telemetry/pushed-metrics.ts). `telemetry` is null
+ * until the broker receives its first telemetry request.
  */
 function telemetryMetrics(telemetry: ClientTelemetry | null): string {
   if (telemetry === null) return ''

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoint for operators. It serves the health checks and `/metrics`, and its owner may add other paths. While the endpoint is
- * open, it also measures the event loop delay.
+ * The HTTP endpoint for operators. It serves the health checks and `/metrics`, and its owner may add other paths. While
+ * the endpoint is open, it also measures the event loop delay.
  */
 
 import type { LimitUse } from '@ottla/base'
@@ -165,7 +165,10 @@ function* allMetrics(
   yield* sources.late.clientTelemetry.made?.texts() ?? []
 }
 
-/** Generates a long response as background work, because any client that can reach the endpoint can send many requests at once. */
+/**
+ * Generates a long response as background work, because any client that can reach the endpoint can send many requests
+ * at once.
+ */
 export async function* pacedText(scheduler: Scheduler, parts: Iterable<string>): AsyncGenerator<string, void, void> {
   let text = ''
   await scheduler.next('background')

@@ -8,7 +8,9 @@ import { type MetricName, metric, metricHead } from './definitions.ts'
 const MS_PER_S = 1000
 /** The histogram bucket bounds for durations: powers of two from a millisecond to half a minute. */
 const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
-/** The histogram bucket bounds for record counts: powers of two, extending beyond a partition's in-flight record limit. */
+/**
+ * The histogram bucket bounds for record counts: powers of two, extending beyond a partition's in-flight record limit.
+ */
 const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 

@@ -1,11 +1,14 @@
 /**
- * The metrics of topics and groups. The offset and lag metrics use kafka_exporter's names, so that its dashboards and alerts work.
+ * The metrics of topics and groups. The offset and lag metrics use kafka_exporter's names, so that its dashboards and
+ * alerts work.
  *
- * The health monitor of `ottla start` supplies a group's lag in seconds, and its lag on the partitions of which this broker has no in-sync
- * replica. Without a judgement, as in an embedded broker, the seconds are estimated from the end offsets at earlier scrapes. The partitions
- * that a total lacks are counted. While there is one, a lag of 0 seconds is omitted, because a member may be stuck there.
+ * The health monitor of `ottla start` supplies a group's lag in seconds, and its lag on the partitions of which this
+ * broker has no in-sync replica. Without a judgement, as in an embedded broker, the seconds are estimated from the end
+ * offsets at earlier scrapes. The partitions that a total lacks are counted. While there is one, a lag of 0 seconds is
+ * omitted, because a member may be stuck there.
  *
- * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served between the chunks.
+ * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served
+ * between the chunks.
  */
 import { EndOffsets, escaped } from '@ottla/base/metrics'
 import type { Clock } from '@ottla/base/time'

@@ -1,11 +1,14 @@
 /**
- * Admits the new connections of one listener in arrival order, within the connection rate limits. Queued connections are not read, so their
- * clients see only higher latency.
+ * Admits the new connections of one listener in arrival order, within the connection rate limits. Queued connections
+ * are not read, so their clients see only higher latency.
  */
 import type { Connection as Socket } from '@ottla/base/network'
 import type { Timer, Timers } from '@ottla/base/time'
 
-/** Maximum number of connections whose closing is delayed to slow down reconnects. Further connections are closed immediately. */
+/**
+ * Maximum number of connections whose closing is delayed to slow down reconnects. Further connections are closed
+ * immediately.
+ */
 const CLOSED_LATER_MAX = 1000
 
 export interface AcceptQueueOptions {

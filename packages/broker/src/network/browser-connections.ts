@@ -1,15 +1,15 @@
 /**
- * Serves HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of `ottla start`, such
- * as the web console. If there is no service, a short response explains that this is a Kafka protocol port. Node's HTTP server is loaded on
- * the first HTTP connection.
+ * Serves HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of
+ * `ottla start`, such as the web console. If there is no service, a short response explains that this is a Kafka
+ * protocol port. Node's HTTP server is loaded on the first HTTP connection.
  */
 import type { LimitUse } from '@ottla/base'
 import type { HttpConnections, HttpHandler } from '@ottla/base/http'
 import type { Connection as Socket } from '@ottla/base/network'
 
 /**
- * The maximum number of HTTP connections per listener. A browser opens up to six connections, and a page with live updates or an
- * EventSource keeps one open. Above the limit, the connection that has been idle longest is closed.
+ * The maximum number of HTTP connections per listener. A browser opens up to six connections, and a page with live
+ * updates or an EventSource keeps one open. Above the limit, the connection that has been idle longest is closed.
  */
 const BROWSER_CONNECTIONS_MAX = 2000
 
@@ -31,7 +31,10 @@ export interface BrowserConnection {
 /** Takes over a connection that is paused, and calls `closed` when it has closed. */
 export type HttpOwner = (connection: Required<BrowserConnection> & { readonly begin: Buffer }) => void
 
-/** Resolves with the owner of a connection that starts with these bytes, or with null if this thread serves it. Never rejects. */
+/**
+ * Resolves with the owner of a connection that starts with these bytes, or with null if this thread serves it. Never
+ * rejects.
+ */
 export type FindHttpOwner = (begin: Buffer) => Promise<HttpOwner | null>
 
 export class BrowserConnections implements Disposable {

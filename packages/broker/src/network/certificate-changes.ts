@@ -1,4 +1,7 @@
-/** Decides whether a listener may change its certificates dynamically. Like Kafka, it protects the clients and the other brokers. */
+/**
+ * Decides whether a listener may change its certificates dynamically. Like Kafka, it protects the clients and the other
+ * brokers.
+ */
 import { X509Certificate } from 'node:crypto'
 import { peerConnectionProblem, type ServerTls } from '@ottla/base/tls'
 
@@ -14,7 +17,10 @@ export function validityProblem(settings: ServerTls, nowMs: number): string | nu
   return validFromDate.getTime() > nowMs ? `the certificate is not valid before ${validFromDate.toISOString()}` : null
 }
 
-/** Returns why the change would harm the listener's clients, or null. `isAllowed` returns the value of a boolean setting. */
+/**
+ * Returns why the change would harm the listener's clients, or null. `isAllowed` returns the value of a boolean
+ * setting.
+ */
 export function problemForClients(
   { before, after }: CertificateChange,
   { nowMs, isAllowed }: { readonly nowMs: number; readonly isAllowed: (setting: string) => boolean },
@@ -33,7 +39,10 @@ export function problemForClients(
   return validityProblem(after, nowMs)
 }
 
-/** Returns why the broker would reject its own services, which present its certificate on the inter-broker listener, or null. */
+/**
+ * Returns why the broker would reject its own services, which present its certificate on the inter-broker listener, or
+ * null.
+ */
 export function problemForServices({ before, after }: CertificateChange): string | null {
   if (after.clientCertificate !== 'required' || peerConnectionProblem(before) !== null) return null
   return peerConnectionProblem(after)
@@ -47,8 +56,8 @@ export interface Peer {
 }
 
 /**
- * Returns why the change would cut this broker off from a peer, or null. Only what works now is protected, so that a broken trust can be
- * repaired in steps. `host` is the name that peers verify, or null if they verify none.
+ * Returns why the change would cut this broker off from a peer, or null. Only what works now is protected, so that a
+ * broken trust can be repaired in steps. `host` is the name that peers verify, or null if they verify none.
  */
 export function problemForPeer(
   { before, after }: CertificateChange,
@@ -65,8 +74,9 @@ export function problemForPeer(
 }
 
 /**
- * Like `problemForPeer`, for a peer that does not respond. It may have missed any step of a CA rotation, and cannot catch up once it is cut
- * off. So it is assumed to trust only the CA of this broker's certificate, and to have a certificate of any CA that this broker trusts.
+ * Like `problemForPeer`, for a peer that does not respond. It may have missed any step of a CA rotation, and cannot
+ * catch up once it is cut off. So it is assumed to trust only the CA of this broker's certificate, and to have a
+ * certificate of any CA that this broker trusts.
  */
 export function problemForAbsentPeer(
   change: CertificateChange,

@@ -1,6 +1,7 @@
 /**
- * Counts the connections of one broker in total, per listener and per address, and refuses new connections above the limits. It also holds
- * the resolved addresses for limits that are configured by host name, and the connection and authentication counters.
+ * Counts the connections of one broker in total, per listener and per address, and refuses new connections above the
+ * limits. It also holds the resolved addresses for limits that are configured by host name, and the connection and
+ * authentication counters.
  */
 import { Counter } from '@ottla/base'
 import { type BrokerConfig, configForConnections } from '@ottla/config'
@@ -39,9 +40,9 @@ export class ConnectionLimits {
   }
 
   /**
-   * Counts a new connection and returns null, or returns the reason for refusing it. As in Kafka, `max.connections` limits each listener
-   * and all listeners together. A dedicated inter-broker listener has a separate limit, because clients could otherwise exhaust the
-   * connections and cause replicas to drop out of the ISR.
+   * Counts a new connection and returns null, or returns the reason for refusing it. As in Kafka, `max.connections`
+   * limits each listener and all listeners together. A dedicated inter-broker listener has a separate limit, because
+   * clients could otherwise exhaust the connections and cause replicas to drop out of the ISR.
    */
   admit(address: string, given: BrokerConfig, listener: string): string | null {
     const full = this.limitReachedReason(given, listener)
@@ -70,16 +71,17 @@ export class ConnectionLimits {
   }
 
   /**
-   * Returns the number of open connections in excess of `max.connections`. An excess occurs if the limit was lowered, or if inter-broker
-   * connections have exceeded the limit.
+   * Returns the number of open connections in excess of `max.connections`. An excess occurs if the limit was lowered,
+   * or if inter-broker connections have exceeded the limit.
    */
   excess(config: BrokerConfig): number {
     return Math.max(0, this.#count - configForConnections(config).connectionsMax)
   }
 
   /**
-   * Resolves each host name that has a connection limit. As in Kafka, the names are resolved again after a configuration change. Returns
-   * the hosts that have no address, whose limits therefore have no effect. If `addressOf` rejects, the host keeps its previous address.
+   * Resolves each host name that has a connection limit. As in Kafka, the names are resolved again after a
+   * configuration change. Returns the hosts that have no address, whose limits therefore have no effect. If `addressOf`
+   * rejects, the host keeps its previous address.
    */
   async learnHosts(config: BrokerConfig, addressOf: (host: string) => Promise<string>): Promise<string[]> {
     const unknown: string[] = []

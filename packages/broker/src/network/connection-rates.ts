@@ -1,7 +1,7 @@
 /**
- * Enforces the connection rate limits: broker-wide and per listener (`max.connection.creation.rate`), and per address (the
- * `connection_creation_rate` quota). Rates are measured in the same way as for other quotas. This module reads no clock, so the caller
- * passes in the monotonic time.
+ * Enforces the connection rate limits: broker-wide and per listener (`max.connection.creation.rate`), and per address
+ * (the `connection_creation_rate` quota). Rates are measured in the same way as for other quotas. This module reads no
+ * clock, so the caller passes in the monotonic time.
  */
 import { BoundedMap, LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -62,8 +62,8 @@ export class ConnectionRates {
   }
 
   /**
-   * Records a new connection and returns how long the listener must wait before admitting it. As in Kafka, a dedicated inter-broker
-   * listener is not throttled by the connection rate of clients.
+   * Records a new connection and returns how long the listener must wait before admitting it. As in Kafka, a dedicated
+   * inter-broker listener is not throttled by the connection rate of clients.
    */
   waitMs({ listener, config, nowMs }: Arrival): number {
     const ofListener = Number(config.listenerText(listener, 'max.connection.creation.rate'))
@@ -73,8 +73,8 @@ export class ConnectionRates {
   }
 
   /**
-   * Records a new connection for its address. If the address exceeds its quota, returns the throttle time, and the connection is not
-   * counted in any rate.
+   * Records a new connection for its address. If the address exceeds its quota, returns the throttle time, and the
+   * connection is not counted in any rate.
    */
   recordAndGetThrottleMs(address: string, arrival: Arrival): number {
     const key = addressKey(address)
@@ -91,8 +91,8 @@ export class ConnectionRates {
   }
 
   /**
-   * Sets the limit for an address. An address has several notations and may have several host names, so several quotas may match it. All
-   * brokers apply the lowest matching quota.
+   * Sets the limit for an address. An address has several notations and may have several host names, so several quotas
+   * may match it. All brokers apply the lowest matching quota.
    */
   #limitAddress(key: string, perSecond: number): void {
     this.#addressLimits.set(key, lower(this.#addressLimits.get(key), perSecond))

@@ -306,8 +306,8 @@ test('mutes a connection when its unread response bytes reach the limit, and unm
   fixture.handle = () => replyOf(replyBytes)
   fixture.client.pause()
   await fixture.send(...ids(100))
-  // The unread bytes limit is reached after eight responses in one event loop turn. The kernel accepts some of their bytes, which makes
-  // space for a few more responses.
+  // The unread bytes limit is reached after eight responses in one event loop turn. The kernel accepts some of their
+  // bytes, which makes space for a few more responses.
   const kernelBytes = 256 * 1024
   assert.ok(
     fixture.calls.length * replyBytes <= UNREAD_REPLY_BYTES_MAX + kernelBytes + replyBytes,

@@ -1,13 +1,13 @@
 /**
  * One client connection. It reads requests, and sends the responses in request order.
  *
- * A request starts when all earlier requests have completed, so a later response never shows an older state. The exceptions are
- * listed in handlers/dispatch/dispatcher.ts. The connection keeps reading its socket until a request arrives that cannot start, so
- * a disconnect during a long poll is detected immediately.
+ * A request starts when all earlier requests have completed, so a later response never shows an older state. The
+ * exceptions are listed in handlers/dispatch/dispatcher.ts. The connection keeps reading its socket until a request
+ * arrives that cannot start, so a disconnect during a long poll is detected immediately.
  *
- * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the
- * memory budget for request frames. The socket is paused when any of these limits is reached, and while a request waits in the
- * scheduler. unsent-responses.ts bounds the unread responses of all clients together.
+ * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response
+ * bytes, and the memory budget for request frames. The socket is paused when any of these limits is reached, and while
+ * a request waits in the scheduler. unsent-responses.ts bounds the unread responses of all clients together.
  */
 import { assert, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -42,11 +42,13 @@ import type { SaslAuthenticator } from './sasl-authenticator.ts'
 import { LARGE_RESPONSE_BYTES_MIN, type UnsentResponses } from './unsent-responses.ts'
 
 /**
- * The maximum number of requests whose response has not been written to the socket. The limit is high because librdkafka pipelines
- * thousands of produce requests.
+ * The maximum number of requests whose response has not been written to the socket. The limit is high because
+ * librdkafka pipelines thousands of produce requests.
  */
 export const REQUESTS_IN_FLIGHT_MAX = 2_048
-/** No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit. */
+/**
+ * No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit.
+ */
 export const UNREAD_REPLY_BYTES_MAX = 1_048_576
 
 export interface ClientConnectionOptions extends WithProbes {
@@ -54,14 +56,17 @@ export interface ClientConnectionOptions extends WithProbes {
   readonly client: ClientIdentity
   readonly requests: Pick<RequestDispatcher, 'handle'>
   /**
-   * Set on a SASL listener. Creates the authenticator, which handles requests until the client has authenticated, and then forwards them to
-   * the dispatcher.
+   * Set on a SASL listener. Creates the authenticator, which handles requests until the client has authenticated, and
+   * then forwards them to the dispatcher.
    */
   readonly login?: (connection: ClientConnection) => SaslAuthenticator
   readonly frameBytesMax: number
   /** Set on a TLS listener. Returns the principal for a client certificate, or null if the client is rejected. */
   readonly principalOf?: (certificate: Buffer) => string | null
-  /** Called when the client has presented a certificate, failed the TLS handshake, or been rejected before SASL authentication. */
+  /**
+   * Called when the client has presented a certificate, failed the TLS handshake, or been rejected before SASL
+   * authentication.
+   */
   readonly identified?: (isAccepted: boolean, mechanism: 'TLS' | 'SASL') => void
   readonly frames: FrameShare
   /** Called when a request has to wait for memory from `frames`. */
@@ -75,13 +80,16 @@ export interface ClientConnectionOptions extends WithProbes {
   readonly timers: Timers
   readonly logger: Pick<Logger, 'debug' | 'warn' | 'error'>
   readonly onClose: (connection: ClientConnection) => void
-  /** Called if the client speaks HTTP. The callback takes over the socket, and this connection then stops without calling `onClose`. */
+  /**
+   * Called if the client speaks HTTP. The callback takes over the socket, and this connection then stops without
+   * calling `onClose`.
+   */
   readonly http?: (connection: ClientConnection, begin: Buffer) => void
 }
 
 /**
- * The estimated CPU cost of one socket read or write, measured with one request at a time. An estimate is used because the measured
- * duration of a call would include time during which this process was descheduled.
+ * The estimated CPU cost of one socket read or write, measured with one request at a time. An estimate is used because
+ * the measured duration of a call would include time during which this process was descheduled.
  */
 const TRANSFER_MS = 0.03
 const TRANSFER_BYTE_MS = 0.3 / 1_000_000
@@ -96,7 +104,10 @@ const SHARE_FETCH_KEY = 78
 const NEVER = 'never'
 const SKIPPED: Dispatched = { reply: null }
 
-/** An entry in the ordered response queue. `reply` is undefined while the response is pending, and null if the request has no response. */
+/**
+ * An entry in the ordered response queue. `reply` is undefined while the response is pending, and null if the request
+ * has no response.
+ */
 interface Slot {
   reply: EncodedReply | typeof NEVER | null | undefined
   next: Slot | null
@@ -111,8 +122,8 @@ export class ClientConnection {
   readonly #assembler: FrameAssembler
   readonly #authenticator: SaslAuthenticator | null
   /**
-   * The handler of requests. On a SASL listener, this is the authenticator, which forwards the requests of an authenticated client.
-   * Otherwise it is the dispatcher.
+   * The handler of requests. On a SASL listener, this is the authenticator, which forwards the requests of an
+   * authenticated client. Otherwise it is the dispatcher.
    */
   readonly #requests: Pick<RequestDispatcher, 'handle'>
   /** The requests whose response has not been written to the socket, oldest first. */
@@ -132,17 +143,26 @@ export class ClientConnection {
   #isHeld = false
   /** Set while the next request waits in the scheduler. */
   #queuedAtMs: number | null = null
-  /** Whether the scheduler has just resumed the connection. One request then starts even without time, so that each step makes progress. */
+  /**
+   * Whether the scheduler has just resumed the connection. One request then starts even without time, so that each step
+   * makes progress.
+   */
   #isResumed = false
   /** The class of the latest request. */
   #workClass: WorkClass = 'sessions'
   /** Set while the client is throttled by a quota. */
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
   #socketPaused = false
-  /** Whether the TLS handshake is incomplete. It has its own timeout, which does not count the wait behind other handshakes. */
+  /**
+   * Whether the TLS handshake is incomplete. It has its own timeout, which does not count the wait behind other
+   * handshakes.
+   */
   #isHandshaking: boolean
   #closed = false
-  /** Whether the connection is closing because of a rejected request or a shutdown. The responses to earlier requests are still sent. */
+  /**
+   * Whether the connection is closing because of a rejected request or a shutdown. The responses to earlier requests
+   * are still sent.
+   */
   #ending = false
   /** The step of a graceful close (handlers/produce/misdirected-batches.ts). */
   #gracefulClose: 'serving' | 'responding' | 'reading' | null = null
@@ -152,12 +172,14 @@ export class ClientConnection {
   /** Whether a response was dropped, in which case no later response may be sent. */
   #hasDroppedResponse = false
   #lastActiveMs: number
-  /** The number of response bytes that the client had read at the last check, or −1 if there were no unread responses. */
+  /**
+   * The number of response bytes that the client had read at the last check, or −1 if there were no unread responses.
+   */
   #takenAtLastCheck = -1
   #receivedBytes = 0
   /**
-   * The number of bytes transferred in both directions as of the last call to `idleSinceMs`, and the time at which that number last
-   * changed.
+   * The number of bytes transferred in both directions as of the last call to `idleSinceMs`, and the time at which that
+   * number last changed.
    */
   #movedBytes = 0
   #lastMovedMs = Number.NEGATIVE_INFINITY
@@ -189,9 +211,9 @@ export class ClientConnection {
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
-      // All requests except Produce have high priority. Produce requests must not delay the requests of followers and group members,
-      // because produce requests themselves wait for follower fetches. Requests of unauthenticated clients do not have high priority
-      // either.
+      // All requests except Produce have high priority. Produce requests must not delay the requests of followers and
+      // group members, because produce requests themselves wait for follower fetches. Requests of unauthenticated
+      // clients do not have high priority either.
       isUrgent: (apiKey) => apiKey !== Produce.key && this.#authenticator?.isOpen !== true,
       http: (begin) => this.#leaveToHttp(begin),
       rejected: (reason) => this.#reject(reason),
@@ -212,8 +234,8 @@ export class ClientConnection {
   }
 
   /**
-   * Returns the monotonic time of the last request or response, in ms. During a transfer, it returns the time of the last call that
-   * observed progress, because transferring a large message may take longer than the idle timeout.
+   * Returns the monotonic time of the last request or response, in ms. During a transfer, it returns the time of the
+   * last call that observed progress, because transferring a large message may take longer than the idle timeout.
    */
   idleSinceMs(): number {
     const { bufferedBytes, takenBytes } = this.#writer
@@ -254,8 +276,8 @@ export class ClientConnection {
   }
 
   /**
-   * Whether the connection holds memory for a partial request that has made almost no progress since the last call, while other connections
-   * wait for memory.
+   * Whether the connection holds memory for a partial request that has made almost no progress since the last call,
+   * while other connections wait for memory.
    */
   isStuck(): boolean {
     return this.#assembler.isTooSlow()
@@ -269,7 +291,10 @@ export class ClientConnection {
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 
-  /** Whether the authentication timeout has expired. It is paused in the scheduler, or an overload would waste its TLS handshakes. */
+  /**
+   * Whether the authentication timeout has expired. It is paused in the scheduler, or an overload would waste its TLS
+   * handshakes.
+   */
   isAuthenticationOverdue(nowMs: number): boolean {
     return !this.#isHandshaking && this.#authenticator?.isTimedOut(this.#queuedAtMs ?? nowMs) === true
   }
@@ -291,7 +316,10 @@ export class ClientConnection {
     this.#assembler.ready()
   }
 
-  /** Stops accepting requests. Requests in flight still get responses, except for long polls, and then the connection closes. */
+  /**
+   * Stops accepting requests. Requests in flight still get responses, except for long polls, and then the connection
+   * closes.
+   */
   finish(): void {
     this.#ending = true
     this.#options.client.abortClosed()
@@ -360,9 +388,9 @@ export class ClientConnection {
   }
 
   /**
-   * Throttles the client. Responses are still sent, but received requests are held and the socket is not read. If throttle periods overlap,
-   * the latest end time applies. A partly received request is still read and served, because its memory would otherwise be unavailable to
-   * other clients until the throttle period ends.
+   * Throttles the client. Responses are still sent, but received requests are held and the socket is not read. If
+   * throttle periods overlap, the latest end time applies. A partly received request is still read and served, because
+   * its memory would otherwise be unavailable to other clients until the throttle period ends.
    */
   #pauseFor(ms: number): void {
     const endMs = this.#options.clock.monotonicMs() + ms
@@ -400,7 +428,9 @@ export class ClientConnection {
     return this.#acceptsNext()
   }
 
-  /** Whether a graceful close drops this request. No response may follow a dropped one, so the connection stops serving. */
+  /**
+   * Whether a graceful close drops this request. No response may follow a dropped one, so the connection stops serving.
+   */
   #skips(frame: Frame): boolean {
     if (this.#gracefulClose !== 'serving') return !expectsNoResponse(frame)
     if (isServedBeforeFin(apiKeyAt(frame.buffer, frame.start))) return false
@@ -422,7 +452,8 @@ export class ClientConnection {
   #takeSlot(): EncodedReply | null {
     const slot = this.#firstSlot!
     const { reply, next } = slot
-    // Unlink the slot. Otherwise a slot in V8's old generation would keep all later slots alive until the next full garbage collection.
+    // Unlink the slot. Otherwise a slot in V8's old generation would keep all later slots alive until the next full
+    // garbage collection.
     slot.next = null
     this.#firstSlot = next
     if (next === null) this.#lastSlot = null
@@ -459,7 +490,9 @@ export class ClientConnection {
     this.#options.timers.soon(this.#flush)
   }
 
-  /** A response with a `release` has reserved its memory already. Brokers are few, and must not lose their connections. */
+  /**
+   * A response with a `release` has reserved its memory already. Brokers are few, and must not lose their connections.
+   */
   #counted(reply: EncodedReply): EncodedReply {
     const bytes = bytesOf(reply)
     this.#unsentBytes += bytes
@@ -534,7 +567,10 @@ export class ClientConnection {
     return { parts, release: releases.length === 0 ? null : release }
   }
 
-  /** Stops sending responses. Clients match responses to requests by their order, so no response may follow a missing response. */
+  /**
+   * Stops sending responses. Clients match responses to requests by their order, so no response may follow a missing
+   * response.
+   */
   #stopResponding(): void {
     this.#hasDroppedResponse = true
     this.#dropSlots()
@@ -551,7 +587,8 @@ export class ClientConnection {
     this.#unsentBytes -= bytes
     this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
-    // A write callback costs Node an extra tick, so pass one only if memory must be released or the next request waits for the write.
+    // A write callback costs Node an extra tick, so pass one only if memory must be released or the next request waits
+    // for the write.
     if (release === null && !mayBlock) return this.#writer.write(parts, bytes)
     this.#writer.write(parts, bytes, () => {
       release?.()
@@ -604,7 +641,9 @@ export class ClientConnection {
     else this.#socket.resume()
   }
 
-  /** Hands the connection over to the HTTP handler, but only if the HTTP request is the first data on the connection. */
+  /**
+   * Hands the connection over to the HTTP handler, but only if the HTTP request is the first data on the connection.
+   */
   #leaveToHttp(begin: Buffer): boolean {
     const { http, client } = this.#options
     if (http === undefined || this.#receivedBytes !== begin.length || this.#ending) return false

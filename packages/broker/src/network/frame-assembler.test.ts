@@ -6,7 +6,10 @@ import { FramePool } from './frame-pool.ts'
 
 const FRAME_BYTES_MAX = 10_000
 
-/** Wraps an assembler and records its callbacks. The simulated connection accepts frames until the test marks it as busy. */
+/**
+ * Wraps an assembler and records its callbacks. The simulated connection accepts frames until the test marks it as
+ * busy.
+ */
 class Fixture {
   readonly share: ByteBudget
   readonly pool = new FramePool({ bytesMax: 1_000_000 })

@@ -1,11 +1,12 @@
 /**
  * Splits the bytes of one connection into frames. A frame consists of an int32 size, followed by that many bytes.
  *
- * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve memory from the budget before
- * its body is read, and is assembled in a pooled buffer. The socket reads the rest of a large frame directly into that buffer
- * (`readTarget`). While the frame waits for memory, or the connection cannot accept the next frame, the assembler stalls. It then buffers at
- * most one read, and the connection pauses its socket. Small high-priority frames, which other requests may depend on, do not wait when the
- * budget is exhausted. Delivered frames are views of the buffer, and are valid only during the callback.
+ * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve memory from
+ * the budget before its body is read, and is assembled in a pooled buffer. The socket reads the rest of a large frame
+ * directly into that buffer (`readTarget`). While the frame waits for memory, or the connection cannot accept the next
+ * frame, the assembler stalls. It then buffers at most one read, and the connection pauses its socket. Small
+ * high-priority frames, which other requests may depend on, do not wait when the budget is exhausted. Delivered frames
+ * are views of the buffer, and are valid only during the callback.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
@@ -16,11 +17,17 @@ const SIZE_BYTES = 4
 const KEY_BYTES = 2
 /** Placeholder for the API key of a frame that is too short to contain one. */
 const NO_KEY = -1
-/** The maximum size of a high-priority frame that may exceed the budget. It is enough for a follower fetch of 3,000 partitions. */
+/**
+ * The maximum size of a high-priority frame that may exceed the budget. It is enough for a follower fetch of 3,000
+ * partitions.
+ */
 const URGENT_BYTES_MAX = 128 * 1024
 /** High-priority frames may use up to this multiple of the memory budget. */
 const URGENT_SHARE = 5 / 4
-/** The minimum size of a frame that is read directly into its buffer. Smaller frames cost less if one read fetches several of them. */
+/**
+ * The minimum size of a frame that is read directly into its buffer. Smaller frames cost less if one read fetches
+ * several of them.
+ */
 export const DIRECT_READ_BYTES_MIN = 128 * 1024
 
 export interface FrameAssemblerOptions {
@@ -28,8 +35,8 @@ export interface FrameAssemblerOptions {
   readonly share: FrameShare
   readonly pool: FramePool
   /**
-   * Whether the connection can start a request of this API now. If not, the assembler stalls until `ready` is called. The frame reserves no
-   * memory meanwhile, because the stall may last for a whole long poll.
+   * Whether the connection can start a request of this API now. If not, the assembler stalls until `ready` is called.
+   * The frame reserves no memory meanwhile, because the stall may last for a whole long poll.
    */
   readonly mayStart: (apiKey: number, isComplete: boolean) => boolean
   /** Delivers one frame, at [start, end) of the buffer. Returns whether the next frame may follow immediately. */
@@ -41,8 +48,8 @@ export interface FrameAssemblerOptions {
   /** Whether a request of this API is granted memory even if the budget is exhausted. */
   readonly isUrgent?: (apiKey: number) => boolean
   /**
-   * Called if the client has sent the start of an HTTP request instead of a frame size. The callback receives a copy of the bytes read so
-   * far, and returns whether an HTTP handler takes over. If so, the assembler stops reading.
+   * Called if the client has sent the start of an HTTP request instead of a frame size. The callback receives a copy of
+   * the bytes read so far, and returns whether an HTTP handler takes over. If so, the assembler stops reading.
    */
   readonly http?: (begin: Buffer) => boolean
   /** Called if the client has sent an invalid frame size. The assembler then stops reading. */
@@ -55,8 +62,8 @@ const GROWTH_MIN = 0.01
 /** The first three bytes from a TLS client: a handshake record of version 1.0 or 1.2. */
 const TLS_PREFIXES = [0x160301, 0x160303]
 /**
- * The sixth byte that a TLS client sends (ClientHello). Among Kafka requests, only Fetch has this value at that position, and no Fetch
- * request is as large as the TLS prefix would imply.
+ * The sixth byte that a TLS client sends (ClientHello). Among Kafka requests, only Fetch has this value at that
+ * position, and no Fetch request is as large as the TLS prefix would imply.
  */
 const CLIENT_HELLO = 1
 
@@ -69,15 +76,18 @@ const HTTP_PREFIXES = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC'].m
 const FOREIGN_PREFIX_MIN = 0x1603_0000
 
 /**
- * Whether the client speaks TLS or HTTP. This is checked even if the size limit would allow such a frame, because the client would
- * otherwise hang.
+ * Whether the client speaks TLS or HTTP. This is checked even if the size limit would allow such a frame, because the
+ * client would otherwise hang.
  */
 function isOther(size: number, bytes: Buffer, bodyAt: number): boolean {
   if (size < FOREIGN_PREFIX_MIN) return false
   return HTTP_PREFIXES.includes(size) || (TLS_PREFIXES.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
 }
 
-/** Reads the API key of the request at `at`. This avoids Buffer's read methods, which allocate when they validate their arguments. */
+/**
+ * Reads the API key of the request at `at`. This avoids Buffer's read methods, which allocate when they validate their
+ * arguments.
+ */
 export function apiKeyAt(bytes: Buffer, at: number): number {
   return (bytes[at]! << 8) | bytes[at + 1]!
 }
@@ -86,7 +96,10 @@ export class FrameAssembler {
   readonly #options: FrameAssemblerOptions
   #frameBytesMax: number
   #share: FrameShare
-  /** Bytes buffered during a stall and not yet split into frames, starting at `#bufferedFrom`. They are charged to the budget. */
+  /**
+   * Bytes buffered during a stall and not yet split into frames, starting at `#bufferedFrom`. They are charged to the
+   * budget.
+   */
   #buffered: Buffer | null = null
   #bufferedFrom = 0
   /** Accumulates the next frame's prefix: the size field and the first byte of the API key. */
@@ -130,8 +143,8 @@ export class FrameAssembler {
   }
 
   /**
-   * The missing part of a large frame, which the socket may fill from its start and pass to `push`. Null if there is no such frame, or if
-   * buffered bytes must be copied into it first.
+   * The missing part of a large frame, which the socket may fill from its start and pass to `push`. Null if there is no
+   * such frame, or if buffered bytes must be copied into it first.
    */
   get readTarget(): Buffer | null {
     if (this.#body === null || this.#bodySize < DIRECT_READ_BYTES_MIN || this.#buffered !== null) return null
@@ -139,8 +152,8 @@ export class FrameAssembler {
   }
 
   /**
-   * Whether a frame with reserved memory is arriving too slowly: less than 1% of its size since the last call, although the client could
-   * have sent more. This prevents a client from holding memory by sending one byte at a time.
+   * Whether a frame with reserved memory is arriving too slowly: less than 1% of its size since the last call, although
+   * the client could have sent more. This prevents a client from holding memory by sending one byte at a time.
    */
   isTooSlow(): boolean {
     const before = this.#filledAtLastCheck
@@ -148,7 +161,10 @@ export class FrameAssembler {
     return before >= 0 && this.#filledAtLastCheck >= 0 && this.#filledAtLastCheck - before < this.#bodySize * GROWTH_MIN
   }
 
-  /** Changes the size limit and the budget for subsequent frames. Called while a frame is being delivered, or during a stall after it. */
+  /**
+   * Changes the size limit and the budget for subsequent frames. Called while a frame is being delivered, or during a
+   * stall after it.
+   */
   allow({ frameBytesMax, share }: Pick<FrameAssemblerOptions, 'frameBytesMax' | 'share'>): void {
     assert(this.#withdraw === null, 'No frame may wait for memory when the memory budget is replaced')
     const from = this.#bufferedFrom
@@ -216,7 +232,10 @@ export class FrameAssembler {
     return at
   }
 
-  /** Delivers a frame directly if it is complete in this read, which is the fast path. Otherwise starts assembling the frame. */
+  /**
+   * Delivers a frame directly if it is complete in this read, which is the fast path. Otherwise starts assembling the
+   * frame.
+   */
   #takeWhole(bytes: Buffer, at: number): number {
     const bodyAt = at + SIZE_BYTES
     if (bodyAt > bytes.length) return this.#assemble(bytes, at)
@@ -311,7 +330,10 @@ export class FrameAssembler {
     return at + copied
   }
 
-  /** Counts bytes that were read into `readTarget`. If they complete the frame during a stall, it is delivered when the stall ends. */
+  /**
+   * Counts bytes that were read into `readTarget`. If they complete the frame during a stall, it is delivered when the
+   * stall ends.
+   */
   #filledDirectly(body: Buffer, bytes: Buffer): void {
     const isNext = this.#buffered === null && bytes.byteOffset === body.byteOffset + this.#bodyFilled
     assert(isNext, 'A direct read must continue the frame')

@@ -1,6 +1,6 @@
 /**
- * Reuses buffers for frames that did not arrive in one read, because the page faults of a new one-megabyte buffer cost more than copying
- * the data into it. Buffer sizes are powers of two. Buffers that exceed the pool's limit are freed.
+ * Reuses buffers for frames that did not arrive in one read, because the page faults of a new one-megabyte buffer cost
+ * more than copying the data into it. Buffer sizes are powers of two. Buffers that exceed the pool's limit are freed.
  */
 import { FreeList, freeBuffer } from '@ottla/base'
 

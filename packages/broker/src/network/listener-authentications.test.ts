@@ -1,4 +1,7 @@
-/** How a listener treats, counts and audits the ways in which an authentication ends. The handshakes and the mechanisms are scripted. */
+/**
+ * How a listener treats, counts and audits the ways in which an authentication ends. The handshakes and the mechanisms
+ * are scripted.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget, deferred } from '@ottla/base'

@@ -1,7 +1,7 @@
 /**
- * Holds the certificates of one TLS listener, as configured by Kafka's `ssl.*` settings, and maps client certificates to principals. A
- * changed file is reloaded once it has stopped changing, and changed settings at once. New connections then use the new certificate. If
- * the files are invalid, the current certificates stay in use.
+ * Holds the certificates of one TLS listener, as configured by Kafka's `ssl.*` settings, and maps client certificates
+ * to principals. A changed file is reloaded once it has stopped changing, and changed settings at once. New connections
+ * then use the new certificate. If the files are invalid, the current certificates stay in use.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -36,11 +36,17 @@ export interface ListenerTlsOptions {
   /** The name of the listener. */
   readonly name: string
   readonly config: () => BrokerConfig
-  /** Whether clients authenticate with SASL after the handshake. If so, the principal comes from SASL and not from the certificate. */
+  /**
+   * Whether clients authenticate with SASL after the handshake. If so, the principal comes from SASL and not from the
+   * certificate.
+   */
   readonly hasSasl: boolean
   /** Whether this is the inter-broker listener, for which all brokers are assumed to use the same TLS settings. */
   readonly isBetweenBrokers: boolean
-  /** Whether the cluster has other brokers. They may connect to this listener during a change of `inter.broker.listener.name`. */
+  /**
+   * Whether the cluster has other brokers. They may connect to this listener during a change of
+   * `inter.broker.listener.name`.
+   */
   readonly hasPeers: boolean
   readonly files: Pick<Disk, 'readFile' | 'stat'>
   readonly environment?: ProviderSources['environment'] | undefined
@@ -114,9 +120,9 @@ export class ListenerTls implements Disposable {
   }
 
   /**
-   * The settings for an in-process client that connects on behalf of a user. The client presents no certificate, because the broker's
-   * certificate would grant it a broker's permissions. The client also trusts this listener's certificate. Each reload replaces the
-   * settings with a new object.
+   * The settings for an in-process client that connects on behalf of a user. The client presents no certificate,
+   * because the broker's certificate would grant it a broker's permissions. The client also trusts this listener's
+   * certificate. Each reload replaces the settings with a new object.
    */
   get visitor(): ClientTls {
     this.#visitor ??= { ...this.#peer, identity: null, trusted: trustedWithOwn(this.#settings) }
@@ -144,7 +150,8 @@ export class ListenerTls implements Disposable {
     const setting = (wanted: string): string | null =>
       wanted === 'ssl.client.auth' ? clientAuth : provided.listenerText(name, wanted)
     const sources: TlsSources = {
-      // Ignore the truststore settings if no peer certificates are verified, so that an unreadable truststore is not an error.
+      // Ignore the truststore settings if no peer certificates are verified, so that an unreadable truststore is not an
+      // error.
       setting: (wanted) =>
         wanted.startsWith('ssl.truststore.') && !hasPeers && clientAuth === 'none' ? null : setting(wanted),
       readFile,

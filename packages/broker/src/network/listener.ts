@@ -1,6 +1,6 @@
 /**
- * Manages a listening socket and its connections. It enforces the connection limits and idle timeouts, and performs the graceful
- * shutdown. `ConnectionLimits` counts connections across all listeners of the broker.
+ * Manages a listening socket and its connections. It enforces the connection limits and idle timeouts, and performs the
+ * graceful shutdown. `ConnectionLimits` counts connections across all listeners of the broker.
  */
 import { ByteBudget, type Deferred, deferred, type LimitUse } from '@ottla/base'
 import type { HttpHandler } from '@ottla/base/http'
@@ -30,16 +30,22 @@ import type { UnsentResponses } from './unsent-responses.ts'
 const STOP_GRACE_MS = 3_000
 /** Interval between sweeps for idle connections. A tenth of the idle timeout is used if that is shorter. */
 const IDLE_SWEEP_MS_MAX = 10_000
-/** The interval between checks for stalled connections. Even a client on a slow link sends and receives some data within this time. */
+/**
+ * The interval between checks for stalled connections. Even a client on a slow link sends and receives some data within
+ * this time.
+ */
 const PROGRESS_MS = 10_000
 
 const NOT_ACCEPTED_MS = 1_000
 /**
- * Memory for the requests of all unauthenticated clients of a listener. It is separate from the main budget, so that a partial request from
- * an unauthenticated client cannot delay authenticated clients.
+ * Memory for the requests of all unauthenticated clients of a listener. It is separate from the main budget, so that a
+ * partial request from an unauthenticated client cannot delay authenticated clients.
  */
 const PREAUTH_FRAME_BYTES_MAX = 8 * 1_048_576
-/** The timeout for a partial request from an unauthenticated client, if other clients are waiting for memory to authenticate. */
+/**
+ * The timeout for a partial request from an unauthenticated client, if other clients are waiting for memory to
+ * authenticate.
+ */
 export const STALLED_AUTH_MS_MAX = 1_000
 
 /** Burst size of the warning rate limit. */
@@ -65,8 +71,8 @@ export interface ListenerOptions extends WithProbes {
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
   readonly network: Network
   /**
-   * Handles HTTP requests. If absent, or on an inter-broker listener, HTTP requests receive a fixed response that describes the port's
-   * purpose.
+   * Handles HTTP requests. If absent, or on an inter-broker listener, HTTP requests receive a fixed response that
+   * describes the port's purpose.
    */
   readonly http?: HttpHandler
   readonly findHttpOwner?: FindHttpOwner
@@ -74,7 +80,10 @@ export interface ListenerOptions extends WithProbes {
   /** Whether other brokers are available to clients while this broker is still starting. */
   readonly othersServe: () => boolean
   readonly limits: ConnectionLimits
-  /** Called after the dedicated inter-broker listener has accepted a connection, because the total may now exceed the broker-wide limit. */
+  /**
+   * Called after the dedicated inter-broker listener has accepted a connection, because the total may now exceed the
+   * broker-wide limit.
+   */
   readonly enforceConnectionLimit?: () => void
   readonly requests: RequestDispatcher
   readonly authorizer: Authorizer
@@ -99,7 +108,9 @@ export class BrokerListener implements AsyncDisposable {
   #listening: Listening | null = null
   #sweep: Timer | null = null
   #progress: Timer | null = null
-  /** The timer for closing stalled authentication requests. It is set while a client waits for memory to authenticate. */
+  /**
+   * The timer for closing stalled authentication requests. It is set while a client waits for memory to authenticate.
+   */
   #stalledAuthTimer: Timer | null = null
   #drained: Deferred<void> | null = null
   #isServing = false
@@ -165,8 +176,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   #accept(socket: Socket): void {
-    // Refuse the connection, so that the client tries another broker. Many clients try brokers sequentially with a 30-second timeout, and
-    // log recovery may take longer than that.
+    // Refuse the connection, so that the client tries another broker. Many clients try brokers sequentially with a
+    // 30-second timeout, and log recovery may take longer than that.
     if (!this.#isServing && this.#options.othersServe()) return refuseSocket(socket)
     this.#acceptQueue.arrive(socket)
   }
@@ -221,8 +232,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Serves an internal connection of this broker. It needs no authentication, has all permissions, and is exempt from the connection
-   * limits.
+   * Serves an internal connection of this broker. It needs no authentication, has all permissions, and is exempt from
+   * the connection limits.
    */
   serveLoopback(socket: Socket, brokerId: number): void {
     const { http: _, ...options } = this.#options
@@ -287,7 +298,10 @@ export class BrokerListener implements AsyncDisposable {
     }
   }
 
-  /** Closes unauthenticated connections with stalled partial requests. Otherwise a few such clients could block all authentication. */
+  /**
+   * Closes unauthenticated connections with stalled partial requests. Otherwise a few such clients could block all
+   * authentication.
+   */
   #closeStalledAuths(): void {
     const { clock, timers } = this.#options
     this.#stalledAuthTimer ??= timers.after(STALLED_AUTH_MS_MAX, () => {
@@ -301,7 +315,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Logs failures to accept a connection. Refused clients reconnect immediately, so one log line summarizes all failures within one second.
+   * Logs failures to accept a connection. Refused clients reconnect immediately, so one log line summarizes all
+   * failures within one second.
    */
   #notAccepted(error: NetworkError): void {
     this.#notAcceptedCount++
@@ -315,7 +330,9 @@ export class BrokerListener implements AsyncDisposable {
     })
   }
 
-  /** Starts serving requests. Before this call, new connections are held, or are closed if other brokers are available. */
+  /**
+   * Starts serving requests. Before this call, new connections are held, or are closed if other brokers are available.
+   */
   serve(): void {
     this.#isServing = true
     for (const connection of this.#connections) connection.begin()
@@ -349,8 +366,8 @@ export class BrokerListener implements AsyncDisposable {
   #watchProgress(): void {
     const { timers, frames } = this.#options
     this.#progress = timers.after(PROGRESS_MS, () => {
-      // Defer the check to the end of the event loop iteration, so that a broker that was suspended first reads the data that arrived in
-      // the meantime.
+      // Defer the check to the end of the event loop iteration, so that a broker that was suspended first reads the
+      // data that arrived in the meantime.
       if (frames.areRequestsWaiting) timers.endOfTurn(() => this.#closeStuck())
       timers.endOfTurn(() => this.#closeUnread())
       this.#watchProgress()
@@ -358,8 +375,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections that have reserved memory for a large frame but have stopped sending the frame, while other clients are waiting for
-   * memory. Waiting for the idle timeout would take too long.
+   * Closes connections that have reserved memory for a large frame but have stopped sending the frame, while other
+   * clients are waiting for memory. Waiting for the idle timeout would take too long.
    */
   #closeStuck(): void {
     for (const connection of this.#connections) {
@@ -373,8 +390,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections whose unread responses hold memory that other clients are waiting for. Such a client is stalled or has lost its
-   * network.
+   * Closes connections whose unread responses hold memory that other clients are waiting for. Such a client is stalled
+   * or has lost its network.
    */
   #closeUnread(): void {
     const { replyBytes, sends } = this.#options
@@ -436,8 +453,9 @@ interface ClientLogOptions {
 }
 
 /**
- * A rate-limited logger for a listener's connection events. Any client that can reach the port can trigger warnings, and rejected
- * clients reconnect immediately. After a burst, only a few warnings per second are logged and the rest are counted.
+ * A rate-limited logger for a listener's connection events. Any client that can reach the port can trigger warnings,
+ * and rejected clients reconnect immediately. After a burst, only a few warnings per second are logged and the rest are
+ * counted.
  */
 export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disposable {
   readonly #options: ClientLogOptions

@@ -1,4 +1,7 @@
-/** What the connections of a broker share to send ranges of files: the port for sendfile, the buffers for copies, and the counters. */
+/**
+ * What the connections of a broker share to send ranges of files: the port for sendfile, the buffers for copies, and
+ * the counters.
+ */
 import { Counter, FreeList, freeBuffer } from '@ottla/base'
 import type { FileSender } from '@ottla/base/sending'
 
@@ -12,8 +15,8 @@ export interface RangeSendingOptions {
   readonly whyNoFiles?: string | undefined
   readonly files: FileSender | null
   /**
-   * While the slices in use are larger than this in total, further slices have the smallest size. A connection uses one at a time, but keeps
-   * it while its client does not read. Default: no limit.
+   * While the slices in use are larger than this in total, further slices have the smallest size. A connection uses one
+   * at a time, but keeps it while its client does not read. Default: no limit.
    */
   readonly slicesBytesMax?: number
 }
@@ -52,7 +55,10 @@ class SlicePool {
     return this.#usedBytes + SLICE_SIZES.at(-2)! > this.bytesMax
   }
 
-  /** Returns the smallest slice that holds these bytes. It is smaller than that if there is no such size, or if memory is short. */
+  /**
+   * Returns the smallest slice that holds these bytes. It is smaller than that if there is no such size, or if memory
+   * is short.
+   */
   take(bytes: number): Buffer {
     const allowed = SLICE_SIZES.filter((one) => this.#usedBytes + one <= this.bytesMax)
     const size = allowed.findLast((one) => one >= bytes) ?? allowed[0] ?? SLICE_BYTES_MIN

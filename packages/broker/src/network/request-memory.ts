@@ -1,6 +1,6 @@
 /**
- * Divides the request memory among clients. Without a per-client limit, a few slowly sent requests from one client could hold all the
- * memory and block all other clients.
+ * Divides the request memory among clients. Without a per-client limit, a few slowly sent requests from one client
+ * could hold all the memory and block all other clients.
  *
  * A request first waits for its client's budget, and then for the global budget.
  */
@@ -32,8 +32,8 @@ export class RequestMemory {
   }
 
   /**
-   * Returns the budget of a client, which is identified by its principal or its address. All connections of the same client share one
-   * budget.
+   * Returns the budget of a client, which is identified by its principal or its address. All connections of the same
+   * client share one budget.
    */
   of(client: string): FrameShare {
     return new ClientShare(this, client)
@@ -76,8 +76,8 @@ export class RequestMemory {
   }
 
   /**
-   * Returns the bytes to charge to the global budget, capped at the per-client limit so that one oversized request cannot block other
-   * clients.
+   * Returns the bytes to charge to the global budget, capped at the per-client limit so that one oversized request
+   * cannot block other clients.
    */
   #counted(bytes: number): number {
     return Math.min(bytes, this.#clientBytesMax)

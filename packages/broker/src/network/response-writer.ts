@@ -1,15 +1,17 @@
 /**
- * Writes the responses of one connection to its socket, in order. A small response is written at once. A large one, and one that contains
- * a range of a file, is sent in pieces when the scheduler has time, and only while the socket accepts bytes.
+ * Writes the responses of one connection to its socket, in order. A small response is written at once. A large one, and
+ * one that contains a range of a file, is sent in pieces when the scheduler has time, and only while the socket accepts
+ * bytes.
  *
  * A piece of a range is sent in one of three ways, and none of them waits for the disk on the event loop:
  * - from the page cache with sendfile;
- * - copied from the page cache into a slice, just before it is written, if the connection needs the bytes (TLS). Node cannot wait until a
- *   socket is writable, so a small slice also follows a sendfile that has filled the socket: its write waits, or reports the error;
+ * - copied from the page cache into a slice, just before it is written, if the connection needs the bytes (TLS). Node
+ *   cannot wait until a socket is writable, so a small slice also follows a sendfile that has filled the socket: its
+ *   write waits, or reports the error;
  * - read into a slice in the thread pool, if its pages were evicted since the range was lent.
  *
- * A response states its size before its ranges are read. So if a range is revoked or unreadable, the connection is closed. The client
- * discards the incomplete response, and fetches again.
+ * A response states its size before its ranges are read. So if a range is revoked or unreadable, the connection is
+ * closed. The client discards the incomplete response, and fetches again.
  */
 import { DiskError } from '@ottla/base/disk'
 import type { Connection as Socket } from '@ottla/base/network'
@@ -22,13 +24,13 @@ import { type RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
 /** A response without ranges is written at once up to this size. */
 export const DIRECT_BYTES_MAX = 256 * 1024
 /**
- * How long pages that were found in the page cache are assumed to stay there. No check can rule out an eviction, so one for each piece
- * would gain little.
+ * How long pages that were found in the page cache are assumed to stay there. No check can rule out an eviction, so one
+ * for each piece would gain little.
  */
 export const CACHED_MS_MAX = 10
 /**
- * The most that one system call sends, which takes a few tenths of a millisecond. A stalled TLS connection keeps its last piece, and as
- * much again in encrypted form.
+ * The most that one system call sends, which takes a few tenths of a millisecond. A stalled TLS connection keeps its
+ * last piece, and as much again in encrypted form.
  */
 export const PIECE_BYTES_MAX = { plain: 1024 * 1024, encrypted: 256 * 1024 } as const
 
@@ -142,7 +144,10 @@ export class ResponseWriter {
     this.#proceed()
   }
 
-  /** If the socket has buffered bytes, a write of this class must be in flight before it waits, because only that reports progress. */
+  /**
+   * If the socket has buffered bytes, a write of this class must be in flight before it waits, because only that
+   * reports progress.
+   */
   #canSend(): boolean {
     while (typeof this.#queue[0] === 'function') this.#finished.push(this.#queue.shift() as () => void)
     return this.#queue.length > 0 && !this.#isReading && (this.#inFlight === 0 || this.#socket.bufferedBytes === 0)

@@ -1,11 +1,13 @@
 /**
- * Authenticates one connection on a SASL listener. Until authentication completes, the client may send only ApiVersions, SaslHandshake and
- * SaslAuthenticate, in small frames and within a short timeout. After that, requests go to the dispatcher.
+ * Authenticates one connection on a SASL listener. Until authentication completes, the client may send only
+ * ApiVersions, SaslHandshake and SaslAuthenticate, in small frames and within a short timeout. After that, requests go
+ * to the dispatcher.
  *
- * A session expires with the user's credential, or after `connections.max.reauth.ms`. The client can re-authenticate on the open connection
- * before or after expiry (KIP-368). Any other request after expiry closes the connection.
+ * A session expires with the user's credential, or after `connections.max.reauth.ms`. The client can re-authenticate on
+ * the open connection before or after expiry (KIP-368). Any other request after expiry closes the connection.
  *
- * With SaslHandshake v0, the SASL tokens are frames without a header, and a failure is signalled by closing the connection.
+ * With SaslHandshake v0, the SASL tokens are frames without a header, and a failure is signalled by closing the
+ * connection.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -38,7 +40,10 @@ import { isService } from '../security/service-principal.ts'
 
 /** The time that a client has to complete authentication. */
 export const AUTH_MS_MAX = 10_000
-/** The most that waits in the scheduler add to it. A client that sends single bytes would otherwise never run out of time. */
+/**
+ * The most that waits in the scheduler add to it. A client that sends single bytes would otherwise never run out of
+ * time.
+ */
 export const AUTH_WAIT_MS_MAX = 60_000
 /** Minimum interval between the starts of two re-authentications. */
 const REAUTH_INTERVAL_MS_MIN = 1_000
@@ -123,9 +128,10 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Handles each request of the connection. Before authentication, it accepts ApiVersions, SaslHandshake, and then one SaslAuthenticate for
-   * each step of the mechanism. Afterwards it accepts all other requests, and re-authentication before the session expires. It throws an
-   * error with the reason wherever Kafka would close the connection without a response.
+   * Handles each request of the connection. Before authentication, it accepts ApiVersions, SaslHandshake, and then one
+   * SaslAuthenticate for each step of the mechanism. Afterwards it accepts all other requests, and re-authentication
+   * before the session expires. It throws an error with the reason wherever Kafka would close the connection without a
+   * response.
    */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const exchange = this.#exchange
@@ -148,8 +154,8 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Authenticates a service that runs inside a broker. The service has no SASL credentials, and instead presents the broker's signature in
-   * its ApiVersions request.
+   * Authenticates a service that runs inside a broker. The service has no SASL credentials, and instead presents the
+   * broker's signature in its ApiVersions request.
    */
   #admitService(client: ClientIdentity): void {
     this.#session = { mechanism: '', principal: client.principal, endMs: Number.POSITIVE_INFINITY }
@@ -210,7 +216,9 @@ export class SaslAuthenticator {
     })
   }
 
-  /** Passes a token to the mechanism. While an asynchronous mechanism works, the connection reads no further request. */
+  /**
+   * Passes a token to the mechanism. While an asynchronous mechanism works, the connection reads no further request.
+   */
   #step(client: ClientIdentity, exchange: Exchange, { token, accepted, rejected }: TokenRequest): Dispatched {
     const failed = (error: unknown): Dispatched => {
       this.#log(client, exchange, error)
@@ -227,14 +235,19 @@ export class SaslAuthenticator {
     }
   }
 
-  /** As in Kafka, if a client re-authenticates with a different mechanism, the handshake succeeds and the connection is then closed. */
+  /**
+   * As in Kafka, if a client re-authenticates with a different mechanism, the handshake succeeds and the connection is
+   * then closed.
+   */
   #checkMechanism({ mechanism }: Exchange): void {
     const before = this.#session?.mechanism ?? mechanism
     if (mechanism !== before)
       throw new Error(`cannot change the SASL mechanism from ${before} to ${mechanism} during re-authentication`)
   }
 
-  /** Starts the session if the step has completed the exchange. Returns the session's lifetime, or 0. Throws SaslError. */
+  /**
+   * Starts the session if the step has completed the exchange. Returns the session's lifetime, or 0. Throws SaslError.
+   */
   #apply(client: ClientIdentity, exchange: Exchange, step: SaslStep): number {
     const { user, groups = NO_GROUPS, endMs, isTokenAuthenticated = false, failure } = step
     if (failure !== undefined) this.#log(client, exchange, failure)

@@ -1,19 +1,22 @@
 /**
- * Bounds the memory of the responses that clients have not read yet, for the whole broker. The records of a fetch are not counted here,
- * because a fetch reserves memory before it reads. The size of another response is known only when it has been built: the Metadata of
- * 10,000 partitions has 400 KB, and thousands of clients may request it at the same moment. Equal responses share their memory.
+ * Bounds the memory of the responses that clients have not read yet, for the whole broker. The records of a fetch are
+ * not counted here, because a fetch reserves memory before it reads. The size of another response is known only when it
+ * has been built: the Metadata of 10,000 partitions has 400 KB, and thousands of clients may request it at the same
+ * moment. Equal responses share their memory.
  *
- * No request waits for the responses of another connection, because a client that will read cannot be distinguished from one that will
- * not. Instead the broker closes connections whose large responses are still unsent.
+ * No request waits for the responses of another connection, because a client that will read cannot be distinguished
+ * from one that will not. Instead the broker closes connections whose large responses are still unsent.
  *
- * Invariant: a response is dropped only while older ones fill half of the memory, and newer ones fill the other half. So the oldest
- * responses reach slow clients, however many of them retry, and a client that reads promptly is done before it would be closed. The large
- * responses exceed the limit by at most two of them.
+ * Invariant: a response is dropped only while older ones fill half of the memory, and newer ones fill the other half.
+ * So the oldest responses reach slow clients, however many of them retry, and a client that reads promptly is done
+ * before it would be closed. The large responses exceed the limit by at most two of them.
  */
 import type { MessagePart } from '@ottla/base/sending'
 import { crc32c } from '@ottla/protocol/records'
 
-/** A smaller response is counted only if its client reads too slowly, because the kernel otherwise accepts it at once. */
+/**
+ * A smaller response is counted only if its client reads too slowly, because the kernel otherwise accepts it at once.
+ */
 export const LARGE_RESPONSE_BYTES_MIN = 16 * 1024
 /** The size and the correlation id, which differ between responses that are otherwise equal. */
 const HEAD_BYTES = 8

@@ -1,4 +1,7 @@
-/** Defines the entry of a partition in the partition registry (partitions.ts), its key, and the functions that checkpoint its offsets. */
+/**
+ * Defines the entry of a partition in the partition registry (partitions.ts), its key, and the functions that
+ * checkpoint its offsets.
+ */
 import type { Disk } from '@ottla/base/disk'
 import { beginPartitionMetadata, RECORDS_LOST_NAME, readPartitionMetadata } from '@ottla/storage'
 import type { Partition } from './partition.ts'
@@ -22,8 +25,8 @@ export function topicAndIndexOf(key: string): [topicId: string, index: number] {
 }
 
 /**
- * Records the partition's offsets in the checkpoints. Does nothing while the log is being truncated, or after it has failed: the
- * checkpoints have been lowered, and the old offsets would make recovery treat unsynced batches as fsynced.
+ * Records the partition's offsets in the checkpoints. Does nothing while the log is being truncated, or after it has
+ * failed: the checkpoints have been lowered, and the old offsets would make recovery treat unsynced batches as fsynced.
  */
 export function noteOffsets({ partition, directory }: Held): void {
   const { topicName, index, log } = partition
@@ -40,8 +43,8 @@ export function noteOffsets({ partition, directory }: Held): void {
 }
 
 /**
- * Prepares a log for appends after it was loaded from disk. Writes the topic id if it is missing. Lowers the checkpoints if
- * recovery truncated the log below them. Rejects with DiskError.
+ * Prepares a log for appends after it was loaded from disk. Writes the topic id if it is missing. Lowers the
+ * checkpoints if recovery truncated the log below them. Rejects with DiskError.
  */
 export async function prepareOpened(disk: Disk, held: Held): Promise<void> {
   const { topicId, topicName, index, log } = held.partition
@@ -58,8 +61,9 @@ export function hasJournalGap(disk: Disk, { partition }: Held): boolean {
 }
 
 /**
- * The offset up to which the log was durable, according to the checkpoints. The log ends below it only after corruption, or if files were
- * removed or replaced. The high watermark is ignored, because with `write.caching` any power failure loses records below it.
+ * The offset up to which the log was durable, according to the checkpoints. The log ends below it only after
+ * corruption, or if files were removed or replaced. The high watermark is ignored, because with `write.caching` any
+ * power failure loses records below it.
  */
 export function durableEndOf({ partition: { topicName, index }, directory }: Held): number {
   const { recoveryPoints, cleanerOffsets } = directory.checkpoints

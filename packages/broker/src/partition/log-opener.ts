@@ -1,10 +1,11 @@
 /**
- * Opens the logs of this broker's partitions. Tracks the logs that are queued, being opened, or failed and awaiting a retry. The open
- * partitions are in the registry in partitions.ts. opening-rules.ts decides whether a log that has lost records may go online.
+ * Opens the logs of this broker's partitions. Tracks the logs that are queued, being opened, or failed and awaiting a
+ * retry. The open partitions are in the registry in partitions.ts. opening-rules.ts decides whether a log that has lost
+ * records may go online.
  *
- * Logs are opened while other partitions are serving requests, so the image may change in the meantime. The logs of a deleted topic and of
- * a new topic with the same name are never open or opening at the same time: the new log waits until the old log's directory has been
- * renamed.
+ * Logs are opened while other partitions are serving requests, so the image may change in the meantime. The logs of a
+ * deleted topic and of a new topic with the same name are never open or opening at the same time: the new log waits
+ * until the old log's directory has been renamed.
  */
 
 import type { Random } from '@ottla/base'
@@ -105,7 +106,10 @@ export interface LogOpenerHost {
 const OPENING_MAX = 32
 /** The disk watchdog does not see a prefetch, so it finds a hung disk only by the read that follows. */
 const PREFETCH_MS_MAX = 1000
-/** The simulator's delay of a log, which stands for the queue of a large topic. It exceeds the time that a batch waits for its log. */
+/**
+ * The simulator's delay of a log, which stands for the queue of a large topic. It exceeds the time that a batch waits
+ * for its log.
+ */
 const SLOW_OPENING_MS = 1_200
 
 const LOST_REPLICA_REMEDY =
@@ -123,8 +127,9 @@ export class LogOpener implements AsyncDisposable {
   /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
   /**
-   * The leader epoch in which each log failed to open at startup, or was closed by `reopen`. The log must not lead in that epoch again: if
-   * it has lost its last batches, it would write other records at offsets that its followers already have.
+   * The leader epoch in which each log failed to open at startup, or was closed by `reopen`. The log must not lead in
+   * that epoch again: if it has lost its last batches, it would write other records at offsets that its followers
+   * already have.
    */
   readonly #closedInEpoch = new Map<string, number>()
   /** The logs that are offline because they have lost durable records, by key, and whether any records remain. */
@@ -135,8 +140,8 @@ export class LogOpener implements AsyncDisposable {
   #isStarted = false
   #isStopping = false
   /**
-   * Whether the broker was stopped before all logs were opened. The shutdown is then not clean, or the next startup would skip the recovery
-   * that those logs may still need.
+   * Whether the broker was stopped before all logs were opened. The shutdown is then not clean, or the next startup
+   * would skip the recovery that those logs may still need.
    */
   #hasUnopenedLogs = false
 
@@ -182,8 +187,8 @@ export class LogOpener implements AsyncDisposable {
   /** Queues the log for opening. The caller must then call `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
-    // If the log is already being opened, it is not queued again: the current attempt, or the subsequent `#requeue`, applies the latest
-    // image.
+    // If the log is already being opened, it is not queued again: the current attempt, or the subsequent `#requeue`,
+    // applies the latest image.
     if (opening === undefined || keyOfReplica(opening.replica) !== keyOfReplica(replica)) {
       this.#waiting.set(keyOfReplica(replica), replica)
     }
@@ -228,7 +233,10 @@ export class LogOpener implements AsyncDisposable {
     })
   }
 
-  /** Called when the partition is removed. Returns true if its log had not been opened yet, and no attempt to open it is in progress. */
+  /**
+   * Called when the partition is removed. Returns true if its log had not been opened yet, and no attempt to open it is
+   * in progress.
+   */
   forget(topic: TopicImage, index: number): boolean {
     const key = keyOf(topic.id, index)
     const wasAwaited = this.#waiting.delete(key) || this.#offline.has(key)
@@ -264,9 +272,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Opens a log again once `close` has resolved. A leader continues in its epoch. If this attempt fails, the log is treated like any other
-   * that has failed in this epoch. The log counts as being opened from now on, so changes to the image are applied afterwards. It is not
-   * opened if `close` resolves to null.
+   * Opens a log again once `close` has resolved. A leader continues in its epoch. If this attempt fails, the log is
+   * treated like any other that has failed in this epoch. The log counts as being opened from now on, so changes to the
+   * image are applied afterwards. It is not opened if `close` resolves to null.
    */
   reopen(replica: Replica, close: () => Promise<ClosedReplica | null>): Promise<void> {
     this.#closedInEpoch.set(keyOfReplica(replica), failedEpochOf(replica.image))
@@ -279,15 +287,18 @@ export class LogOpener implements AsyncDisposable {
     const { disk, timers } = this.#options
     if (!this.#isStarted && disk.prefetch !== undefined)
       await withTimeout(() => this.#prefetch(replica), { timers, timeoutMs: PREFETCH_MS_MAX })
-    // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
-    // for a second.
+    // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would
+    // block the event loop for a second.
     await timers.scheduler.next('requests')
     if (this.#isStarted && this.#options.probes?.buggify('broker.log-opens-slowly')) await timers.sleep(SLOW_OPENING_MS)
     await this.#open(replica, beforeMove).catch((error) => this.#handleOpenFailure(replica, error))
     this.#continue(replica)
   }
 
-  /** Recovery reads these files on the event loop. They are seldom cached, so the disk would serve only one log at a time. */
+  /**
+   * Recovery reads these files on the event loop. They are seldom cached, so the disk would serve only one log at a
+   * time.
+   */
   async #prefetch(replica: Replica): Promise<void> {
     const { disk, directories } = this.#options
     for (const { path } of directories.filter(({ wasCleanlyStopped }) => !wasCleanlyStopped)) {
@@ -304,8 +315,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Queues the log again if necessary. The replica may have been removed while its log was opening, and then reassigned to this broker
-   * while the log was being discarded. In that case `add` did not queue it, because this attempt was still in progress.
+   * Queues the log again if necessary. The replica may have been removed while its log was opening, and then reassigned
+   * to this broker while the log was being discarded. In that case `add` did not queue it, because this attempt was
+   * still in progress.
    */
   #requeue({ topic, image }: Replica): void {
     const key = keyOf(topic.id, image.index)
@@ -327,11 +339,15 @@ export class LogOpener implements AsyncDisposable {
     )
   }
 
-  /** Retries opening failed logs. A log is not retried until its directory is writable, because recovery may read a lot of data. */
+  /**
+   * Retries opening failed logs. A log is not retried until its directory is writable, because recovery may read a lot
+   * of data.
+   */
   async #openAgain(keys: readonly string[]): Promise<void> {
     const { health, heldAt, replicaOf } = this.#host
     const failures = await Promise.all(this.#options.directories.map((directory) => health.probe(directory)))
-    // A topic metadata change may have caused a log to be opened in the meantime. During shutdown, offline logs are not reopened.
+    // A topic metadata change may have caused a log to be opened in the meantime. During shutdown, offline logs are not
+    // reopened.
     for (const key of keys.filter((one) => !this.#isStopping && this.#offline.has(one))) {
       const [topicId, index] = topicAndIndexOf(key)
       const replica = replicaOf(topicId, index)
@@ -394,8 +410,8 @@ export class LogOpener implements AsyncDisposable {
     const cleanShutdown = directory.wasCleanlyStopped && isAsFound
     if (isAsFound && !cleanShutdown) await directory.syncFoundNames()
     const failed = held?.partition
-    // Close the failed log first, so that two logs never use the same directory. Until the failed log is closed, a pending truncation may
-    // still lower the checkpoints.
+    // Close the failed log first, so that two logs never use the same directory. Until the failed log is closed, a
+    // pending truncation may still lower the checkpoints.
     await failed?.closeFailedLog()
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
@@ -418,8 +434,9 @@ export class LogOpener implements AsyncDisposable {
           stoppedIn: this.#closedInEpoch.get(keyOfReplica(replica)),
         }),
       highWatermark: (failed ?? beforeMove)?.highWatermark ?? highWatermark,
-      // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its tombstones may be
-      // missing. Earlier versions did not record this offset, and may have removed tombstones anywhere in the compacted range.
+      // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its
+      // tombstones may be missing. Earlier versions did not record this offset, and may have removed tombstones
+      // anywhere in the compacted range.
       removedTombstonesEnd:
         failed?.removedTombstones.endOffset ??
         (highWatermark > 0 ? (removedTombstones.get(topic.name, image.index) ?? compactedOffset) : undefined),
@@ -498,7 +515,10 @@ export class LogOpener implements AsyncDisposable {
     throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
   }
 
-  /** Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must wait. */
+  /**
+   * Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must
+   * wait.
+   */
   #lostSegmentOf(replica: Replica, log: RecoveryOffsets & { readonly path: string }): number | null {
     const { disk } = this.#options
     const { topic, image } = replica

@@ -10,7 +10,10 @@ const PLAIN = rulesOf({})
 const TIERED = rulesOf({ 'remote.storage.enable': 'true' })
 const NO_LONGER_TIERED = rulesOf({ 'remote.log.delete.on.disable': 'true' })
 
-/** The local log has segments of ten records from 10 to 39, of which those below 30 are committed. `start` is that of a tiered partition. */
+/**
+ * The local log has segments of ten records from 10 to 39, of which those below 30 are committed. `start` is that of a
+ * tiered partition.
+ */
 async function leading(rules = PLAIN, start: number | null = 4) {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 3 }
   const one = await PartitionFixture.open({

@@ -1,6 +1,6 @@
 /**
- * Decides where the recovery of a log begins, and whether a log that has lost files or durable records may go online. log-opener.ts and
- * partitions.ts collect the facts and apply the decisions.
+ * Decides where the recovery of a log begins, and whether a log that has lost files or durable records may go online.
+ * log-opener.ts and partitions.ts collect the facts and apply the decisions.
  */
 import type { PartitionImage } from '@ottla/metadata'
 import type { Log } from '@ottla/storage'
@@ -51,7 +51,10 @@ interface SignsOfLoss<Opened> {
   readonly lacksDirectory: () => boolean
 }
 
-/** Whether a log is offline because its files, or some of its durable records, are lost. `partition` is undefined if it was never opened. */
+/**
+ * Whether a log is offline because its files, or some of its durable records, are lost. `partition` is undefined if it
+ * was never opened.
+ */
 export function isLogLost<Opened extends { readonly isOffline: boolean }>(
   partition: Opened | undefined,
   signs: SignsOfLoss<Opened>,
@@ -61,9 +64,10 @@ export function isLogLost<Opened extends { readonly isOffline: boolean }>(
 }
 
 /**
- * Whether a log whose files are lost may be replaced by an empty one now. A sole replica waits for an operator to restore the files, because
- * they would hide the records that it accepted meanwhile. The operator gives them up with `unclean.leader.election.enable`
- * (`mayLoseRecords`), which applies only to a log that has not been open since the broker started.
+ * Whether a log whose files are lost may be replaced by an empty one now. A sole replica waits for an operator to
+ * restore the files, because they would hide the records that it accepted meanwhile. The operator gives them up with
+ * `unclean.leader.election.enable` (`mayLoseRecords`), which applies only to a log that has not been open since the
+ * broker started.
  */
 export function mayReplaceLost(
   replica: LocalReplica,
@@ -79,8 +83,9 @@ export function lacksAllSegments(segments: readonly number[], log: RecoveryOffse
 }
 
 /**
- * Returns the start offset of a log whose oldest segments were removed since its clean shutdown, or null. As a leader, such a replica would
- * make its followers delete the same records. Segments that begin beyond the old end were imported from another log.
+ * Returns the start offset of a log whose oldest segments were removed since its clean shutdown, or null. As a leader,
+ * such a replica would make its followers delete the same records. Segments that begin beyond the old end were imported
+ * from another log.
  */
 export function lostStartOf(
   segments: readonly number[],
@@ -91,7 +96,10 @@ export function lostStartOf(
   return first > atShutdown.logStartOffset && first <= atShutdown.logEndOffset ? atShutdown.logStartOffset : null
 }
 
-/** A failed log has newer offsets than the checkpoints, unless its truncation has failed. Without either, the whole log is checked. */
+/**
+ * A failed log has newer offsets than the checkpoints, unless its truncation has failed. Without either, the whole log
+ * is checked.
+ */
 export function recoveryOffsetsOf(
   failed: FailedReplica | undefined,
   checkpointed: { readonly recoveryPoint: number | undefined; readonly logStartOffset: number | undefined },
@@ -103,9 +111,9 @@ export function recoveryOffsetsOf(
 }
 
 /**
- * Returns the offset that a log must reach when it is reopened after a failure or a move. This offset is needed because the checkpoints may
- * be stale, and an election compares logs only after an unclean shutdown. A truncation removes whole batches, so a truncated log may end
- * below the target offset; in that case only committed records are required.
+ * Returns the offset that a log must reach when it is reopened after a failure or a move. This offset is needed because
+ * the checkpoints may be stale, and an election compares logs only after an unclean shutdown. A truncation removes
+ * whole batches, so a truncated log may end below the target offset; in that case only committed records are required.
  */
 export function requiredOffsetOf(
   failed: FailedReplica | undefined,
@@ -118,8 +126,9 @@ export function requiredOffsetOf(
 }
 
 /**
- * Returns the loss that keeps a recovered log offline, or null. A log stays offline if it has lost durable records and the replica could be
- * elected without them. It goes online once the controller has recorded the loss, or immediately if the partition has no other replica.
+ * Returns the loss that keeps a recovered log offline, or null. A log stays offline if it has lost durable records and
+ * the replica could be elected without them. It goes online once the controller has recorded the loss, or immediately
+ * if the partition has no other replica.
  */
 export function missingRecordsOf(replica: LocalReplica, log: RecoveredLog): MissingRecords | null {
   const durableEnd = Math.max(log.checkpointedEnd, log.requiredOffset)
@@ -130,9 +139,9 @@ export function missingRecordsOf(replica: LocalReplica, log: RecoveredLog): Miss
 }
 
 /**
- * Decides what happens to a log that lacks a segment before its last one. Replicas are compared only by their log end offsets, so a log with
- * a gap must not stay a candidate: it waits until the controller has recorded the loss. It is then truncated at the gap and fetched again,
- * unless no other replica has the later records.
+ * Decides what happens to a log that lacks a segment before its last one. Replicas are compared only by their log end
+ * offsets, so a log with a gap must not stay a candidate: it waits until the controller has recorded the loss. It is
+ * then truncated at the gap and fetched again, unless no other replica has the later records.
  */
 export function gapOutcome(replica: LocalReplica): 'wait' | 'truncate' | 'keep' {
   if (!mayStartEmpty(replica.image, replica)) return 'wait'
@@ -144,8 +153,8 @@ export function hasOtherCandidates({ image, brokerId }: LocalReplica): boolean {
 }
 
 /**
- * Returns the leader epoch in which a log must not lead because it was closed in it. `stoppedIn` is the epoch in which the log failed to open
- * at startup, or was closed for a move. Does not apply to a log that replaces a failed log.
+ * Returns the leader epoch in which a log must not lead because it was closed in it. `stoppedIn` is the epoch in which
+ * the log failed to open at startup, or was closed for a move. Does not apply to a log that replaces a failed log.
  */
 export function stoppedEpochOf(
   image: PartitionImage,

@@ -1,4 +1,7 @@
-/** Reports the state of this broker's own replica to the controller in the same process, for an unclean recovery or election. */
+/**
+ * Reports the state of this broker's own replica to the controller in the same process, for an unclean recovery or
+ * election.
+ */
 import type { ReplicaQuery } from '../cluster/controller/replica-log-queries.ts'
 import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'
@@ -9,8 +12,8 @@ interface OwnPartitions {
 }
 
 /**
- * Returns the state of the local replica, or undefined while the log is being opened or truncated, or if the partition is in another leader
- * epoch.
+ * Returns the state of the local replica, or undefined while the log is being opened or truncated, or if the partition
+ * is in another leader epoch.
  */
 export function ownReplicaLog(
   partitions: OwnPartitions,

@@ -1,4 +1,7 @@
-/** A map keyed by topic and partition index. A lookup allocates nothing, whereas a combined string key would be built and hashed each time. */
+/**
+ * A map keyed by topic and partition index. A lookup allocates nothing, whereas a combined string key would be built
+ * and hashed each time.
+ */
 export class PartitionMap<Value> {
   readonly #topics = new Map<string, Map<number, Value>>()
   #size = 0

@@ -11,7 +11,10 @@ const ALL = { offset: 2, maxBytes: 10_000, minOneBatch: true }
 const offsetsOf = ({ parts }: ReadLease) =>
   parts.flatMap((part) => [...batchesIn(part)].map((batch) => batchBaseOffset(batch, 0)))
 
-/** The log has batches at 0, 2, 4 and 6. The partition starts at 2, its last stable offset is 4, and its high watermark 6. */
+/**
+ * The log has batches at 0, 2, 4 and 6. The partition starts at 2, its last stable offset is 4, and its high
+ * watermark 6.
+ */
 async function readable(overrides: Partial<PartitionStorage> = {}) {
   const parts = new LogFixture()
   const log = await parts.finished(parts.open())

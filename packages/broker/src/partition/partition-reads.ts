@@ -1,6 +1,6 @@
 /**
- * Reads the records of one partition, up to the offset that each kind of reader may see. A follower reads the log, and a consumer
- * the partition's storage. Leaders and followers serve reads in the same way.
+ * Reads the records of one partition, up to the offset that each kind of reader may see. A follower reads the log, and
+ * a consumer the partition's storage. Leaders and followers serve reads in the same way.
  */
 import { deferred } from '@ottla/base'
 import { type LogFields, type Logger, taskFields } from '@ottla/base/logging'
@@ -22,8 +22,8 @@ import type { PartitionStorage } from './partition-storage.ts'
 import { isStorageFailure, remedyFor } from './storage/storage-failures.ts'
 
 /**
- * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to the last stable
- * offset.
+ * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to
+ * the last stable offset.
  */
 export type Reader = 'consumer' | 'committed consumer' | 'follower'
 
@@ -49,13 +49,19 @@ interface ReadablePartition {
  */
 export interface Damage extends ReadFault {
   stage: 'found' | 'shared' | 'local' | 'replaceable' | 'discarded'
-  /** Whether the replica still leads, long after it has asked to be replaced. It then serves what it can, as with shared damage. */
+  /**
+   * Whether the replica still leads, long after it has asked to be replaced. It then serves what it can, as with shared
+   * damage.
+   */
   lacksSuccessor?: boolean
 }
 
 type LogRead = ReadRequest & { readonly maxOffset: number; needsAborted?: boolean }
 
-/** The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the broker's log. */
+/**
+ * The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the
+ * broker's log.
+ */
 const FAILURE_INTERVAL_MS = 60_000
 
 /** Several consumer groups ask for the same range within this time, without any fault. */
@@ -77,7 +83,10 @@ export class PartitionReads implements ReadObserver {
   #damage: Damage | null = null
   /** The offsets of earlier shared damage. */
   #sharedOffsets: readonly number[] = []
-  /** The offsets of the first and the last of the latest ascending ranges, and from when a return to the first is suspicious. */
+  /**
+   * The offsets of the first and the last of the latest ascending ranges, and from when a return to the first is
+   * suspicious.
+   */
   #lent: { readonly first: number; last: number; dueMs: number } | null = null
 
   constructor(partition: ReadablePartition, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
@@ -105,8 +114,8 @@ export class PartitionReads implements ReadObserver {
   /**
    * Like `read`, but lends the batches as a range of a file, for a response. Returns null if they must be read instead.
    *
-   * Only committed records are lent, even to a follower. The socket's buffer refers to the file's pages until the peer has received them,
-   * and an ordinary leader change must not truncate and overwrite those.
+   * Only committed records are lent, even to a follower. The socket's buffer refers to the file's pages until the peer
+   * has received them, and an ordinary leader change must not truncate and overwrite those.
    */
   lend(request: ReadRequest, reader: Reader): RangeLease | null {
     const { log, highWatermark, storage } = this.#partition
@@ -130,7 +139,10 @@ export class PartitionReads implements ReadObserver {
     return lease
   }
 
-  /** If checked bytes change unnoticed in the page cache, only their reader sees the damage. It then starts again from the same offset. */
+  /**
+   * If checked bytes change unnoticed in the page cache, only their reader sees the damage. It then starts again from
+   * the same offset.
+   */
   #checkIfRepeated(offset: number, nowMs: number): void {
     const lent = this.#lent
     if (lent === null || (offset <= lent.last && offset !== lent.first)) {
@@ -149,9 +161,9 @@ export class PartitionReads implements ReadObserver {
   }
 
   /**
-   * Returns a copy of the first batch that ends at or after the offset, or null if the offset was deleted or no such batch exists. Unlike
-   * `read`, it rejects if the records are only temporarily unavailable. The quota for remote reads does not throttle the `follower` reader,
-   * because consumers could otherwise block a mirror indefinitely.
+   * Returns a copy of the first batch that ends at or after the offset, or null if the offset was deleted or no such
+   * batch exists. Unlike `read`, it rejects if the records are only temporarily unavailable. The quota for remote reads
+   * does not throttle the `follower` reader, because consumers could otherwise block a mirror indefinitely.
    */
   async batchAt(offset: number, reader: Reader = 'consumer'): Promise<Buffer | null> {
     const { waiters } = this.#partition
@@ -189,7 +201,10 @@ export class PartitionReads implements ReadObserver {
     return copy
   }
 
-  /** Like `Log.abortedTransactions`, for the records that a committed consumer has read at offset `from`. The lease must have records. */
+  /**
+   * Like `Log.abortedTransactions`, for the records that a committed consumer has read at offset `from`. The lease must
+   * have records.
+   */
   abortedTransactions(
     lease: FetchLease,
     from: number,

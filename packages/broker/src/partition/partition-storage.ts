@@ -1,6 +1,7 @@
 /**
- * Defines what replication and reads need to know about where a partition's records are, and implements it for the ordinary case: all
- * records are in the log. A partition may also start below its log, or have a log of references. remote/tiers.ts implements those cases.
+ * Defines what replication and reads need to know about where a partition's records are, and implements it for the
+ * ordinary case: all records are in the log. A partition may also start below its log, or have a log of references.
+ * remote/tiers.ts implements those cases.
  */
 import {
   type AbortedTransaction,
@@ -15,13 +16,19 @@ import {
 import type { ValidBatch } from './leader/batch-validation.ts'
 import type { AppendOutcome, AppendResult } from './leader/partition-requests.ts'
 
-/** A change of the topic's settings may replace this object, so callers read `Partition.storage` again after each `await`. */
+/**
+ * A change of the topic's settings may replace this object, so callers read `Partition.storage` again after each
+ * `await`.
+ */
 export interface PartitionStorage {
   /** Whether the partition may have records below the start of its log. */
   readonly extendsBelowLog: boolean
   /** The partition's start offset. It never exceeds that of the log. */
   readonly startOffset: number
-  /** Whether `startOffset` may be too high. It must not be reported then, because other replicas would delete the records below it. */
+  /**
+   * Whether `startOffset` may be too high. It must not be reported then, because other replicas would delete the
+   * records below it.
+   */
   readonly isStartUnknown: boolean
   /** Deletes the records below this offset that are not in the log. */
   advanceStart(offset: number): void
@@ -30,8 +37,8 @@ export interface PartitionStorage {
   /** Called after the log was truncated or reset. */
   logTruncated(): void
   /**
-   * Loads what a log that restarts at this offset must know about the earlier records. Returns null if there are no such records, and
-   * resolves to null if they are not found. Rejects with RemoteLogError.
+   * Loads what a log that restarts at this offset must know about the earlier records. Returns null if there are no
+   * such records, and resolves to null if they are not found. Rejects with RemoteLogError.
    */
   historyBelow(offset: number): Promise<History | null> | null
 
@@ -63,12 +70,16 @@ export interface TimestampLookup {
 }
 
 /**
- * Stores the records of a valid batch outside the log. `finish` is then called with the batch that the log gets instead, or with the error.
- * The calls keep the order of the batches, and are omitted if the batch is rejected at once.
+ * Stores the records of a valid batch outside the log. `finish` is then called with the batch that the log gets
+ * instead, or with the error. The calls keep the order of the batches, and are omitted if the batch is rejected at
+ * once.
  */
 export type IndirectAppends = (batch: ValidBatch, finish: (reference: Buffer | Error) => AppendResult) => AppendOutcome
 
-/** A new leader is recovering while committed records may exist that its log lacks. It commits nothing and serves nobody meanwhile. */
+/**
+ * A new leader is recovering while committed records may exist that its log lacks. It commits nothing and serves nobody
+ * meanwhile.
+ */
 export interface LeaderRecovery {
   readonly isActive: boolean
   /** Whether the recovery began only a few seconds ago, so that it is likely to end soon. */

@@ -10,7 +10,10 @@ const COMMIT: TransactionMarker = { producerId: 7, epoch: 5, coordinatorEpoch: 3
 
 type State = 'unknown' | 'ended' | 'open' | 'unreadable' | 'deposed'
 
-/** Unless it is unknown, producer 7 has epoch 4 and a marker of coordinator epoch 3. Unless it has ended, a transaction follows. */
+/**
+ * Unless it is unknown, producer 7 has epoch 4 and a marker of coordinator epoch 3. Unless it has ended, a transaction
+ * follows.
+ */
 async function prepared(state: State) {
   const { parts, partition } = await PartitionFixture.open({ image: IMAGE })
   const { transactions, log } = partition

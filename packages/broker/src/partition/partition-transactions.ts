@@ -1,6 +1,7 @@
 /**
- * The transaction operations of one partition: it handles queries from coordinators, and appends markers. The transaction state is the
- * log's producer state. The leader holds the verification guards, which reject delayed batches (leader/transaction-guards.ts).
+ * The transaction operations of one partition: it handles queries from coordinators, and appends markers. The
+ * transaction state is the log's producer state. The leader holds the verification guards, which reject delayed batches
+ * (leader/transaction-guards.ts).
  */
 
 import type { Logger } from '@ottla/base/logging'
@@ -38,7 +39,10 @@ export class PartitionTransactions {
     this.#logger = logger
   }
 
-  /** Whether the producer has an open transaction in this partition with this epoch, so that its batches need no verification. */
+  /**
+   * Whether the producer has an open transaction in this partition with this epoch, so that its batches need no
+   * verification.
+   */
   isOpen(producerId: number, epoch: number): boolean {
     return nullOnStorageFailure(() => this.#partition.log.producers.hasOpenTransaction(producerId, epoch)) === true
   }
@@ -54,8 +58,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Acquires a verification guard before the transaction is verified with the coordinator: see transaction-guards.ts. Throws the
-   * partition's `appendError`, or INVALID_PRODUCER_EPOCH if the producer is fenced in this partition.
+   * Acquires a verification guard before the transaction is verified with the coordinator: see transaction-guards.ts.
+   * Throws the partition's `appendError`, or INVALID_PRODUCER_EPOCH if the producer is fenced in this partition.
    */
   guard(requested: TransactionGuard): TransactionGuard {
     const { appendError, leaderRole } = this.#partition
@@ -71,15 +75,19 @@ export class PartitionTransactions {
   }
 
   /**
-   * Returns the marker to write. With transaction version 2, the marker's epoch is the transaction's epoch plus one. If an earlier
-   * transaction is still open, its marker must have been lost, so that transaction is aborted. See `forgottenTransaction`.
+   * Returns the marker to write. With transaction version 2, the marker's epoch is the transaction's epoch plus one. If
+   * an earlier transaction is still open, its marker must have been lost, so that transaction is aborted. See
+   * `forgottenTransaction`.
    */
   marking(marker: TransactionMarker): TransactionMarker {
     const forgotten = marker.version >= 2 ? this.forgotten({ ...marker, epoch: marker.epoch - 1 }) : null
     return forgotten === null ? marker : { ...marker, outcome: 'abort', replacesLost: true }
   }
 
-  /** Ends a producer's transaction in this partition. `acks` is `internal` if a coordinator waits for the high watermark itself. */
+  /**
+   * Ends a producer's transaction in this partition. `acks` is `internal` if a coordinator waits for the high watermark
+   * itself.
+   */
   end(
     marker: TransactionMarker,
     acks: -1 | 'internal',
@@ -91,8 +99,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the same errors that a waiter passed to `end`
-   * receives. The caller must have checked `appendError`.
+   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the same errors that a
+   * waiter passed to `end` receives. The caller must have checked `appendError`.
    */
   async whenAcknowledged(): Promise<void> {
     const { leaderRole, log } = this.#partition
@@ -102,8 +110,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Logs that a transaction marker was lost, once the abort marker that replaces it is committed. Otherwise a deposed leader would log
-   * false reports: it lacks markers that its successor has, and its own appends are later truncated.
+   * Logs that a transaction marker was lost, once the abort marker that replaces it is committed. Otherwise a deposed
+   * leader would log false reports: it lacks markers that its successor has, and its own appends are later truncated.
    */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }

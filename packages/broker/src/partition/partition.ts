@@ -1,11 +1,11 @@
 /**
- * Manages the local replica of one partition, in the role that the latest image assigns: leader (leader/leader-role.ts) or follower
- * (follower/follower-role.ts). It owns the state that outlives a role, mainly the log and the high watermark, and decides whether an append
- * is currently possible.
+ * Manages the local replica of one partition, in the role that the latest image assigns: leader (leader/leader-role.ts)
+ * or follower (follower/follower-role.ts). It owns the state that outlives a role, mainly the log and the high
+ * watermark, and decides whether an append is currently possible.
  *
- * Everything else is a component, which callers reach through a field, such as `partition.reads` or `partition.logStart`. A component
- * declares the part of `Partition` that it needs. For an ordinary topic, `storage` is just the log, and the calls of `tiering` have no
- * effect on replication.
+ * Everything else is a component, which callers reach through a field, such as `partition.reads` or
+ * `partition.logStart`. A component declares the part of `Partition` that it needs. For an ordinary topic, `storage` is
+ * just the log, and the calls of `tiering` have no effect on replication.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -50,7 +50,10 @@ export interface PartitionOptions extends TieringSetup {
   readonly truncatedRecords: TruncatedRecords
   /** The reserve of the log's disk. Default: none. */
   readonly reserve?: DiskReserve
-  /** The leader epoch in which the log failed before it was reopened, or in which the broker stopped. Default: NEVER_FAILED. */
+  /**
+   * The leader epoch in which the log failed before it was reopened, or in which the broker stopped. Default:
+   * NEVER_FAILED.
+   */
   readonly failedEpoch?: number
   /** Whether the log is new, or was closed by a clean shutdown. */
   readonly isIntact?: boolean
@@ -63,7 +66,10 @@ export interface PartitionOptions extends TieringSetup {
   readonly log: LogOptions
 }
 
-/** What a replica knew about its log when it was closed for a move. It still applies if the reopened log ends at the same offset. */
+/**
+ * What a replica knew about its log when it was closed for a move. It still applies if the reopened log ends at the
+ * same offset.
+ */
 export interface ClosedReplica extends ClosedTiering {
   readonly logEndOffset: number
   readonly highWatermark: number
@@ -93,29 +99,49 @@ export class Partition implements FollowedPartition {
   readonly transactions: PartitionTransactions
   readonly logStart: LogStart
   readonly tiering: Tiering
-  /** Keeps a reopened log from leading in its old leader epoch, in which it could reuse offsets that its followers already have. */
+  /**
+   * Keeps a reopened log from leading in its old leader epoch, in which it could reuse offsets that its followers
+   * already have.
+   */
   readonly epochs: LeadingEpochs
   readonly waiters = new FetchWaiters()
-  /** Delays producers during a move between disks. An error instead would make those without idempotence write duplicates. */
+  /**
+   * Delays producers during a move between disks. An error instead would make those without idempotence write
+   * duplicates.
+   */
   readonly batchHold: BatchHold
-  /** Detects a replica that has missed a tombstone which compaction has since removed, and so would resurrect the deleted key. */
+  /**
+   * Detects a replica that has missed a tombstone which compaction has since removed, and so would resurrect the
+   * deleted key.
+   */
   readonly removedTombstones: RemovedTombstones
   /** Backs up records before a truncation, because they may be the last copy if the leader's disk has lost them. */
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
-  /** The counters of produced and consumed bytes, and of the requests that carried them, for the metrics and DescribeLoad. */
+  /**
+   * The counters of produced and consumed bytes, and of the requests that carried them, for the metrics and
+   * DescribeLoad.
+   */
   readonly traffic = { inBytes: 0, outBytes: 0, requests: 0 }
   readonly #ports: PartitionPorts
   readonly #logger: Logger
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #onOffline: (partition: Partition) => void
-  /** Rejects producers before the disk is full, so that commits and deletions still work. Null for the internal topics. */
+  /**
+   * Rejects producers before the disk is full, so that commits and deletions still work. Null for the internal topics.
+   */
   readonly #reserve: DiskReserve | null
   readonly #highWatermark: HighWatermark
   #image: PartitionImage
   #rules: PartitionRules
-  /** Whether this broker no longer hosts the partition. `#image` may still name it as the leader, but it must accept no more batches. */
+  /**
+   * Whether this broker no longer hosts the partition. `#image` may still name it as the leader, but it must accept no
+   * more batches.
+   */
   #isResigned = false
-  /** Whether a write or fsync has failed. Never reset, because a later fsync can succeed although the kernel has dropped the data. */
+  /**
+   * Whether a write or fsync has failed. Never reset, because a later fsync can succeed although the kernel has dropped
+   * the data.
+   */
   #isOffline = false
   /** Whether this replica is in the ISR. Otherwise its high watermark may be arbitrarily old. */
   get isInIsr(): boolean {
@@ -125,11 +151,15 @@ export class Partition implements FollowedPartition {
   #leader: LeaderRole | null = null
   /** The follower role; null while this broker is the leader. */
   #follower: FollowerRole | null = null
-  /** Outlives each follower role, so that the next role does not append while a truncation by the previous one is in progress. */
+  /**
+   * Outlives each follower role, so that the next role does not append while a truncation by the previous one is in
+   * progress.
+   */
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /**
-   * Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. Otherwise it may be elected
-   * without some committed records, and its followers must back up what they truncate (follower/lost-records.ts).
+   * Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. Otherwise it
+   * may be elected without some committed records, and its followers must back up what they truncate
+   * (follower/lost-records.ts).
    */
   #isIntact: boolean
 
@@ -184,7 +214,8 @@ export class Partition implements FollowedPartition {
 
   #initialHighWatermark({ image, rules, highWatermark = 0 }: PartitionOptions): HighWatermark {
     const { log } = this
-    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with its manifest.
+    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with
+    // its manifest.
     const isAlone = image.replicas.length === 1 && rules.remote === null
     const known = Math.max(highWatermark, log.logStartOffset)
     return new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
@@ -232,14 +263,17 @@ export class Partition implements FollowedPartition {
     return this.#image.leaderEpoch
   }
   /**
-   * Whether all replicas are in sync, including those that a reassignment adds. False while this broker has no session, because its image
-   * may be stale.
+   * Whether all replicas are in sync, including those that a reassignment adds. False while this broker has no session,
+   * because its image may be stale.
    */
   get areAllInSync(): boolean {
     const { isr, replicas } = this.#image
     return isr.length === replicas.length && (replicas.length === 1 || !this.#ports.session.isExpired)
   }
-  /** The leader role; null while this broker is not the leader. It remains set after `resign`, because pending requests still use it. */
+  /**
+   * The leader role; null while this broker is not the leader. It remains set after `resign`, because pending requests
+   * still use it.
+   */
   get leaderRole(): LeaderRole | null {
     return this.#leader
   }
@@ -259,7 +293,10 @@ export class Partition implements FollowedPartition {
       this.logStartOffset
     )
   }
-  /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last startup. */
+  /**
+   * Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last
+   * startup.
+   */
   get knownStableOffset(): number {
     return this.log.lastStableOffset(this.highWatermark, { isExact: false })
   }
@@ -281,7 +318,10 @@ export class Partition implements FollowedPartition {
   get recoveredEpoch(): number {
     return this.#followerWork.recoveredEpoch ?? -1
   }
-  /** Whether a write or fsync has failed. The log then rejects all requests, and the partition registry later reopens it. */
+  /**
+   * Whether a write or fsync has failed. The log then rejects all requests, and the partition registry later reopens
+   * it.
+   */
   get isOffline(): boolean {
     return this.#isOffline
   }
@@ -294,8 +334,8 @@ export class Partition implements FollowedPartition {
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
     const hasCaughtUp = this.#follower?.hasCaughtUp === true
     this.tiering.imageChanges({ before: this.#image, after: image, hasCaughtUp })
-    // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have been the leader and
-    // committed records.
+    // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have been the
+    // leader and committed records.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
     this.#image = image
     if (isNewEpoch) {
@@ -310,8 +350,8 @@ export class Partition implements FollowedPartition {
   }
 
   /**
-   * Becomes leader or follower, according to the image. Called at construction, in each new leader epoch, and if the log was truncated
-   * after the election.
+   * Becomes leader or follower, according to the image. Called at construction, in each new leader epoch, and if the
+   * log was truncated after the election.
    */
   #takeRole(): void {
     this.#ports.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
@@ -323,8 +363,8 @@ export class Partition implements FollowedPartition {
     }
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
-    // Cap the tombstone bounds at the log end offset, which may still be below the bounds. No tombstones can be missing among the records
-    // appended from now on.
+    // Cap the tombstone bounds at the log end offset, which may still be below the bounds. No tombstones can be missing
+    // among the records appended from now on.
     this.removedTombstones.logEndsAt(this.log.logEndOffset)
     if (this.#leader === null) this.#leader = this.#newLeader()
     else this.#leader.beginEpoch(this.#image)
@@ -351,8 +391,8 @@ export class Partition implements FollowedPartition {
   }
 
   /**
-   * The partition as its follower role sees it. This is a class, because V8 stores an object literal with getters as a hash table, and a
-   * follower reads it many times for each partition of each fetch.
+   * The partition as its follower role sees it. This is a class, because V8 stores an object literal with getters as a
+   * hash table, and a follower reads it many times for each partition of each fetch.
    */
   static readonly #FollowerHost = class implements FollowerHost {
     readonly topicId: string
@@ -444,7 +484,10 @@ export class Partition implements FollowedPartition {
     this.#leader?.configure(rules)
   }
 
-  /** Returns FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if a client's epoch differs from the current one. −1 skips the check. */
+  /**
+   * Returns FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if a client's epoch differs from the current one. −1 skips the
+   * check.
+   */
   checkLeaderEpoch(claimed: number): ErrorName | null {
     if (claimed < 0 || claimed === this.#image.leaderEpoch) return null
     return claimed < this.#image.leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
@@ -472,8 +515,8 @@ export class Partition implements FollowedPartition {
   }
 
   /**
-   * Checks the invariants of the partition and its log, for tests. Does nothing while the log is being truncated, and after it has
-   * failed. For the cost, see `Log.verify`.
+   * Checks the invariants of the partition and its log, for tests. Does nothing while the log is being truncated, and
+   * after it has failed. For the cost, see `Log.verify`.
    */
   verify(): void {
     if (!this.log.isUsable) return

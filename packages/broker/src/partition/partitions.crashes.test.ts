@@ -1,6 +1,7 @@
 /**
- * A model of two topics with two partitions each, under sequences of kills and power failures. A kill leaves files and directory entries
- * that the next process can read, but that are not durable, so only a power failure after the kill shows whether that process fsynced them.
+ * A model of two topics with two partitions each, under sequences of kills and power failures. A kill leaves files and
+ * directory entries that the next process can read, but that are not durable, so only a power failure after the kill
+ * shows whether that process fsynced them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * Two topics in two log directories are created, grown, deleted and created again, without waiting for the slow disk in between. Meanwhile
- * disk operations fail, and the broker stops, is killed and loses power. partitions.crashes.test.ts aims at the fsyncs of a new partition.
+ * Two topics in two log directories are created, grown, deleted and created again, without waiting for the slow disk in
+ * between. Meanwhile disk operations fail, and the broker stops, is killed and loses power. partitions.crashes.test.ts
+ * aims at the fsyncs of a new partition.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -81,7 +81,8 @@ test('committed records are readable when a failed log is reopened, even if the 
 })
 
 test('a disk failure at any step of a follower’s truncation leaves no gap in its log', async () => {
-  // The leader was elected uncleanly, so the follower must truncate to 6, or reset its log to 2, which is below its start offset.
+  // The leader was elected uncleanly, so the follower must truncate to 6, or reset its log to 2, which is below its
+  // start offset.
   for (const endOffset of [6, 2]) {
     let hasFailed = true
     for (let step = 1; hasFailed; step++) {
@@ -101,8 +102,8 @@ test('a disk failure at any step of a follower’s truncation leaves no gap in i
       await one.time.run(2 * RETRY_MS_MIN)
       const { logStartOffset, logEndOffset } = one.find('T')
       const range = `${logStartOffset} to ${logEndOffset}`
-      // If the follower kept all its records, its log is truncated again. Otherwise the log must not be reset beyond the last offset that
-      // it shares with the leader.
+      // If the follower kept all its records, its log is truncated again. Otherwise the log must not be reset beyond
+      // the last offset that it shares with the leader.
       assert.ok(logEndOffset === 8 || logStartOffset <= endOffset, `${range} after a failure in step ${step}`)
       if (!hasFailed) assert.equal(range, endOffset === 6 ? '4 to 6' : '2 to 2')
     }

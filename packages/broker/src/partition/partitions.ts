@@ -1,6 +1,6 @@
 /**
- * The registry of all partitions that this broker hosts. It applies new images by adding, updating and removing partitions. log-opener.ts
- * opens their logs, and partition-directories.ts maps partitions to directories.
+ * The registry of all partitions that this broker hosts. It applies new images by adding, updating and removing
+ * partitions. log-opener.ts opens their logs, and partition-directories.ts maps partitions to directories.
  */
 
 import { basename } from 'node:path'
@@ -51,7 +51,10 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly rejectedBatchesMax?: number
   /** Called when every log directory has failed with a permanent error, or the metadata directory was emptied. */
   readonly onFailure: (error: unknown) => void
-  /** Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return the partition. */
+  /**
+   * Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return
+   * the partition.
+   */
   readonly onOpened?: (partition: Partition) => void
   /** Called before a partition is removed, or closed to be moved. */
   readonly onGone?: (partition: Partition) => void
@@ -59,7 +62,10 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly onLogClosed?: () => void
 }
 
-/** The maximum number of logs that are closed concurrently. They share their syncs, and hold no further descriptors while they wait. */
+/**
+ * The maximum number of logs that are closed concurrently. They share their syncs, and hold no further descriptors
+ * while they wait.
+ */
 const CLOSING_MAX = 128
 
 export class Partitions implements AsyncDisposable {
@@ -199,30 +205,39 @@ export class Partitions implements AsyncDisposable {
     return this.#disposing !== null
   }
 
-  /** Whether every log was opened and closed without an error, and so is complete on disk. Valid only after disposal. */
+  /**
+   * Whether every log was opened and closed without an error, and so is complete on disk. Valid only after disposal.
+   */
   get closedCleanly(): boolean {
     return this.#closedCleanly
   }
 
-  /** Returns the partition, or undefined if this broker has no replica of the partition, or has not opened its log yet. */
+  /**
+   * Returns the partition, or undefined if this broker has no replica of the partition, or has not opened its log yet.
+   */
   find(topicId: string, index: number): Partition | undefined {
     return this.#held.get(topicId)?.[index]?.partition
   }
 
-  /** Returns the closed partition while a move switches it to another log directory. Its waiters are woken when the switch has ended. */
+  /**
+   * Returns the closed partition while a move switches it to another log directory. Its waiters are woken when the
+   * switch has ended.
+   */
   findClosed(topicId: string, index: number): Partition | undefined {
     const closed = this.#closedForMove
     return closed?.topicId === topicId && closed.index === index ? closed : undefined
   }
 
-  /** Whether this broker has a replica whose log failed or could not be opened. Requests fail with KAFKA_STORAGE_ERROR. */
+  /**
+   * Whether this broker has a replica whose log failed or could not be opened. Requests fail with KAFKA_STORAGE_ERROR.
+   */
   isOffline(topicId: string, index: number): boolean {
     return this.#opener.isOffline(topicId, index)
   }
 
   /**
-   * Whether the log is offline because its files, or some of its durable records, are lost. The replacement log will lack those
-   * records.
+   * Whether the log is offline because its files, or some of its durable records, are lost. The replacement log will
+   * lack those records.
    */
   isLost(topicId: string, index: number): boolean {
     const topic = this.#image?.topicsById.get(topicId)
@@ -270,9 +285,9 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Applies a new image synchronously. New logs are opened later; see `opened`. The caller must verify before the first image that the log
-   * directories belong to this broker, because the directories of deleted partitions are removed from them. Only the first call can throw
-   * DiskError.
+   * Applies a new image synchronously. New logs are opened later; see `opened`. The caller must verify before the first
+   * image that the log directories belong to this broker, because the directories of deleted partitions are removed
+   * from them. Only the first call can throw DiskError.
    */
   publish(image: MetadataImage, config: BrokerConfig): void {
     const before = this.#image
@@ -348,7 +363,9 @@ export class Partitions implements AsyncDisposable {
     return this.retention.advanceStart(this.#heldOf(partition), target)
   }
 
-  /** Starts to apply retention: first after `log.initial.task.delay.ms`, then every `log.retention.check.interval.ms`. */
+  /**
+   * Starts to apply retention: first after `log.initial.task.delay.ms`, then every `log.retention.check.interval.ms`.
+   */
   keepRetention(config: BrokerConfig): void {
     const initialDelayMs = config.int('log.initial.task.delay.ms')
     this.retention.start({ initialDelayMs, intervalMs: config.retentionCheckIntervalMs })
@@ -375,8 +392,8 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Returns the tombstone bounds for a follower that starts to replicate the log now. Tombstones below the cleaner offset may be removed
-   * while the follower is replicating.
+   * Returns the tombstone bounds for a follower that starts to replicate the log now. Tombstones below the cleaner
+   * offset may be removed while the follower is replicating.
    */
   tombstoneBoundsOf(partition: Partition): TombstoneBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
@@ -415,9 +432,10 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Applies the changes in a specific order. Tiering is enabled before the new leader epoch is applied, because an election may otherwise
-   * commit the tail of a log that has yet to agree with the manifest. The other settings are applied after the epoch, because a deposed
-   * leader would otherwise commit its tail under a lower `min.insync.replicas`.
+   * Applies the changes in a specific order. Tiering is enabled before the new leader epoch is applied, because an
+   * election may otherwise commit the tail of a log that has yet to agree with the manifest. The other settings are
+   * applied after the epoch, because a deposed leader would otherwise commit its tail under a lower
+   * `min.insync.replicas`.
    */
   #applyImage(held: Held, topic: TopicImage, image: PartitionImage): void {
     const { partition } = held
@@ -539,7 +557,10 @@ export class Partitions implements AsyncDisposable {
     else void this.#discard([held])
   }
 
-  /** Discards partitions whose logs were never opened, for example because the disk was full. Their directories are found by name. */
+  /**
+   * Discards partitions whose logs were never opened, for example because the disk was full. Their directories are
+   * found by name.
+   */
   #discardUnopened(topic: TopicImage, indexes: readonly number[]): void {
     const gone = this.#directories.find(topic, indexes)
     if (gone.length > 0) void this.#removeDirectories(gone)
@@ -633,8 +654,8 @@ interface RememberOptions {
 }
 
 /**
- * Writes the log summaries at a clean shutdown, so that the next start does not need to read the logs' files. All logs must be closed, and
- * their checkpoints written.
+ * Writes the log summaries at a clean shutdown, so that the next start does not need to read the logs' files. All logs
+ * must be closed, and their checkpoints written.
  */
 function rememberLogs({ disk, directories, logger, removals }: RememberOptions, closed: readonly HeldLog[]): void {
   try {
@@ -653,7 +674,10 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
   }
 }
 
-/** Returns the log's summary, or null if the files on disk do not match its state. In that case the next startup reads the files. */
+/**
+ * Returns the log's summary, or null if the files on disk do not match its state. In that case the next startup reads
+ * the files.
+ */
 function remembered(disk: Disk, { topicId, log }: Partition): RememberedLog | null {
   const { summary } = log
   const stamp = summary && stampOf(disk, log.directory, summary)

@@ -1,6 +1,7 @@
 /**
- * The tiered storage of one broker (KIP-405): one object store for all partitions with `remote.storage.enable`. Runs the writers of the
- * partitions that this broker leads, a few at a time (remote-writer.ts). The controller also deletes the objects of deleted topics.
+ * The tiered storage of one broker (KIP-405): one object store for all partitions with `remote.storage.enable`. Runs
+ * the writers of the partitions that this broker leads, a few at a time (remote-writer.ts). The controller also deletes
+ * the objects of deleted topics.
  *
  * A broker without `remote.log.storage.system.enable` does not load this file.
  */
@@ -45,7 +46,9 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
 }
 
-/** The delay before the remote writer's first run on a new leader, and before any work triggered by a metadata change. */
+/**
+ * The delay before the remote writer's first run on a new leader, and before any work triggered by a metadata change.
+ */
 const SOON_MS = 1000
 /** The interval between a recovering leader's attempts to take over its manifest, unless requests trigger more. */
 const RECOVERY_RETRY_MS = 3000
@@ -79,8 +82,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   /** The queue of partitions whose remote writer is due to run. */
   readonly #due = new Set<Work>()
   /**
-   * The partitions with a run in progress. The run may belong to a writer that has been closed, in which case the new writer waits for that
-   * run.
+   * The partitions with a run in progress. The run may belong to a writer that has been closed, in which case the new
+   * writer waits for that run.
    */
   readonly #busy = new Set<TieredPartition>()
   readonly #running = new Set<Promise<void>>()
@@ -122,7 +125,10 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     })
   }
 
-  /** Called once the broker is registered, and before it can create a topic. Waits for the metadata store, but not for the object store. */
+  /**
+   * Called once the broker is registered, and before it can create a topic. Waits for the metadata store, but not for
+   * the object store.
+   */
   async start(): Promise<void> {
     const { location } = this.#store
     while (!this.#isOver && !(await location.propose())) await this.#options.timers.sleep(STORE_RETRY_BACKOFF_MS)
@@ -210,7 +216,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       }
       if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) due.push(work)
     }
-    // The least recently uploaded partitions run first. In a fixed order, the same partitions would always use up the copy quota.
+    // The least recently uploaded partitions run first. In a fixed order, the same partitions would always use up the
+    // copy quota.
     for (const work of due.sort((left, right) => left.lastUploadOrder - right.lastUploadOrder)) this.#due.add(work)
     this.#beginNext()
     this.#takeOverNext()
@@ -269,8 +276,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 
   /**
-   * Starts the next manifest takeovers. They do not queue behind uploads, because producers and followers wait until a new leader has taken
-   * over its manifest.
+   * Starts the next manifest takeovers. They do not queue behind uploads, because producers and followers wait until a
+   * new leader has taken over its manifest.
    */
   #takeOverNext(): void {
     const runsMax = this.#runsMax
@@ -393,8 +400,9 @@ type FencedStoreOptions = HedgedRequestsOptions &
   Omit<StoreLocationOptions, 'store'>
 
 /**
- * The object store of a broker. Every mutating request passes through this wrapper, and requires ownership (bucket-ownership.ts). Only the
- * cluster's own store is written, or can show that an object does not exist (store-location.ts).
+ * The object store of a broker. Every mutating request passes through this wrapper, and requires ownership
+ * (bucket-ownership.ts). Only the cluster's own store is written, or can show that an object does not exist
+ * (store-location.ts).
  */
 class FencedStore extends TimedStore {
   readonly location: StoreLocation
@@ -445,7 +453,8 @@ class FencedStore extends TimedStore {
 
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
     if (!this.location.isRight) await this.location.assertRight()
-    // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not wait.
+    // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not
+    // wait.
     if (key.startsWith(objectPrefix(this.#image().clusterId))) this.ownership.assertNotForeign()
     else if (!this.ownership.isOwner) await this.ownership.assertOwner()
     return await super.put(key, source, options)

@@ -63,8 +63,8 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
       follower: throttledReplicas(config.list('follower.replication.throttled.replicas')),
     },
     mayLoseRecords: config.boolean('unclean.leader.election.enable'),
-    // A mirror follows the log start offset of its source instead of applying its own retention, because the source's segments have
-    // different boundaries and expire at different times.
+    // A mirror follows the log start offset of its source instead of applying its own retention, because the source's
+    // segments have different boundaries and expire at different times.
     retention: {
       deletes: config.deleted,
       retentionMs: isMirror ? -1 : config.retentionMs,
@@ -84,9 +84,9 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
 }
 
 /**
- * As in Kafka, internal and compacted topics are not tiered. However, a topic stays tiered if only the broker's default cleanup policy
- * changes to `compact`: otherwise its records in the object store would be lost, and the references of a diskless topic would be mistaken
- * for records.
+ * As in Kafka, internal and compacted topics are not tiered. However, a topic stays tiered if only the broker's default
+ * cleanup policy changes to `compact`: otherwise its records in the object store would be lost, and the references of a
+ * diskless topic would be mistaken for records.
  */
 function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig): boolean {
   const isCompacted = config.compacted && configs.has('cleanup.policy')
@@ -118,8 +118,8 @@ function remoteRules(config: TopicConfig): RemoteRules {
 }
 
 /**
- * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. The
- * fraction stays the same when settings change.
+ * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that
+ * applies to this log. The fraction stays the same when settings change.
  */
 export function logSettings(
   broker: BrokerConfig,
@@ -139,8 +139,8 @@ export function logSettings(
     producerIdExpirationMs: broker.producerIdExpirationMs,
     retainsEarlierEpochs: isTiered(topic, config),
     agesByAppend: agesByAppend(config),
-    // The broker's write caching default does not apply to the transaction log, because a power failure must not lose a transaction's state
-    // while keeping its records.
+    // The broker's write caching default does not apply to the transaction log, because a power failure must not lose a
+    // transaction's state while keeping its records.
     writeCaching:
       config.boolean('write.caching') && (topic.name !== '__transaction_state' || topic.configs.has('write.caching')),
   }

@@ -1,9 +1,10 @@
 /**
- * Kafka's client quotas: limits on the produce rate, fetch rate and request time of users and client ids. Each broker enforces them
- * independently. The quota of the most specific entity that matches a client applies, in Kafka's order of precedence.
+ * Kafka's client quotas: limits on the produce rate, fetch rate and request time of users and client ids. Each broker
+ * enforces them independently. The quota of the most specific entity that matches a client applies, in Kafka's order of
+ * precedence.
  *
- * All client ids of a user share the user's quota; a quota for a user and a client id applies to that pair alone. The caller supplies
- * monotonic time.
+ * All client ids of a user share the user's quota; a quota for a user and a client id applies to that pair alone. The
+ * caller supplies monotonic time.
  */
 import { createHash } from 'node:crypto'
 import { evictOldest, LayeredMap, type LimitUse } from '@ottla/base'
@@ -50,9 +51,15 @@ const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: t
     [undefined, null],
   ] as const),
 ]
-/** The cache size above which unused rates and resolved limits are evicted. Clients choose their ids, so there may be many. */
+/**
+ * The cache size above which unused rates and resolved limits are evicted. Clients choose their ids, so there may be
+ * many.
+ */
 const CACHED_MAX = 10_000
-/** The maximum number of tracked rates. If more clients are active within a few seconds, the usage of the earliest clients is dropped. */
+/**
+ * The maximum number of tracked rates. If more clients are active within a few seconds, the usage of the earliest
+ * clients is dropped.
+ */
 const RATES_MAX = 50_000
 /** The maximum length of a stored name. Longer names are stored as their hash. */
 const NAME_LENGTH_MAX = 100
@@ -167,8 +174,8 @@ export class ClientQuotas {
     const windows = this.#windows()
     for (const [key, rate] of this.#rates) if (rate.isOver(windows, nowMs)) this.#rates.delete(key)
     evictOldest(this.#rates, RATES_MAX / 2)
-    // If most rates are in use, postpone the next eviction until their number has doubled, so that the amortized cost of eviction stays
-    // small.
+    // If most rates are in use, postpone the next eviction until their number has doubled, so that the amortized cost
+    // of eviction stays small.
     this.#ratesMax = Math.max(CACHED_MAX, 2 * this.#rates.size)
   }
 }
@@ -181,7 +188,9 @@ function shortened(name: string): string {
   return name.length <= NAME_LENGTH_MAX ? name : `#${createHash('sha256').update(name).digest('base64url')}`
 }
 
-/** Returns the lookup key of an entity. An IP entity has neither a user nor a client id, so its key matches no client. */
+/**
+ * Returns the lookup key of an entity. An IP entity has neither a user nor a client id, so its key matches no client.
+ */
 function entityText(user: string | null | undefined, clientId: string | null | undefined): string {
   return JSON.stringify([user === undefined ? [] : [user], clientId === undefined ? [] : [clientId]])
 }

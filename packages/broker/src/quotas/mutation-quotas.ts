@@ -1,6 +1,6 @@
 /**
- * Limits the rate at which clients create and delete partitions (Kafka's `controller_mutation_rate`). Only the controller enforces this
- * quota, and a newly elected controller starts with full token buckets.
+ * Limits the rate at which clients create and delete partitions (Kafka's `controller_mutation_rate`). Only the
+ * controller enforces this quota, and a newly elected controller starts with full token buckets.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -12,7 +12,10 @@ const BUCKETS_MAX = 10_000
 /** As in Kafka, the usage of a client that has made no mutation for this long expires, including any debt. */
 const FORGOTTEN_MS = 3_600_000
 
-/** A client that is subject to the quota. With `isStrict`, mutations over the quota are rejected; otherwise they are only throttled. */
+/**
+ * A client that is subject to the quota. With `isStrict`, mutations over the quota are rejected; otherwise they are
+ * only throttled.
+ */
 export interface ChargedClient extends QuotaClient {
   readonly isStrict: boolean
 }
@@ -75,7 +78,9 @@ class MutationUsage {
     this.#options = options
   }
 
-  /** Returns false if the mutation must be rejected, because the client has exceeded its quota and the quota is strict. */
+  /**
+   * Returns false if the mutation must be rejected, because the client has exceeded its quota and the quota is strict.
+   */
   take(partitions: number): boolean {
     const { clock, isStrict, take } = this.#options
     const owedMs = take(partitions)
@@ -90,8 +95,9 @@ class MutationUsage {
 }
 
 /**
- * A token bucket, for quotas with bursty load. As in Kafka, the bucket starts full, holds the tokens that accrue in `windows × windowMs`,
- * and is refilled continuously. A single request of any size may overdraw it. The caller supplies monotonic time.
+ * A token bucket, for quotas with bursty load. As in Kafka, the bucket starts full, holds the tokens that accrue in
+ * `windows × windowMs`, and is refilled continuously. A single request of any size may overdraw it. The caller supplies
+ * monotonic time.
  */
 class TokenBucket {
   #left = Number.POSITIVE_INFINITY

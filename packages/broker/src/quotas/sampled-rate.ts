@@ -1,7 +1,7 @@
 /**
- * The rate over the last few seconds, computed as in Kafka, so that the same load is throttled in the same way. A sample starts with its
- * first value and accepts values for `windowMs`. It expires when its last value is `windows × windowMs` old. The caller supplies monotonic
- * time.
+ * The rate over the last few seconds, computed as in Kafka, so that the same load is throttled in the same way. A
+ * sample starts with its first value and accepts values for `windowMs`. It expires when its last value is
+ * `windows × windowMs` old. The caller supplies monotonic time.
  */
 
 export interface RateWindows {
@@ -40,7 +40,8 @@ export class SampledRate {
     const oldest = this.#samples[0]
     if (oldest === undefined) return 0
     const elapsedMs = nowMs - oldest.startMs
-    // If too few windows have elapsed, count the missing windows as empty, so that an initial burst does not inflate the measured rate.
+    // If too few windows have elapsed, count the missing windows as empty, so that an initial burst does not inflate
+    // the measured rate.
     const missing = Math.max(0, windows - 1 - Math.floor(elapsedMs / windowMs))
     const measuredMs = elapsedMs + missing * windowMs
     const sum = this.#samples.reduce((total, sample) => total + sample.sum, 0)

@@ -1,15 +1,16 @@
 /**
- * Bounds the number of partitions in clients' fetch sessions and share sessions. Clients may list partitions that do not exist, and each
- * entry takes about 600 bytes and adds processing time to every fetch.
+ * Bounds the number of partitions in clients' fetch sessions and share sessions. Clients may list partitions that do
+ * not exist, and each entry takes about 600 bytes and adds processing time to every fetch.
  *
- * The limit applies to all kinds of sessions together. A kind counts its own partitions and those of the kinds that it yields to. Share
- * sessions come first, because a share consumer cannot work without one. Fetch sessions follow, and then the implicit ones.
+ * The limit applies to all kinds of sessions together. A kind counts its own partitions and those of the kinds that it
+ * yields to. Share sessions come first, because a share consumer cannot work without one. Fetch sessions follow, and
+ * then the implicit ones.
  */
 import type { LimitUse } from '@ottla/base'
 
 /**
- * The base partition limits for one session and for all sessions together, and the amount by which the total limit grows per partition of
- * the cluster.
+ * The base partition limits for one session and for all sessions together, and the amount by which the total limit
+ * grows per partition of the cluster.
  */
 const PARTITIONS_MAX = 4_000
 const ALL_PARTITIONS_MAX = 100_000

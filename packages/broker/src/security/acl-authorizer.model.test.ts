@@ -1,4 +1,7 @@
-/** Two connections keep their caches while ACLs, the feature level and their own identities change. Each decision must be that of a full scan. */
+/**
+ * Two connections keep their caches while ACLs, the feature level and their own identities change. Each decision must
+ * be that of a full scan.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

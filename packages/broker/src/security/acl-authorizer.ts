@@ -76,8 +76,8 @@ export class AclAuthorizer implements Authorizer {
   }
 
   /**
-   * Logs stored ACLs that can never match. They can exist because earlier versions accepted any host string and any principal type, as
-   * Kafka does.
+   * Logs stored ACLs that can never match. They can exist because earlier versions accepted any host string and any
+   * principal type, as Kafka does.
    */
   #logUnmatchable(acls: ReadonlyMap<string, Acl>): void {
     const useless = [...acls.values()].filter((acl) => !canApply(acl))

@@ -60,7 +60,10 @@ const prefixed = (resourceName: string, fields: Partial<Acl> = {}) =>
 const DENY = { permission: 'deny' } as const
 const BOB = { principal: 'User:bob' }
 
-/** The outcomes are whether Alice may read `orders`, whether she may if unlisted resources are open, and whether she may read any topic. */
+/**
+ * The outcomes are whether Alice may read `orders`, whether she may if unlisted resources are open, and whether she may
+ * read any topic.
+ */
 const CASES: readonly (readonly [string, readonly Acl[], readonly [boolean, boolean, boolean]])[] = [
   ['no ACL', [], [false, true, false]],
   ['an ALLOW', [acl({})], [true, true, true]],
@@ -110,7 +113,9 @@ const [DEV, OPS, HR] = [{ principal: 'Group:dev' }, { principal: 'Group:ops' }, 
 const MEMBER: Requester = { ...ALICE, groups: new Set([DEV.principal, OPS.principal]) }
 const UNKNOWN: Requester = { ...ALICE, groups: null }
 
-/** The outcomes are whether Alice may read `orders` as a member of dev and ops, without groups, and with unknown groups. */
+/**
+ * The outcomes are whether Alice may read `orders` as a member of dev and ops, without groups, and with unknown groups.
+ */
 const GROUP_CASES: readonly (readonly [string, readonly Acl[], readonly [boolean, boolean, boolean]])[] = [
   ['an ALLOW for her', [acl({})], [true, true, true]],
   ['an ALLOW for one of her groups', [acl(OPS)], [true, false, false]],

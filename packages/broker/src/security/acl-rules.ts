@@ -1,13 +1,13 @@
 /**
- * A pure implementation of the decision logic of Kafka's StandardAuthorizer. ACLs are indexed by resource and principal when the rules are
- * built, so a decision costs a few lookups regardless of the number of ACLs.
+ * A pure implementation of the decision logic of Kafka's StandardAuthorizer. ACLs are indexed by resource and principal
+ * when the rules are built, so a decision costs a few lookups regardless of the number of ACLs.
  *
- * 1. The users and groups in `super.users` have all permissions. A service inside a broker may use only the resources that it owns
- *    (service-principal.ts).
+ * 1. The users and groups in `super.users` have all permissions. A service inside a broker may use only the resources
+ *    that it owns (service-principal.ts).
  * 2. The matching ACLs are those for the resource name, for any prefix of it, and for the name `*`.
- * 3. An operation is denied if an ACL for the client's address and its user, `User:*` or one of its groups denies it. Otherwise it is
- *    allowed if such an ACL allows it, or allows an operation that implies it. If the client's groups are unknown, the DENY ACLs of all
- *    groups apply, and no ALLOW ACL of a group does.
+ * 3. An operation is denied if an ACL for the client's address and its user, `User:*` or one of its groups denies it.
+ *    Otherwise it is allowed if such an ACL allows it, or allows an operation that implies it. If the client's groups
+ *    are unknown, the DENY ACLs of all groups apply, and no ALLOW ACL of a group does.
  * 4. If the resource has no ACL for any principal, `allow.everyone.if.no.acl.found` determines the result.
  */
 
@@ -151,8 +151,8 @@ class NamedGrants {
 type GrantsByPrincipal = ReadonlyMap<string, NamedGrants>
 
 /**
- * The ACLs of groups on one resource type. Immutable. They are indexed by resource, not by principal, because a client may have hundreds of
- * groups, of which few have an ACL on any one resource.
+ * The ACLs of groups on one resource type. Immutable. They are indexed by resource, not by principal, because a client
+ * may have hundreds of groups, of which few have an ACL on any one resource.
  */
 class GroupPatterns {
   readonly #literal: PatternsByName
@@ -177,7 +177,10 @@ class GroupPatterns {
   }
 }
 
-/** Adds the grants of the client's groups to `found`. It iterates over the pattern's groups or the client's, whichever are fewer. */
+/**
+ * Adds the grants of the client's groups to `found`. It iterates over the pattern's groups or the client's, whichever
+ * are fewer.
+ */
 function findOfGroups(pattern: Pattern | undefined, { groups }: Requester, found: Grants[]): void {
   if (pattern === undefined) return
   const { byPrincipal } = pattern
@@ -235,7 +238,10 @@ class Patterns {
     return found
   }
 
-  /** Whether there is any resource name on which an ACL allows the client to perform the operation, and no other ACL denies it. */
+  /**
+   * Whether there is any resource name on which an ACL allows the client to perform the operation, and no other ACL
+   * denies it.
+   */
   allowsAny(client: Requester, bit: number): boolean {
     const onEvery: Grants[] = []
     this.#findLiteral(client, WILDCARD, onEvery)
@@ -362,8 +368,8 @@ function changedPatterns(before: PatternsByName, { added, removed }: AclChange):
 }
 
 /**
- * Applies a change to the index by principal. The cost is proportional to the number of changed ACLs, regardless of how many patterns their
- * principals have.
+ * Applies a change to the index by principal. The cost is proportional to the number of changed ACLs, regardless of how
+ * many patterns their principals have.
  */
 function changedPrincipals(
   before: GrantsByPrincipal,
@@ -385,7 +391,9 @@ function changedPrincipals(
   return after
 }
 
-/** Yields the names of the patterns on which an ACL grants the operation to the client. Other ACLs may still deny it. */
+/**
+ * Yields the names of the patterns on which an ACL grants the operation to the client. Other ACLs may still deny it.
+ */
 function* namesAllowed(byPrincipal: GrantsByPrincipal, client: Requester, bit: number): Generator<string, void, void> {
   for (const one of [...principalsOf(client), ...(client.groups ?? [])]) {
     const grants = byPrincipal.get(one)

@@ -1,6 +1,7 @@
 /**
- * Pure functions for the IP addresses and CIDR ranges (`10.0.0.0/8`) in ACLs. All notations of an address have the same key. For example,
- * `::1`, `[::1]` and `0:0:0:0:0:0:0:1` are equal, and an IPv4-mapped IPv6 address equals the IPv4 address.
+ * Pure functions for the IP addresses and CIDR ranges (`10.0.0.0/8`) in ACLs. All notations of an address have the same
+ * key. For example, `::1`, `[::1]` and `0:0:0:0:0:0:0:1` are equal, and an IPv4-mapped IPv6 address equals the IPv4
+ * address.
  */
 
 const IPV4_BITS = 32

@@ -1,6 +1,7 @@
 /**
- * Caches the authorization results of one connection until the rules, the principal or its groups change, so that authorizing a topic costs
- * one lookup. Of other resources it caches the last one, which is the transactional id of a producer or the group of a consumer.
+ * Caches the authorization results of one connection until the rules, the principal or its groups change, so that
+ * authorizing a topic costs one lookup. Of other resources it caches the last one, which is the transactional id of a
+ * producer or the group of a consumer.
  */
 import {
   type AccessRules,
@@ -13,7 +14,10 @@ import {
   type ResourceType,
 } from './authorizer.ts'
 
-/** The maximum number of cached topics, which is more than clients use in practice. The cache is cleared when it is full. */
+/**
+ * The maximum number of cached topics, which is more than clients use in practice. The cache is cleared when it is
+ * full.
+ */
 const TOPICS_MAX = 1000
 /** The maximum length of a topic name. Clients may send longer names, which would waste cache memory. */
 const NAME_LENGTH_MAX = 249
@@ -63,7 +67,8 @@ export class AuthorizationCache implements Disposable {
     const known = this.#topics.get(name)
     if (known !== undefined) return known
     const allowed = rules.allowed(client, 'topic', name)
-    // Denials are not cached, because an unauthorized client could request any number of topics, on any number of connections.
+    // Denials are not cached, because an unauthorized client could request any number of topics, on any number of
+    // connections.
     if (allowed !== 0) this.#remember(name, allowed)
     return allowed
   }

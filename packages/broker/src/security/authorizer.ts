@@ -1,6 +1,6 @@
 /**
- * The authorization interfaces. Handlers call `authorize` on the request context wherever Kafka checks an ACL. If `authorizer.class.name`
- * is not set, everything is allowed. Otherwise `acl-rules.ts` evaluates the ACLs.
+ * The authorization interfaces. Handlers call `authorize` on the request context wherever Kafka checks an ACL. If
+ * `authorizer.class.name` is not set, everything is allowed. Otherwise `acl-rules.ts` evaluates the ACLs.
  */
 import type { ByteBudget } from '@ottla/base'
 import { ACL_OPERATIONS, type Acl, type AclOperationName, type AclResourceType } from '@ottla/protocol'
@@ -12,8 +12,9 @@ export type ResourceType = AclResourceType
 export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'
 
 /**
- * The groups of a client, as principals of the form `Group:NAME`. Null if they are unknown: such a client is allowed nothing through a
- * group, and is subject to the DENY ACLs of all groups. A set never changes, so caches compare it by identity.
+ * The groups of a client, as principals of the form `Group:NAME`. Null if they are unknown: such a client is allowed
+ * nothing through a group, and is subject to the DENY ACLs of all groups. A set never changes, so caches compare it by
+ * identity.
  */
 export type Groups = ReadonlySet<string> | null
 

@@ -1,6 +1,7 @@
 /**
- * Formats a certificate subject as Java does (RFC 2253): components in reverse order, short names for a few attributes, and the dotted OID
- * with a hexadecimal DER value for all others. Kafka's principal mapping rules and ACLs identify clients by this string.
+ * Formats a certificate subject as Java does (RFC 2253): components in reverse order, short names for a few attributes,
+ * and the dotted OID with a hexadecimal DER value for all others. Kafka's principal mapping rules and ACLs identify
+ * clients by this string.
  */
 import { type DerValue, derValues, objectIdentifier } from '@ottla/base/tls'
 
@@ -16,12 +17,14 @@ const NAMES: Readonly<Record<string, string>> = {
   '0.9.2342.19200300.100.1.25': 'DC',
 }
 const VERSION = 0xa0
-/** UTF8String, PrintableString, TeletexString, IA5String, GeneralString and BMPString. Java reads all of them as UTF-8. */
+/**
+ * UTF8String, PrintableString, TeletexString, IA5String, GeneralString and BMPString. Java reads all of them as UTF-8.
+ */
 const TEXTS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e])
 
 /**
- * Returns the subject name of a DER-encoded certificate whose signature has already been verified. Throws DerError if the certificate is
- * malformed.
+ * Returns the subject name of a DER-encoded certificate whose signature has already been verified. Throws DerError if
+ * the certificate is malformed.
  */
 export function subjectName(certificate: Buffer): string {
   const [signed] = derValues(derValues(certificate)[0]!.content)

@@ -1,6 +1,7 @@
 /**
- * Decides whether a cluster accepts ACLs for `Group:` principals. Every broker must apply them, which needs level 6 of `ottla.metadata`, and
- * some broker must read groups from tokens. Otherwise an ALLOW would match no client, and a DENY would match every client with a token.
+ * Decides whether a cluster accepts ACLs for `Group:` principals. Every broker must apply them, which needs level 6 of
+ * `ottla.metadata`, and some broker must read groups from tokens. Otherwise an ALLOW would match no client, and a DENY
+ * would match every client with a token.
  */
 import { GROUPS_CLAIM } from '@ottla/config'
 import { levelToRaise, type MetadataImage, SECURITY_LEVEL } from '@ottla/metadata'

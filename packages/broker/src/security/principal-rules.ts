@@ -1,14 +1,17 @@
 /**
  * `ssl.principal.mapping.rules`: maps a certificate subject to a user name. A rule is DEFAULT (the whole subject) or
- * RULE:pattern/replacement/, optionally followed by L or U for lower or upper case. The first rule whose pattern matches the whole subject
- * applies.
+ * RULE:pattern/replacement/, optionally followed by L or U for lower or upper case. The first rule whose pattern
+ * matches the whole subject applies.
  */
 import { JavaPatternError, javaPattern, javaReplacement } from '@ottla/base'
 
 interface Rule {
   readonly whole: RegExp
   readonly every: RegExp
-  /** Whether the replacement is valid. If not, the rule yields no name. As in Kafka, an unknown `$2` is text if the pattern has any group. */
+  /**
+   * Whether the replacement is valid. If not, the rule yields no name. As in Kafka, an unknown `$2` is text if the
+   * pattern has any group.
+   */
   readonly isComplete: boolean
   readonly replacement: string
   readonly letters: string

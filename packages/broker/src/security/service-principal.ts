@@ -1,11 +1,12 @@
 /**
- * The principal with which a service inside a broker acts on its own behalf. The principal lists the resources that the service owns:
+ * The principal with which a service inside a broker acts on its own behalf. The principal lists the resources that the
+ * service owns:
  *
  *   Service:NAME?topic=T&transactionalId=I&group=G&operations=A,B
  *
- * The service has all permissions, or the listed operations, on those resources and no others, regardless of ACLs. The name `*` stands for
- * all resources of a type. Authentication always yields a principal of type User, so a connection can get a Service principal only with
- * a broker's signature (handlers/request/forwarded-principal.ts).
+ * The service has all permissions, or the listed operations, on those resources and no others, regardless of ACLs. The
+ * name `*` stands for all resources of a type. Authentication always yields a principal of type User, so a connection
+ * can get a Service principal only with a broker's signature (handlers/request/forwarded-principal.ts).
  */
 import { type AclOperation, operationBit, type ResourceType } from './authorizer.ts'
 

@@ -12,7 +12,10 @@ export interface BoundReportsOptions {
   readonly logger: Logger
 }
 
-/** The minimum interval between log messages about the lock limit, because busy consumers can reach that limit with every fetch. */
+/**
+ * The minimum interval between log messages about the lock limit, because busy consumers can reach that limit with
+ * every fetch.
+ */
 const LOCK_LIMIT_LOG_INTERVAL_MS = 300_000
 
 export class BoundReports {

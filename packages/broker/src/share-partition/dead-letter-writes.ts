@@ -1,4 +1,7 @@
-/** Writes the dead letters of one share partition, one write at a time, and retries until they are stored. dead-letters.ts builds them. */
+/**
+ * Writes the dead letters of one share partition, one write at a time, and retries until they are stored.
+ * dead-letters.ts builds them.
+ */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 import type { DeadLetterSource, DeadLetters } from './dead-letters.ts'
@@ -11,7 +14,10 @@ export interface DeadLetterWritesOptions {
   readonly logger: Logger
   /** The records that need a dead letter. */
   readonly pending: () => readonly DeadRange[]
-  /** Called when a write ends. After a failure, `stored` contains the records whose dead letters were stored before the failure. */
+  /**
+   * Called when a write ends. After a failure, `stored` contains the records whose dead letters were stored before the
+   * failure.
+   */
   readonly onEnded: (stored: readonly DeadRange[]) => void
 }
 

@@ -1,10 +1,11 @@
 /**
- * Writes a dead letter to another topic for each record that a share group archives (KIP-1191). The group's settings specify the topic, and
- * the topic must allow dead letters. The headers of a dead letter contain the record's position and the cause, using Kafka's header names.
- * If the group enables copying, the dead letter also contains the record's key, value and headers, unless they are deleted, corrupt or too
- * large for the topic.
+ * Writes a dead letter to another topic for each record that a share group archives (KIP-1191). The group's settings
+ * specify the topic, and the topic must allow dead letters. The headers of a dead letter contain the record's position
+ * and the cause, using Kafka's header names. If the group enables copying, the dead letter also contains the record's
+ * key, value and headers, unless they are deleted, corrupt or too large for the topic.
  *
- * A record is archived only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written twice.
+ * A record is archived only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written
+ * twice.
  */
 
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -49,11 +50,14 @@ const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
   deleted: 'Offset was deleted from the log before it was finished.',
 }
 /**
- * Each deleted record gets its own dead letter if the deleted range has at most this many records. A longer range gets a single dead
- * letter, because a group that was offline for a long time may have missed billions of records.
+ * Each deleted record gets its own dead letter if the deleted range has at most this many records. A longer range gets
+ * a single dead letter, because a group that was offline for a long time may have missed billions of records.
  */
 const DELETED_LETTERS_MAX = 1000
-/** A batch of dead letters is written once its keys and values reach this total size, or once it reaches the record limit. */
+/**
+ * A batch of dead letters is written once its keys and values reach this total size, or once it reaches the record
+ * limit.
+ */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 
@@ -65,8 +69,8 @@ export class DeadLetters {
   }
 
   /**
-   * Yields the parts of `ranges` whose dead letters are stored, in order. Throws if the remaining dead letters may not have been stored.
-   * Writes nothing if the group has no dead-letter topic.
+   * Yields the parts of `ranges` whose dead letters are stored, in order. Throws if the remaining dead letters may not
+   * have been stored. Writes nothing if the group has no dead-letter topic.
    */
   async *write(source: DeadLetterSource, ranges: readonly DeadRange[]): AsyncGenerator<readonly DeadRange[]> {
     const { settings, counts, probes } = this.#parts
@@ -90,7 +94,9 @@ export class DeadLetters {
     probes?.reach('share.dead-letter-written')
   }
 
-  /** Yields the dead letters for `ranges`, which must be in ascending order. Only the first corrupt record is logged. */
+  /**
+   * Yields the dead letters for `ranges`, which must be in ascending order. Only the first corrupt record is logged.
+   */
   async *#lettersOf(
     source: DeadLetterSource,
     ranges: readonly DeadRange[],
@@ -122,7 +128,10 @@ export class DeadLetters {
     )
   }
 
-  /** Writes the dead letters, split into batches that fit the topic's `max.message.bytes`. Yields the dead letters of each stored batch. */
+  /**
+   * Writes the dead letters, split into batches that fit the topic's `max.message.bytes`. Yields the dead letters of
+   * each stored batch.
+   */
   async *#store(
     topic: TopicImage,
     source: DeadLetterSource,
@@ -191,7 +200,8 @@ async function* inBatches(letters: AsyncIterable<Letter>): AsyncGenerator<readon
       ;[batch, bytes] = [[], 0]
     }
   } catch (error) {
-    // Store the records that were read before the failure. Otherwise each retry could exhaust the read quota on the same records.
+    // Store the records that were read before the failure. Otherwise each retry could exhaust the read quota on the
+    // same records.
     if (batch.length > 0) yield batch
     throw error
   }

@@ -3,7 +3,8 @@ import type { OffsetRange, OffsetSet } from '@ottla/base'
 import type { DelayedRange } from './due-index.ts'
 
 /**
- * Kafka's delivery state codes, used in requests and records. `archiving` means that the record's dead letter is not stored yet (KIP-1191).
+ * Kafka's delivery state codes, used in requests and records. `archiving` means that the record's dead letter is not
+ * stored yet (KIP-1191).
  */
 export const STORED_STATES = { available: 0, acknowledged: 2, archiving: 3, archived: 4 } as const
 
@@ -34,8 +35,8 @@ export interface DeliveryRules {
   /** The value of `share.delivery.count.limit`. */
   readonly deliveriesMax: number
   /**
-   * `share.partition.max.record.locks`: the maximum number of records that are delivered but not yet acknowledged or archived. A single log
-   * batch may exceed this limit.
+   * `share.partition.max.record.locks`: the maximum number of records that are delivered but not yet acknowledged or
+   * archived. A single log batch may exceed this limit.
    */
   readonly recordsInFlightMax: number
   /** Whether a dead letter must be written before a record is archived. Defaults to false. */
@@ -46,8 +47,8 @@ export interface DeliveryRules {
 export interface DeadRange extends OffsetRange {
   readonly deliveryCount: number
   /**
-   * Why the records are archived: a consumer `rejected` them, they `exhausted` the delivery limit, or they were `deleted` by retention or
-   * DeleteRecords.
+   * Why the records are archived: a consumer `rejected` them, they `exhausted` the delivery limit, or they were
+   * `deleted` by retention or DeleteRecords.
    */
   readonly cause: 'rejected' | 'exhausted' | 'deleted'
 }
@@ -62,7 +63,10 @@ export interface RecordCounts {
   readonly delayed: number
 }
 
-/** A batch of the log. `hasRecords` is false for control batches, aborted batches, and batches that compaction has emptied. */
+/**
+ * A batch of the log. `hasRecords` is false for control batches, aborted batches, and batches that compaction has
+ * emptied.
+ */
 export interface LogBatch extends OffsetRange {
   readonly hasRecords: boolean
   /** Sorted by offset in ascending order. */

@@ -1,4 +1,7 @@
-/** A record that drops out of the index is never delivered. The index may be coarse, so it may name more offsets and earlier times. */
+/**
+ * A record that drops out of the index is never delivered. The index may be coarse, so it may name more offsets and
+ * earlier times.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

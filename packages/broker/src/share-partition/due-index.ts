@@ -1,10 +1,11 @@
 /**
- * The index of delayed records: offset ranges, each with the earliest time at which one of its delayed records can be due. At that time the
- * range is read from the log again, to find the due records and the next due time. Memory does not grow with the number of records: if
- * there are too many ranges, adjacent ranges are merged, at the cost of longer reads. This module performs no I/O.
+ * The index of delayed records: offset ranges, each with the earliest time at which one of its delayed records can be
+ * due. At that time the range is read from the log again, to find the due records and the next due time. Memory does
+ * not grow with the number of records: if there are too many ranges, adjacent ranges are merged, at the cost of longer
+ * reads. This module performs no I/O.
  *
- * The index is stored periodically. Acknowledged and archived are terminal states, so a stale copy is still correct and only causes more
- * reads. It is encoded as packed numbers (packed-numbers.ts):
+ * The index is stored periodically. Acknowledged and archived are terminal states, so a stale copy is still correct and
+ * only causes more reads. It is encoded as packed numbers (packed-numbers.ts):
  *
  *   version 0 | leader epoch | `share.delivery.delay.ms` | end offset | range size | for each range: distance from the end of the
  *   previous one, last − first, due time
@@ -21,23 +22,31 @@ export const UNREAD_MS = 0
 /** The initial maximum size of a merged range, in offsets. The size grows if there are too many ranges. */
 export const RANGE_OFFSETS_MIN = 64
 /**
- * The maximum number of ranges. That many ranges take about 160 KB in the stored state. At this limit, ten million consecutive records are
- * indexed in ranges of 1,024 offsets.
+ * The maximum number of ranges. That many ranges take about 160 KB in the stored state. At this limit, ten million
+ * consecutive records are indexed in ranges of 1,024 offsets.
  */
 const RANGES_MAX = 16_384
-/** The maximum for all share partitions of a broker, about 64 MB. Beyond it, an index that changes shrinks to `OWN_RANGES_MIN`. */
+/**
+ * The maximum for all share partitions of a broker, about 64 MB. Beyond it, an index that changes shrinks to
+ * `OWN_RANGES_MIN`.
+ */
 export const ALL_RANGES_MAX = 1_000_000
 const OWN_RANGES_MIN = 1024
 const VERSION = 0
 
-/** A snapshot of the index. Every record below `endOffset` that is not in one of the ranges is acknowledged or archived. */
+/**
+ * A snapshot of the index. Every record below `endOffset` that is not in one of the ranges is acknowledged or archived.
+ */
 export interface DueSnapshot {
   readonly endOffset: number
   readonly rangeSize: number
   readonly ranges: readonly DelayedRange[]
 }
 
-/** A stored snapshot of the index. It is valid only for the log of the leader that wrote the snapshot, and for the same delivery delay. */
+/**
+ * A stored snapshot of the index. It is valid only for the log of the leader that wrote the snapshot, and for the same
+ * delivery delay.
+ */
 export interface StoredDueIndex extends DueSnapshot {
   readonly leaderEpoch: number
   readonly delayMs: number
@@ -79,8 +88,8 @@ export class DueIndex {
   }
 
   /**
-   * Returns the last offset of the contiguous due ranges that start at `offset`. If `offset` is not in a due range, the result is less than
-   * `offset`.
+   * Returns the last offset of the contiguous due ranges that start at `offset`. If `offset` is not in a due range, the
+   * result is less than `offset`.
    */
   dueUntil(offset: number, nowMs: number): number {
     let last = offset - 1
@@ -93,8 +102,9 @@ export class DueIndex {
   }
 
   /**
-   * Replaces the entries for the given offsets with `found`, which must be ascending and lie within those offsets. A range that is due at
-   * `nowMs` is not merged, because the next read would then start at records that were just read, and might make no progress.
+   * Replaces the entries for the given offsets with `found`, which must be ascending and lie within those offsets. A
+   * range that is due at `nowMs` is not merged, because the next read would then start at records that were just read,
+   * and might make no progress.
    */
   replace({ first, last }: OffsetRange, { found, nowMs }: { found: readonly DelayedRange[]; nowMs: number }): void {
     const ranges = this.#ranges
@@ -131,8 +141,8 @@ export class DueIndex {
   }
 
   /**
-   * Returns a snapshot to store. `inFlight` must be ascending. The next leader has to re-read the in-flight records, so every range that
-   * overlaps them is marked as due.
+   * Returns a snapshot to store. `inFlight` must be ascending. The next leader has to re-read the in-flight records, so
+   * every range that overlaps them is marked as due.
    */
   snapshot(endOffset: number, inFlight: readonly OffsetRange[]): DueSnapshot {
     const all = [...this.#ranges, ...inFlight.map(({ first, last }) => ({ first, last, dueMs: UNREAD_MS }))]
@@ -188,7 +198,10 @@ export function encodeDueIndex({ leaderEpoch, delayMs, endOffset, rangeSize, ran
   return Buffer.from(packNumbers(numbers))
 }
 
-/** Decodes a stored index. Returns null for an unknown version or malformed bytes, in which case the caller reads the log instead. */
+/**
+ * Decodes a stored index. Returns null for an unknown version or malformed bytes, in which case the caller reads the
+ * log instead.
+ */
 export function decodeDueIndex(bytes: Buffer): StoredDueIndex | null {
   const reader = new NumberReader(bytes)
   if (reader.isAtEnd || reader.next() !== VERSION) return null

@@ -1,7 +1,7 @@
 /**
- * Finds the delayed records among those that a share fetch has read. Brokers do not index due times on produce, so each batch is scanned
- * before it is delivered to a share group. The scan skips keys and values, but a compressed batch must be decompressed first, so a large
- * batch is scanned in a worker thread.
+ * Finds the delayed records among those that a share fetch has read. Brokers do not index due times on produce, so each
+ * batch is scanned before it is delivered to a share group. The scan skips keys and values, but a compressed batch must
+ * be decompressed first, so a large batch is scanned in a worker thread.
  */
 import {
   batchAttributes,
@@ -20,14 +20,15 @@ import type { DelayedRange } from './due-index.ts'
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
 /**
- * The number of decompressed bytes that are charged as one record against the scan limit, because decompressing them costs about as much as
- * scanning one record.
+ * The number of decompressed bytes that are charged as one record against the scan limit, because decompressing them
+ * costs about as much as scanning one record.
  */
 const DECOMPRESSED_BYTES_PER_RECORD = 50
 
 /**
- * Returns the records of a batch that are not due yet, or null if the scan has reached its limit and the batch is deferred to the next
- * read. A promise means that the batch is scanned in a worker thread, and must be the last one of this read.
+ * Returns the records of a batch that are not due yet, or null if the scan has reached its limit and the batch is
+ * deferred to the next read. A promise means that the batch is scanned in a worker thread, and must be the last one of
+ * this read.
  */
 export type BatchScan = (batch: Buffer) => readonly DelayedRange[] | Promise<readonly DelayedRange[]> | null
 

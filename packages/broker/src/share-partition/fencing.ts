@@ -1,4 +1,7 @@
-/** Pure functions that decide when the in-memory state of a share partition is stale, so that it must be closed and loaded again. */
+/**
+ * Pure functions that decide when the in-memory state of a share partition is stale, so that it must be closed and
+ * loaded again.
+ */
 import type { Partition } from '../partition/partition.ts'
 import type { StoredSharePartition } from './share-persister.ts'
 

@@ -1,7 +1,7 @@
 /**
- * The queue of fetches that wait for records from one share partition. They are woken one at a time in FIFO order; otherwise one append
- * would wake a thousand consumers for a single record. After a change, each fetch checks for records once, and only one fetch reads the log
- * at a time.
+ * The queue of fetches that wait for records from one share partition. They are woken one at a time in FIFO order;
+ * otherwise one append would wake a thousand consumers for a single record. After a change, each fetch checks for
+ * records once, and only one fetch reads the log at a time.
  *
  * A fetch is identified by its `wake` callback. A woken fetch must promptly call `begin` or `remove`.
  */

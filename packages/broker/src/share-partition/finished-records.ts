@@ -1,18 +1,22 @@
 /**
- * Tracks the finished (acknowledged or archived) records of a share partition: all records below the start offset, plus a set of later
- * offsets. Also tracks which of these records are not yet stored as finished. This module performs no I/O.
+ * Tracks the finished (acknowledged or archived) records of a share partition: all records below the start offset, plus
+ * a set of later offsets. Also tracks which of these records are not yet stored as finished. This module performs no
+ * I/O.
  */
 import { type OffsetRange, OffsetSet, type SharedLimit } from '@ottla/base'
 import { STORED_STATES, type StateBatch, type StoredRecords } from './delivery-types.ts'
 
 /**
- * The maximum number of contiguous runs of acknowledged or archived records. A run lies between two unacknowledged records, and takes 2 to
- * 4 bytes both here and in the share coordinator.
+ * The maximum number of contiguous runs of acknowledged or archived records. A run lies between two unacknowledged
+ * records, and takes 2 to 4 bytes both here and in the share coordinator.
  */
 const RUNS_MAX = 10_000_000
 /** The maximum for all share partitions of a broker. */
 export const ALL_RUNS_MAX = 40_000_000
-/** A share partition may always have this many. It exceeds the number of records in flight, so only delayed records can reach it. */
+/**
+ * A share partition may always have this many. It exceeds the number of records in flight, so only delayed records can
+ * reach it.
+ */
 const OWN_RUNS_MIN = 20_000
 /** The maximum number of unsaved batches. They are all sent in one write, and take 19 bytes each. */
 const UNSAVED_BATCHES_MAX = 10_000
@@ -87,8 +91,8 @@ export class FinishedRecords {
   }
 
   /**
-   * Adds acknowledged or archived records whose state is already persisted, or does not need to be persisted. `ranges` must be in ascending
-   * order.
+   * Adds acknowledged or archived records whose state is already persisted, or does not need to be persisted. `ranges`
+   * must be in ascending order.
    */
   add(ranges: readonly OffsetRange[]): void {
     this.#set.add(ranges)

@@ -1,5 +1,6 @@
 /**
- * A randomized model test with consumers, delayed records, failing writes and expiring locks. The model tracks each record individually.
+ * A randomized model test with consumers, delayed records, failing writes and expiring locks. The model tracks each
+ * record individually.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

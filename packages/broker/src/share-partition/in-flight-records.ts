@@ -1,13 +1,15 @@
 /**
- * The records of a share partition, from the first unacknowledged record to the last record read. Implements the delivery rules: where a
- * fetch reads, what acknowledgements do, when a record is archived, and what must be stored. A pure state machine: share-partition.ts reads
- * the log, stores the changes and supplies the time.
+ * The records of a share partition, from the first unacknowledged record to the last record read. Implements the
+ * delivery rules: where a fetch reads, what acknowledgements do, when a record is archived, and what must be stored. A
+ * pure state machine: share-partition.ts reads the log, stores the changes and supplies the time.
  *
- * Each record is in flight (record-spans.ts), acknowledged or archived (finished-records.ts), or covered by a range of the delayed-record
- * index (due-index.ts). Only in-flight records have individual state, and the group's settings bound their number.
+ * Each record is in flight (record-spans.ts), acknowledged or archived (finished-records.ts), or covered by a range of
+ * the delayed-record index (due-index.ts). Only in-flight records have individual state, and the group's settings bound
+ * their number.
  *
- * An acknowledgement takes effect when it is stored. If the write fails, the consumer still holds the record. A lock expiry takes effect
- * immediately and is stored later, so a leader that takes over in between delivers the record with the previous delivery count.
+ * An acknowledgement takes effect when it is stored. If the write fails, the consumer still holds the record. A lock
+ * expiry takes effect immediately and is stored later, so a leader that takes over in between delivers the record with
+ * the previous delivery count.
  */
 import { assert, type OffsetRange, type SharedLimit } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -48,17 +50,20 @@ const COUNT_MAX = 0x7fff_ffff
 /** Maximum number of ranges per write of dead letters. */
 const DEAD_RANGES_MAX = 1_000
 /**
- * Maximum number of stale index ranges (those with only acknowledged or archived records) removed per search for a due record. A stored
- * index may have thousands, and each removal costs a pass over the index.
+ * Maximum number of stale index ranges (those with only acknowledged or archived records) removed per search for a due
+ * record. A stored index may have thousands, and each removal costs a pass over the index.
  */
 const STALE_RANGES_MAX = 8
 
 export class InFlightRecords {
-  /** The number of records that were rejected, reached the delivery limit, or were deleted before they were acknowledged. */
+  /**
+   * The number of records that were rejected, reached the delivery limit, or were deleted before they were
+   * acknowledged.
+   */
   archivedCount = 0
   /**
-   * The delivery states of the records. Unacknowledged records below the first span were deleted from the log, and wait for their dead
-   * letters.
+   * The delivery states of the records. Unacknowledged records below the first span were deleted from the log, and wait
+   * for their dead letters.
    */
   readonly #spans: RecordSpans
   readonly #finished: FinishedRecords
@@ -77,8 +82,8 @@ export class InFlightRecords {
   constructor(stored: StoredRecords, { isStored = true, index = null, limits }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored, limits?.finishedRuns)
     this.#index = new DueIndex(limits?.delayedRanges)
-    // Force a rewrite of the stored `deliveryCompleteCount`. That count may omit records from the last write, if the previous
-    // leader did not receive that write's response.
+    // Force a rewrite of the stored `deliveryCompleteCount`. That count may omit records from the last write, if the
+    // previous leader did not receive that write's response.
     this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
     if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
     const spans = new RecordSpans(this.startOffset)
@@ -113,8 +118,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the first offset that may be due and available for acquisition. The record may not have been produced yet. `nowMs` is
-   * wall-clock time.
+   * Returns the first offset that may be due and available for acquisition. The record may not have been produced yet.
+   * `nowMs` is wall-clock time.
    */
   nextOffset(nowMs: number, rules?: DeliveryRules): number {
     const undelayed = this.#firstUndelayed(nowMs)
@@ -122,9 +127,9 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the offset of the next read. This is `nextOffset`, except that reads of delayed records alternate with reads of released and
-   * new records. In a large index, at least one range is always due, which would otherwise starve the released and new records. `logEnd` is
-   * the offset after the last record that consumers may read.
+   * Returns the offset of the next read. This is `nextOffset`, except that reads of delayed records alternate with
+   * reads of released and new records. In a large index, at least one range is always due, which would otherwise starve
+   * the released and new records. `logEnd` is the offset after the last record that consumers may read.
    */
   chooseReadOffset(
     nowMs: number,
@@ -132,7 +137,8 @@ export class InFlightRecords {
   ): number {
     const next = this.nextOffset(nowMs, rules)
     const undelayed = this.#firstUndelayed(nowMs)
-    // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in offset order.
+    // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in
+    // offset order.
     const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
     const yields = isDelayed && this.#wasLastReadDelayed && undelayed < (this.isFull ? this.endOffset : logEnd)
     this.#wasLastReadDelayed = isDelayed && !yields
@@ -144,8 +150,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the offset at which a read from `offset` (a result of `nextOffset`) can stop, because the following records are not known to be
-   * due. May be Infinity.
+   * Returns the offset at which a read from `offset` (a result of `nextOffset`) can stop, because the following records
+   * are not known to be due. May be Infinity.
    */
   readEnd(offset: number, nowMs: number): number {
     if (offset >= this.endOffset || this.#index.ranges.length === 0) return Infinity
@@ -164,8 +170,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the offset of the first delayed record in the most overdue range. Returns Infinity if there is no such record, or if the search
-   * stopped early and resumes at `nextDueMs`.
+   * Returns the offset of the first delayed record in the most overdue range. Returns Infinity if there is no such
+   * record, or if the search stopped early and resumes at `nextDueMs`.
    */
   #firstDue(nowMs: number): number {
     let removed = 0
@@ -182,8 +188,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the wall-clock time in ms at which more records may become due. Returns Infinity if no record is delayed, or if the index
-   * already has due records.
+   * Returns the wall-clock time in ms at which more records may become due. Returns Infinity if no record is delayed,
+   * or if the index already has due records.
    */
   nextDueMs(nowMs: number): number {
     const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
@@ -224,8 +230,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Applies a new log start offset. From now on, acknowledgements below `offset` are ignored. Returns the number of deleted records that
-   * were neither acknowledged nor archived, and had no pending acknowledgement or archival.
+   * Applies a new log start offset. From now on, acknowledgements below `offset` are ignored. Returns the number of
+   * deleted records that were neither acknowledged nor archived, and had no pending acknowledgement or archival.
    */
   logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
     const first = this.#spans.start
@@ -244,7 +250,10 @@ export class InFlightRecords {
     return count
   }
 
-  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are skipped permanently. */
+  /**
+   * Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are
+   * skipped permanently.
+   */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const acquirer = new RecordAcquirer(wanted, rules.deliveriesMax)
     const capacity = rules.recordsInFlightMax - this.#totals.inFlight
@@ -257,8 +266,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Applies a consumer's acknowledgements atomically. They take effect when they are stored, except that renewals and releases of
-   * unprocessed records take effect immediately. Returns the error, or whether there is state to store.
+   * Applies a consumer's acknowledgements atomically. They take effect when they are stored, except that renewals and
+   * releases of unprocessed records take effect immediately. Returns the error, or whether there is state to store.
    */
   acknowledge(
     memberId: string,
@@ -270,8 +279,8 @@ export class InFlightRecords {
     for (const { firstOffset, lastOffset } of batches) {
       if (lastOffset < this.#deletedBelow) continue
       const first = Math.max(firstOffset, this.#deletedBelow)
-      // Reject offsets below the start offset, which are already acknowledged or archived, and duplicate offsets, which would otherwise be
-      // acknowledged twice.
+      // Reject offsets below the start offset, which are already acknowledged or archived, and duplicate offsets, which
+      // would otherwise be acknowledged twice.
       if (start === end || first < after) return 'INVALID_RECORD_STATE'
       if (lastOffset >= end) return 'INVALID_REQUEST'
       after = lastOffset + 1
@@ -338,7 +347,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases the matching records. Records with a write in progress are skipped, because the outcome of that write determines their state.
+   * Releases the matching records. Records with a write in progress are skipped, because the outcome of that write
+   * determines their state.
    */
   #release(isMeant: (span: RecordSpan) => boolean, rules: DeliveryRules): number {
     const archived: StateBatch[] = []
@@ -358,8 +368,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the records that will be archived once their dead letters are stored. The caller writes the dead letters and then calls
-   * `archive`.
+   * Returns the records that will be archived once their dead letters are stored. The caller writes the dead letters
+   * and then calls `archive`.
    */
   deadRanges({ deliveriesMax }: DeliveryRules): readonly DeadRange[] {
     const gone = this.#finished.unfinishedIn({ first: this.startOffset, last: this.#spans.start - 1 })
@@ -403,8 +413,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns a snapshot of the delayed-record index. It is valid only together with the result of a `beginWrite` call in the same event loop
-   * turn.
+   * Returns a snapshot of the delayed-record index. It is valid only together with the result of a `beginWrite` call in
+   * the same event loop turn.
    */
   indexSnapshot(): DueSnapshot {
     const deleted =
@@ -452,8 +462,8 @@ export class InFlightRecords {
     this.#spans.dropBelow(this.startOffset)
     const { start, end } = this.#spans
     if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
-    // A stored index omits acknowledged records. If a share coordinator of an earlier release has lost their state, these records appear
-    // unacknowledged but are not in the index, so mark them for re-reading.
+    // A stored index omits acknowledged records. If a share coordinator of an earlier release has lost their state,
+    // these records appear unacknowledged but are not in the index, so mark them for re-reading.
     const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
     if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }

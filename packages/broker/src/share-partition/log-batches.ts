@@ -14,7 +14,10 @@ import type { LogBatch } from './delivery-types.ts'
 import type { BatchScan } from './due-times.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 
-/** Describes the batches in `parts`, which must be whole batches in offset order. Stops when `scan` returns null or a promise. */
+/**
+ * Describes the batches in `parts`, which must be whole batches in offset order. Stops when `scan` returns null or a
+ * promise.
+ */
 export function logBatches(
   parts: readonly Buffer[],
   aborted: readonly AbortedTransaction[],

@@ -1,7 +1,7 @@
 /**
- * A single pass over the log batches that a fetch has read. It acquires the records that are due, adds the other records to the
- * delayed-record index, and marks offsets without a record as finished. record-acquirer.ts decides how many records the fetch receives.
- * This module performs no I/O.
+ * A single pass over the log batches that a fetch has read. It acquires the records that are due, adds the other
+ * records to the delayed-record index, and marks offsets without a record as finished. record-acquirer.ts decides how
+ * many records the fetch receives. This module performs no I/O.
  */
 import {
   type BatchesRead,
@@ -76,7 +76,8 @@ export class LogPass {
     return this.#eachUnfinished(last, (part) => {
       const isIdle = part.state === 'idle'
       if (isIdle) this.#delayed.push({ first: part.first, last: part.last, dueMs })
-      // A released record may no longer be due, if the delay was raised or this leader's clock is behind. It keeps its delivery count.
+      // A released record may no longer be due, if the delay was raised or this leader's clock is behind. It keeps its
+      // delivery count.
       this.#set(part.last, isIdle ? IDLE : { ...part, dueMs })
       return true
     })
@@ -102,7 +103,10 @@ export class LogPass {
     })
   }
 
-  /** Calls `visit` for the unacknowledged records up to `last` that are idle or available. `visit` must call `#set` or return false. */
+  /**
+   * Calls `visit` for the unacknowledged records up to `last` that are idle or available. `visit` must call `#set` or
+   * return false.
+   */
   #eachUnfinished(last: number, visit: (part: RecordSpan) => boolean): boolean {
     const { spans, finished } = this.#options
     while (this.#at <= last) {

@@ -1,10 +1,12 @@
 /**
- * Determines how many records one request acquires from a share partition, and builds the acquired ranges for the response.
+ * Determines how many records one request acquires from a share partition, and builds the acquired ranges for the
+ * response.
  *
- * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it. Therefore, once records
- * have used half of their delivery attempts, they are delivered separately from other records, and each delivery contains only half of the
- * consecutive suspect records. On its last attempt, each record is delivered alone. For example, 500 records that always fail are delivered
- * in groups of 250, 125, 62 and 31, and then one by one.
+ * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it.
+ * Therefore, once records have used half of their delivery attempts, they are delivered separately from other records,
+ * and each delivery contains only half of the consecutive suspect records. On its last attempt, each record is
+ * delivered alone. For example, 500 records that always fail are delivered in groups of 250, 125, 62 and 31, and then
+ * one by one.
  */
 
 export interface Acquisition {
@@ -53,8 +55,8 @@ export class RecordAcquirer {
   }
 
   /**
-   * Returns how many of the next `size` records may be acquired. These records have been delivered `deliveryCount` times, and are the start
-   * of `run` consecutive records in the same state.
+   * Returns how many of the next `size` records may be acquired. These records have been delivered `deliveryCount`
+   * times, and are the start of `run` consecutive records in the same state.
    */
   allow(deliveryCount: number, { run, size }: { readonly run: number; readonly size: number }): number {
     if (this.#suspectCount === null && deliveryCount >= Math.max(2, Math.ceil(this.#deliveriesMax / 2))) {

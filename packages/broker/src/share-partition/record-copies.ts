@@ -1,6 +1,6 @@
 /**
- * Reads the keys, values and headers that are copied into dead letters. It reads the log sequentially and holds one batch at a time, so
- * each batch is read only once, even if it produces many dead letters.
+ * Reads the keys, values and headers that are copied into dead letters. It reads the log sequentially and holds one
+ * batch at a time, so each batch is read only once, even if it produces many dead letters.
  */
 import type { Timers } from '@ottla/base/time'
 import { batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
@@ -19,7 +19,10 @@ export class RecordCopier {
   #batch: Buffer | null = null
   /** The decompressed part of the batch. */
   #excerpt: RecordReader | null = null
-  /** Why the rest of the batch cannot be decoded. Each attempt could decompress hundreds of megabytes, so there is only one. */
+  /**
+   * Why the rest of the batch cannot be decoded. Each attempt could decompress hundreds of megabytes, so there is only
+   * one.
+   */
   #failure: unknown = null
 
   constructor(partition: Partition, timers: Pick<Timers, 'scheduler'>) {
@@ -28,7 +31,8 @@ export class RecordCopier {
   }
 
   /**
-   * Returns the record at the offset, or null if the log no longer has it. Rejects if the read fails. Offsets must increase between calls.
+   * Returns the record at the offset, or null if the log no longer has it. Rejects if the read fails. Offsets must
+   * increase between calls.
    */
   async at(offset: number): Promise<RecordCopy | null> {
     if (this.#batch === null || batchLastOffset(this.#batch, 0) < offset) {

@@ -1,12 +1,15 @@
 /**
- * The delivery states of a share partition's records, as contiguous spans of offsets. Consecutive records in the same state form one span,
- * so a thousand records that were delivered together use as much memory as a single record. This file splits and merges spans, and performs
- * no I/O. The delivery rules are in in-flight-records.ts.
+ * The delivery states of a share partition's records, as contiguous spans of offsets. Consecutive records in the same
+ * state form one span, so a thousand records that were delivered together use as much memory as a single record. This
+ * file splits and merges spans, and performs no I/O. The delivery rules are in in-flight-records.ts.
  */
 
 import { assert, firstIndex } from '@ottla/base'
 
-/** The delivery state of a record. An `idle` record is not in flight: it is acknowledged, archived, or in the delayed-record index. */
+/**
+ * The delivery state of a record. An `idle` record is not in flight: it is acknowledged, archived, or in the
+ * delayed-record index.
+ */
 export type DeliveryState = 'idle' | 'available' | 'acquired' | 'archiving'
 
 export interface Delivery {
@@ -23,7 +26,10 @@ export interface Delivery {
   readonly isRejected: boolean
   /** Whether the current or next state has to be stored, or is being written. */
   readonly storing: 'nothing' | 'due' | 'in flight'
-  /** A lower bound on the due times of available records, in wall-clock ms. It is -Infinity if unknown, and in all other states. */
+  /**
+   * A lower bound on the due times of available records, in wall-clock ms. It is -Infinity if unknown, and in all other
+   * states.
+   */
   readonly dueMs: number
 }
 

@@ -9,7 +9,10 @@ export class ShareCounters {
   lockTimeouts = 0
   /** Unacknowledged records that retention or DeleteRecords has removed. */
   deletedUnfinished = 0
-  /** The number of times that a share partition stopped reading new records because it had too many scattered unacknowledged records. */
+  /**
+   * The number of times that a share partition stopped reading new records because it had too many scattered
+   * unacknowledged records.
+   */
   stalls = 0
   /** The number of times that a share partition reached `share.partition.max.record.locks`. */
   lockLimits = 0

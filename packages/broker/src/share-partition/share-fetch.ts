@@ -1,9 +1,11 @@
 /**
- * Handles one ShareFetch request, from the first read to the acquisition of records. It reads the partitions that have available records,
- * and divides the consumer's byte limit among them. If there is too little data, it waits for a change in these partitions.
+ * Handles one ShareFetch request, from the first read to the acquisition of records. It reads the partitions that have
+ * available records, and divides the consumer's byte limit among them. If there is too little data, it waits for a
+ * change in these partitions.
  *
- * Records are acquired last, in the event loop iteration in which the response is completed, so a consumer that disconnects earlier holds
- * no locks. The records stay in memory until the response is sent, and are charged to the broker's response budget.
+ * Records are acquired last, in the event loop iteration in which the response is completed, so a consumer that
+ * disconnects earlier holds no locks. The records stay in memory until the response is sent, and are charged to the
+ * broker's response budget.
  */
 import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -16,9 +18,14 @@ import type { AcquiredRange } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartition, ShareRead } from './share-partition.ts'
 
-/** A fetch takes at most a quarter of the free bytes in the response budget, so that memory remains for other fetches. */
+/**
+ * A fetch takes at most a quarter of the free bytes in the response budget, so that memory remains for other fetches.
+ */
 const GRANT_DIVISOR = 4
-/** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
+/**
+ * A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no
+ * record.
+ */
 const READ_AHEAD_OFFSETS = 1_000
 /** Delays the error of a broker that cannot name the new leader, because Java's consumer retries without a backoff. */
 const UNKNOWN_LEADER_WAIT_MS = 250
@@ -182,8 +189,8 @@ export class ShareFetchOperation {
   }
 
   /**
-   * Limits the offset range of a read. A consumer that requests one record must not cause a read of megabytes, unless its minimum fetch
-   * size is that large.
+   * Limits the offset range of a read. A consumer that requests one record must not cause a read of megabytes, unless
+   * its minimum fetch size is that large.
    */
   #bounded({ offset, maxOffset }: ShareRead): ShareRead {
     const { minBytes, recordsMax } = this.#request
@@ -194,8 +201,8 @@ export class ShareFetchOperation {
   }
 
   /**
-   * Yields to the event loop after a read that contained no deliverable records (for example, all were aborted or not due). The next read
-   * continues after those records.
+   * Yields to the event loop after a read that contained no deliverable records (for example, all were aborted or not
+   * due). The next read continues after those records.
    */
   #yield(): Promise<void> {
     this.#isWoken = true
@@ -244,7 +251,8 @@ export class ShareFetchOperation {
     const reading = started.map((one, i) => this.#read(one, { maxBytes, minOneBatch: i === 0, whenFull: 'skip' }))
     const found = (await Promise.all(reading)).filter((one) => one !== null)
     if (found.length === 0 || !found.every(({ lease }) => lease.bytes === 0)) return found
-    // The memory budget is exhausted. A fetch must hold no memory while it waits for more, so release the records of failed reads.
+    // The memory budget is exhausted. A fetch must hold no memory while it waits for more, so release the records of
+    // failed reads.
     this.#drop()
     const waited = await this.#read(found[0]!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
     return waited === null ? [] : [waited]
@@ -297,8 +305,8 @@ async function readFrom({ from, offset, maxOffset }: StartedRead, limits: Omit<R
   // Retention may have advanced the log start offset during an earlier read.
   const start = (): number => Math.max(offset, partition.logStartOffset)
   const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
-  // If compaction has removed all acquirable records, the read is empty. Extend the read into the subsequent delayed records to detect the
-  // gap.
+  // If compaction has removed all acquirable records, the read is empty. Extend the read into the subsequent delayed
+  // records to detect the gap.
   const mayBeGone = lease.kind === 'end' && maxOffset < Infinity
   return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
 }
@@ -308,7 +316,10 @@ function acquireError(from: SharePartition): ErrorName | null {
   return from.error ?? (needsNewLeader(from) ? 'NOT_LEADER_OR_FOLLOWER' : null)
 }
 
-/** A share consumer has no position, and takes whatever becomes available. So it is served like a consumer at the high watermark. */
+/**
+ * A share consumer has no position, and takes whatever becomes available. So it is served like a consumer at the high
+ * watermark.
+ */
 function needsNewLeader({ partition }: SharePartition): boolean {
   return partition.leaderRole?.servesConsumerAt(partition.highWatermark) === false
 }

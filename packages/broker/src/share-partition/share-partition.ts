@@ -1,13 +1,13 @@
 /**
- * The state of one topic partition for one share group, on the partition leader. Loads and stores the record states (the rules are in
- * in-flight-records.ts), expires locks, and wakes waiting fetches.
+ * The state of one topic partition for one share group, on the partition leader. Loads and stores the record states
+ * (the rules are in in-flight-records.ts), expires locks, and wakes waiting fetches.
  *
- * Only one write is in flight at a time. Acknowledgements that arrive meanwhile go into the next write, and their responses wait for that
- * write.
+ * Only one write is in flight at a time. Acknowledgements that arrive meanwhile go into the next write, and their
+ * responses wait for that write.
  *
- * The share partition is closed when this broker loses leadership, when the log fails, or when a write is rejected because the state
- * belongs to another leader or was reinitialized. The next fetch then creates a new instance, which reloads the state. Acquired records
- * become available again in that instance.
+ * The share partition is closed when this broker loses leadership, when the log fails, or when a write is rejected
+ * because the state belongs to another leader or was reinitialized. The next fetch then creates a new instance, which
+ * reloads the state. Acquired records become available again in that instance.
  */
 import { deferred } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -51,11 +51,14 @@ export interface ShareRead {
   readonly maxOffset: number
 }
 
-/** The maximum interval between checks of due times. Due times use the wall clock, so a clock adjustment is detected within this time. */
+/**
+ * The maximum interval between checks of due times. Due times use the wall clock, so a clock adjustment is detected
+ * within this time.
+ */
 const CLOCK_CHECK_MS = 60_000
 /**
- * The minimum interval between writes of a changed delayed-record index. For a large index, the interval is 1 ms per 20 bytes of the
- * previous write, if that is longer.
+ * The minimum interval between writes of a changed delayed-record index. For a large index, the interval is 1 ms per 20
+ * bytes of the previous write, if that is longer.
  */
 const INDEX_INTERVAL_MS = 1_000
 const INDEX_BYTES_PER_MS = 20
@@ -64,7 +67,9 @@ const WRITE_RETRY_MS = 1_000
 export class SharePartition implements PartitionListener {
   readonly id: SharePartitionId
   readonly partition: Partition
-  /** Resolves when the state is loaded and its start offset is stored, or when loading has failed and `error` is set. */
+  /**
+   * Resolves when the state is loaded and its start offset is stored, or when loading has failed and `error` is set.
+   */
   readonly loaded: Promise<void>
   readonly #options: SharePartitionOptions
   /** The in-flight records, or null until the state is loaded. */
@@ -72,7 +77,9 @@ export class SharePartition implements PartitionListener {
   #stateEpoch = -1
   #leaderEpoch: number
   #error: ErrorName | null = null
-  /** The write in flight, or the last write. At first it is that of the previous instance, which may outlast this one. */
+  /**
+   * The write in flight, or the last write. At first it is that of the previous instance, which may outlast this one.
+   */
   lastWrite: Promise<unknown>
   #isWriting = false
   #isWriteScheduled = false
@@ -128,8 +135,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * The number of records that were rejected, reached the delivery limit, or were deleted before they were acknowledged, since the state
-   * was loaded.
+   * The number of records that were rejected, reached the delivery limit, or were deleted before they were
+   * acknowledged, since the state was loaded.
    */
   get givenUpCount(): number {
     return this.#records?.archivedCount ?? 0
@@ -152,8 +159,8 @@ export class SharePartition implements PartitionListener {
     const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
-    // Do not load while the log's start or end is unknown. The state would be reconciled with a log that lacks the records in the object
-    // store.
+    // Do not load while the log's start or end is unknown. The state would be reconciled with a log that lacks the
+    // records in the object store.
     if (this.partition.storage.isStartUnknown || this.partition.recovery.blocksRequest())
       return this.#end('NOT_LEADER_OR_FOLLOWER')
     probes?.reach('share.load-begun')
@@ -164,8 +171,8 @@ export class SharePartition implements PartitionListener {
     if (typeof read === 'string') return this.#end(clientError(read))
     const { records: loaded, stateEpoch } = read
     this.#stateEpoch = stateEpoch
-    // Store the start offset first. Otherwise the next leader would choose a different start offset, and the records in between would be
-    // lost.
+    // Store the start offset first. Otherwise the next leader would choose a different start offset, and the records in
+    // between would be lost.
     const error = loaded.isUnsaved ? await this.#write(loaded) : null
     if (this.#error !== null) return
     if (error !== null) return this.#end(clientError(error))
@@ -218,8 +225,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Returns the range in which a consumer may be able to acquire records now, or null if there is none or another fetch is reading the log.
-   * The caller reads and scans that range, calls `acquire`, and must always call `endRead`.
+   * Returns the range in which a consumer may be able to acquire records now, or null if there is none or another fetch
+   * is reading the log. The caller reads and scans that range, calls `acquire`, and must always call `endRead`.
    */
   beginRead(wake: () => void): ShareRead | null {
     this.#expire()
@@ -307,9 +314,9 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Compares this instance with the stored state when a consumer joins. While the group was empty, an operator may have reset its offsets
-   * or deleted the group. If a former member's connection is still open, for example after a power failure, this instance is still alive
-   * and would otherwise miss that change.
+   * Compares this instance with the stored state when a consumer joins. While the group was empty, an operator may have
+   * reset its offsets or deleted the group. If a former member's connection is still open, for example after a power
+   * failure, this instance is still alive and would otherwise miss that change.
    */
   async compareWithStored(): Promise<void> {
     if (this.#records === null || this.#isBeingCompared) return
@@ -321,8 +328,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Called when the group's last consumer leaves this broker. The instance is closed once its state is stored, unless `cancelLeave` is
-   * called first.
+   * Called when the group's last consumer leaves this broker. The instance is closed once its state is stored, unless
+   * `cancelLeave` is called first.
    */
   leave(): void {
     this.#isLeaving = true
@@ -368,8 +375,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Returns the encoded delayed-record index if it is due to be stored, and otherwise null. If the write fails, the previously stored
-   * index, which is still correct, remains until the index changes again.
+   * Returns the encoded delayed-record index if it is due to be stored, and otherwise null. If the write fails, the
+   * previously stored index, which is still correct, remains until the index changes again.
    */
   #takeIndex(records: InFlightRecords): Buffer | null {
     const nowMs = this.#options.clock.monotonicMs()
@@ -412,7 +419,10 @@ export class SharePartition implements PartitionListener {
     return error
   }
 
-  /** Sets a single timer for the earliest time at which a lock may expire, a record may be due, or state has to be stored. */
+  /**
+   * Sets a single timer for the earliest time at which a lock may expire, a record may be due, or state has to be
+   * stored.
+   */
   #setExpiry(): void {
     const atMs = this.#error === null ? this.#nextChangeMs : Infinity
     if (this.#expiry !== null && this.#expiry.atMs <= atMs) return

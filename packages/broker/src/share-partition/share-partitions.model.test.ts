@@ -1,6 +1,7 @@
 /**
- * Two groups read one partition, and each has members named ann and bob. Members accept and release records, leave, and lose their
- * connections. A group's share partition closes with its last member, and is loaded again. in-flight-records.model.test.ts has the locks' times.
+ * Two groups read one partition, and each has members named ann and bob. Members accept and release records, leave, and
+ * lose their connections. A group's share partition closes with its last member, and is loaded again.
+ * in-flight-records.model.test.ts has the locks' times.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

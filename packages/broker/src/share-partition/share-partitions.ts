@@ -1,6 +1,6 @@
 /**
- * The share partitions of this broker, by group. Each is created by the first fetch that requests it, and removed when its last consumer
- * leaves.
+ * The share partitions of this broker, by group. Each is created by the first fetch that requests it, and removed when
+ * its last consumer leaves.
  */
 import { getOrInsert, type LimitUse, SampledLimit } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -66,7 +66,9 @@ export class SharePartitions {
     return this.#groups.get(groupId)?.get(`${topicId}:${partition}`)
   }
 
-  /** Returns the group's share partition, and creates it if necessary. This broker must be the leader of the partition. */
+  /**
+   * Returns the group's share partition, and creates it if necessary. This broker must be the leader of the partition.
+   */
   open(groupId: string, partition: Partition): SharePartition {
     const { topicId, index } = partition
     const known = this.find(groupId, topicId, index)

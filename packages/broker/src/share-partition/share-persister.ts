@@ -1,7 +1,7 @@
 /**
  * The interface to the share coordinator, which stores the state of share partitions (Kafka's ReadShareGroupState and
- * WriteShareGroupState). The implementation finds the coordinator, and retries while the coordinator is moving or loading. Methods reject
- * with ProtocolError.
+ * WriteShareGroupState). The implementation finds the coordinator, and retries while the coordinator is moving or
+ * loading. Methods reject with ProtocolError.
  */
 import type { RecordChanges, StoredRecords } from './delivery-types.ts'
 

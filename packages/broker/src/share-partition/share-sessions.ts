@@ -1,7 +1,7 @@
 /**
- * The share sessions on this broker (KIP-932). A session tracks the partitions that a consumer fetches, so that requests list only changes.
- * A session is bound to the connection that created it. When that connection closes, the session ends and the consumer's records are
- * released.
+ * The share sessions on this broker (KIP-932). A session tracks the partitions that a consumer fetches, so that
+ * requests list only changes. A session is bound to the connection that created it. When that connection closes, the
+ * session ends and the consumer's records are released.
  *
  * This file manages sessions and their epochs, not records.
  */
@@ -49,7 +49,8 @@ export interface ShareSessionsOptions {
   readonly sessionsMax: () => number
   readonly capacity: SessionCapacity
   /**
-   * Called when the consumer has left and its records can be released. `isLast` is true if the group has no other consumer on this broker.
+   * Called when the consumer has left and its records can be released. `isLast` is true if the group has no other
+   * consumer on this broker.
    */
   readonly onEnded: (session: ShareSession, isLast: boolean) => void
 }
@@ -70,8 +71,8 @@ export class ShareSessions {
   }
 
   /**
-   * Updates or creates the session for a ShareFetch request. After a request with the final epoch the session still exists; the caller ends
-   * it after applying the acknowledgements.
+   * Updates or creates the session for a ShareFetch request. After a request with the final epoch the session still
+   * exists; the caller ends it after applying the acknowledgements.
    */
   fetch(request: ShareSessionRequest): ShareSession | ErrorName {
     if (request.epoch === INITIAL_EPOCH) return this.#begin(request)
@@ -87,7 +88,9 @@ export class ShareSessions {
     return 'SHARE_SESSION_NOT_FOUND'
   }
 
-  /** Validates the session for a ShareAcknowledge request, which neither creates a session nor changes its partitions. */
+  /**
+   * Validates the session for a ShareAcknowledge request, which neither creates a session nor changes its partitions.
+   */
   acknowledge({
     groupId,
     memberId,
@@ -140,8 +143,8 @@ export class ShareSessions {
   }
 
   /**
-   * Calls `onFree` when a session slot is free, for a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a function that cancels
-   * the wait.
+   * Calls `onFree` when a session slot is free, for a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a
+   * function that cancels the wait.
    */
   waitForSlot(onFree: () => void): () => void {
     this.#waiting.add(onFree)
@@ -150,15 +153,15 @@ export class ShareSessions {
 }
 
 /**
- * Returns the partitions for a fetch. The order rotates with each fetch, because the first partition may use up the consumer's limit. The
- * session epoch cannot be used for the rotation: it also increases with each acknowledgement, so successive fetches might all see even
- * epochs.
+ * Returns the partitions for a fetch. The order rotates with each fetch, because the first partition may use up the
+ * consumer's limit. The session epoch cannot be used for the rotation: it also increases with each acknowledgement, so
+ * successive fetches might all see even epochs.
  */
 export function rotatePartitions(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]
   const count = Math.max(1, ids.length)
-  // Under the remote fetch quota, only every nth fetch returns records, so a strictly periodic order could starve partitions. After every
-  // second round, the rotation therefore restarts at a pseudorandom partition.
+  // Under the remote fetch quota, only every nth fetch returns records, so a strictly periodic order could starve
+  // partitions. After every second round, the rotation therefore restarts at a pseudorandom partition.
   const seed = Math.floor(session.rotations / (2 * count))
   const shift = Math.imul(Math.imul(seed, seed), HASH_MULTIPLIER) >>> 16
   const first = (session.rotations++ + shift) % count

@@ -1,4 +1,7 @@
-/** Totals over the spans of a share partition. They are computed only once after each change, because there may be thousands of spans. */
+/**
+ * Totals over the spans of a share partition. They are computed only once after each change, because there may be
+ * thousands of spans.
+ */
 import type { RecordSpan, RecordSpans } from './record-spans.ts'
 
 export interface SpanTotals {

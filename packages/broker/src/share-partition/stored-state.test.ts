@@ -26,8 +26,9 @@ interface Circumstances extends Partial<ShareSettings> {
 }
 
 /**
- * The leader's log has the offsets 10 to 59, and the high watermark 55. Epoch 3 ends at offset 40, and epoch 5 at 50. By default, the leader
- * of epoch 3 has stored the start offset 20. `effects` lists the calls that matter, and the warnings.
+ * The leader's log has the offsets 10 to 59, and the high watermark 55. Epoch 3 ends at offset 40, and epoch 5 at 50.
+ * By default, the leader of epoch 3 has stored the start offset 20. `effects` lists the calls that matter, and the
+ * warnings.
  */
 function reading(stored: Stored, { logStartOffset = 10, found = null, initialized, ...settings }: Circumstances = {}) {
   const [clock, logger, effects] = [new FakeTime(), new MemoryLogger(), [] as string[]]

@@ -21,7 +21,9 @@ export interface StoredStateOptions extends WithProbes {
   readonly logger: Logger
 }
 
-/** Reads and validates the stored state. `delayMs` is the topic's `share.delivery.delay.ms`. Rejects with ProtocolError. */
+/**
+ * Reads and validates the stored state. `delayMs` is the topic's `share.delivery.delay.ms`. Rejects with ProtocolError.
+ */
 export async function readStoredState(
   { id, partition, persister, settings, newestImage, limits, clock, logger, probes }: StoredStateOptions,
   { leaderEpoch, delayMs }: { readonly leaderEpoch: number; readonly delayMs: number },
@@ -31,8 +33,8 @@ export async function readStoredState(
   probes?.reach('share.state-read')
   if (startOffset < 0) {
     const latest = partition.highWatermark
-    // Wait for the latest metadata. The start offset is chosen only once, and the group's settings may just have been changed through
-    // another broker.
+    // Wait for the latest metadata. The start offset is chosen only once, and the group's settings may just have been
+    // changed through another broker.
     await newestImage()
     const rules = settings()
     const found = await initialOffset(partition, rules, { clock, latest })
@@ -58,8 +60,9 @@ export async function readStoredState(
     if (isValid) probes?.reach('share.index-loaded')
     return { stateEpoch, records: new InFlightRecords(stored, { index: isValid ? index : null, limits }) }
   }
-  // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has seen. A single write
-  // cannot restore a packed set of acknowledged offsets, so the records in that set are delivered again.
+  // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has
+  // seen. A single write cannot restore a packed set of acknowledged offsets, so the records in that set are delivered
+  // again.
   const left = batches.filter(({ firstOffset }) => firstOffset < end)
   const truncated = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
   const start = Math.min(startOffset, end)
@@ -76,8 +79,9 @@ function commonEnd({ log, logEndOffset }: Partition, leaderEpoch: number): numbe
 }
 
 /**
- * Returns the start offset to use if the share group has no state for the partition, according to `share.auto.offset.reset`. `latest` is
- * the high watermark as of the group's first read. Rejects with KAFKA_STORAGE_ERROR.
+ * Returns the start offset to use if the share group has no state for the partition, according to
+ * `share.auto.offset.reset`. `latest` is the high watermark as of the group's first read. Rejects with
+ * KAFKA_STORAGE_ERROR.
  */
 async function initialOffset(
   partition: Partition,
@@ -85,8 +89,8 @@ async function initialOffset(
   { clock, latest }: { readonly clock: Clock; readonly latest: number },
 ): Promise<number> {
   if (reset === 'latest') return latest
-  // Records may have expired before the first consumer arrived. With dead letters enabled, start at offset 0, so that the deleted records
-  // below the log start offset get dead letters.
+  // Records may have expired before the first consumer arrived. With dead letters enabled, start at offset 0, so that
+  // the deleted records below the log start offset get dead letters.
   if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
   try {
     const found = await partition.storage.timestamps.offsetForTimestamp(clock.wallMs() - reset)

@@ -1,8 +1,10 @@
 /**
- * Metrics that clients push to this broker (KIP-714). Specifies for each client which metrics to push and how often, and stores the pushed
- * values for `/metrics`. Enforces Kafka's rules on when a client may request its subscription or push metrics.
+ * Metrics that clients push to this broker (KIP-714). Specifies for each client which metrics to push and how often,
+ * and stores the pushed values for `/metrics`. Enforces Kafka's rules on when a client may request its subscription or
+ * push metrics.
  *
- * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same subscription.
+ * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same
+ * subscription.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -112,7 +114,10 @@ export class ClientTelemetry {
     return effective
   }
 
-  /** Handles PushTelemetry. Returns the error, or null on success. The request's bytes are not used after this function has returned. */
+  /**
+   * Handles PushTelemetry. Returns the error, or null on success. The request's bytes are not used after this function
+   * has returned.
+   */
   push(client: TelemetryClient, push: Push): Promise<ErrorName | null> | ErrorName | null {
     const nowMs = this.#options.clock.monotonicMs()
     const instance = this.#instanceOf(client, nowMs)
@@ -125,7 +130,8 @@ export class ClientTelemetry {
       return unpacked
     }
     instance.lastError = null
-    // Ignore the data of a client that has no subscribed metrics. Such a client has nothing to push, but may still send data.
+    // Ignore the data of a client that has no subscribed metrics. Such a client has nothing to push, but may still send
+    // data.
     const isWanted = unpacked.length > 0 && instance.effective.metrics.length > 0
     return isWanted ? this.#store(client, instance, unpacked) : null
   }
@@ -203,7 +209,8 @@ export class ClientTelemetry {
   }
 
   /**
-   * Registers a listener for the closing of the connection. Each connection has only one listener, even if several client instances use it.
+   * Registers a listener for the closing of the connection. Each connection has only one listener, even if several
+   * client instances use it.
    */
   #watch({ attributes, connectionId, closed }: TelemetryClient): void {
     const isKnown = this.#byConnection.has(connectionId)
@@ -261,15 +268,18 @@ interface Subscription {
   readonly metrics: readonly string[]
   readonly intervalMs: number
   /**
-   * A client must match all of these patterns. If null, no client matches, because an invalid pattern was stored before patterns were
-   * validated.
+   * A client must match all of these patterns. If null, no client matches, because an invalid pattern was stored before
+   * patterns were validated.
    */
   readonly match: readonly (readonly [fact: keyof ClientAttributes, pattern: ClientPattern])[] | null
 }
 
 /** The effective subscription of one client. */
 interface EffectiveSubscription {
-  /** The subscription id, which is the same on every broker. A client that sends a different id must request its subscription again. */
+  /**
+   * The subscription id, which is the same on every broker. A client that sends a different id must request its
+   * subscription again.
+   */
   readonly id: number
   /** Metric name prefixes: `*` alone for all metrics, and an empty list for none. */
   readonly metrics: readonly string[]
@@ -299,8 +309,8 @@ function patternsOf(matches: readonly string[]): Subscription['match'] {
 }
 
 /**
- * Computes a client's effective subscription: the union of the configured subscriptions that match the client. As in Kafka, the interval is
- * never longer than the default.
+ * Computes a client's effective subscription: the union of the configured subscriptions that match the client. As in
+ * Kafka, the interval is never longer than the default.
  */
 function effectiveSubscription(client: ClientAttributes, subscriptions: Iterable<Subscription>): EffectiveSubscription {
   let intervalMs = Number(CLIENT_METRICS_RESOURCE_KEYS.get('interval.ms')!.defaultValue)

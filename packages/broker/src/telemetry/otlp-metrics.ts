@@ -1,9 +1,10 @@
 /**
- * Decodes the metrics that clients push: MetricsData of the OpenTelemetry protocol, version 1, in Protobuf. Only the types that Kafka
- * clients send are decoded: gauges and sums. This module is loaded on the first push, because the Protobuf library is large.
+ * Decodes the metrics that clients push: MetricsData of the OpenTelemetry protocol, version 1, in Protobuf. Only the
+ * types that Kafka clients send are decoded: gauges and sums. This module is loaded on the first push, because the
+ * Protobuf library is large.
  *
- * The message is decoded incrementally, so that the broker can serve other clients in between: any client may push, and a megabyte may
- * contain half a million empty objects.
+ * The message is decoded incrementally, so that the broker can serve other clients in between: any client may push, and
+ * a megabyte may contain half a million empty objects.
  */
 import protobuf from 'protobufjs/light.js'
 
@@ -12,7 +13,10 @@ export interface Point {
   readonly kind: 'gauge' | 'counter'
   /** Whether the value is the delta since the last push. */
   readonly isDelta: boolean
-  /** The client's resource attributes, followed by the data point's attributes. All points share the same resource attribute objects. */
+  /**
+   * The client's resource attributes, followed by the data point's attributes. All points share the same resource
+   * attribute objects.
+   */
   readonly attributes: readonly (readonly [name: string, value: string])[]
   readonly value: number
 }
@@ -42,8 +46,8 @@ type Attribute = Point['attributes'][number]
 
 export class OtlpReader {
   /**
-   * Yields each data point. Also yields null while it searches for the next point, so that the caller can pause. Throws an Error, possibly
-   * mid-iteration, if the bytes are malformed.
+   * Yields each data point. Also yields null while it searches for the next point, so that the caller can pause. Throws
+   * an Error, possibly mid-iteration, if the bytes are malformed.
    */
   *read(bytes: Buffer): Generator<Point | null> {
     for (const resourceMetrics of messagesIn(bytes, FIELD.data.resourceMetrics)) {

@@ -1,10 +1,10 @@
 /**
- * The latest metrics of each client, for `/metrics`. Limits the amount of stored client data, and converts client-supplied metric names and
- * labels to the Prometheus text format.
+ * The latest metrics of each client, for `/metrics`. Limits the amount of stored client data, and converts
+ * client-supplied metric names and labels to the Prometheus text format.
  *
- * Names are converted as the OpenTelemetry collector converts them: `org.apache.kafka.producer.record.error.total` becomes
- * `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client can use the name of a broker
- * metric.
+ * Names are converted as the OpenTelemetry collector converts them: `org.apache.kafka.producer.record.error.total`
+ * becomes `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client
+ * can use the name of a broker metric.
  */
 import { BoundedMap, getOrInsert, type LimitUse, truncatedText } from '@ottla/base'
 import { escaped } from '@ottla/base/metrics'
@@ -84,7 +84,10 @@ export class PushedMetrics {
     ]
   }
 
-  /** Stores the points of a push, and yields after each point. The stored metrics do not change until the last point has been read. */
+  /**
+   * Stores the points of a push, and yields after each point. The stored metrics do not change until the last point has
+   * been read.
+   */
   *push({ instanceId, clientId, endMs }: Pusher, points: Iterable<Point | null>): Generator<void, void> {
     const values: PushedValue[] = []
     const labels = new Labels([

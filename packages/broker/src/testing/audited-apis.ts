@@ -82,8 +82,8 @@ const LINK = { 'security.protocol': 'SASL_PLAINTEXT', 'sasl.mechanism': 'PLAIN',
 const NO_TOPIC = 'group g UNKNOWN_TOPIC_OR_PARTITION'
 
 /**
- * The requests in order, each with the event that it must leave on a single broker. A step without a request uses `minimalRequest`. Some
- * need more of a cluster to succeed, and show their error.
+ * The requests in order, each with the event that it must leave on a single broker. A step without a request uses
+ * `minimalRequest`. Some need more of a cluster to succeed, and show their error.
  */
 export const ADMINISTRATIVE: readonly Step[] = [
   ['CreateTopics', 'CreateTopics topic t Success'],

@@ -1,6 +1,6 @@
 /**
- * Starts a whole broker for a test, with an in-memory disk and network. Time advances only when the test advances it. A restarted
- * broker reuses the disk and metadata of the previous instance.
+ * Starts a whole broker for a test, with an in-memory disk and network. Time advances only when the test advances it. A
+ * restarted broker reuses the disk and metadata of the previous instance.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -88,8 +88,8 @@ export interface ConnectOptions {
   readonly host?: string
   readonly clientId?: string
   /**
-   * If set, a response may require simulated time to advance, and must be awaited with `time.until`. Otherwise a response must arrive
-   * without time advancing.
+   * If set, a response may require simulated time to advance, and must be awaited with `time.until`. Otherwise a
+   * response must arrive without time advancing.
    */
   readonly allowsDelay?: boolean
   /** Whether 0 ms timers fire while the client waits for a response. */

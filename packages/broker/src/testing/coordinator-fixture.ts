@@ -1,6 +1,6 @@
 /**
- * For tests: a coordinator with a small state machine, over real partitions on an in-memory disk, with a fake clock. `restart` starts a new
- * broker on the same disk, after a crash or a shutdown.
+ * For tests: a coordinator with a small state machine, over real partitions on an in-memory disk, with a fake clock.
+ * `restart` starts a new broker on the same disk, after a crash or a shutdown.
  */
 import assert from 'node:assert/strict'
 import type { Random } from '@ottla/base'
@@ -30,8 +30,8 @@ export const TOPIC = '__toy_state'
 export const COMMIT_TIMEOUT_MS = 5000
 
 /**
- * A state machine that stores a map of strings. The records of a transaction take effect when it commits. The requests in `waiting` stay
- * pending until the state machine is unloaded.
+ * A state machine that stores a map of strings. The records of a transaction take effect when it commits. The requests
+ * in `waiting` stay pending until the state machine is unloaded.
  */
 export class ToyMachine implements Machine {
   readonly values = new Map<string, string>()
@@ -177,7 +177,9 @@ export class CoordinatorFixture {
     return fixture
   }
 
-  /** Starts a new broker on the same disk. Unless it was stopped, the previous broker is abandoned, as after kill -9. */
+  /**
+   * Starts a new broker on the same disk. Unless it was stopped, the previous broker is abandoned, as after kill -9.
+   */
   start(): void {
     this.machines = []
     this.#broker.start({ onOpened: (partition) => coordinator.opened(partition) })

@@ -78,7 +78,9 @@ export interface FetchParams {
   readonly partitions?: number
   /** The fetch offset of each listed partition. Default: `offset`. */
   readonly offsets?: readonly number[]
-  /** If true, sends an incremental fetch that lists no partitions, so that the partitions of the fetch session are used. */
+  /**
+   * If true, sends an incremental fetch that lists no partitions, so that the partitions of the fetch session are used.
+   */
   readonly namesNone?: boolean
 }
 
@@ -202,8 +204,8 @@ export class FetchFixture {
   }
 
   /**
-   * Simulates a replica fetch from the leader: `count` batches from an offset (default: the log end offset), and the leader's high
-   * watermark.
+   * Simulates a replica fetch from the leader: `count` batches from an offset (default: the log end offset), and the
+   * leader's high watermark.
    */
   async follow(count: number, highWatermark: number, from = this.partition.logEndOffset): Promise<void> {
     const { partition } = this

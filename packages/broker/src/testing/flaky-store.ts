@@ -1,4 +1,7 @@
-/** An in-memory metadata store whose requests can fail and whose watch can lag, for tests of the components that write to it. */
+/**
+ * An in-memory metadata store whose requests can fail and whose watch can lag, for tests of the components that write
+ * to it.
+ */
 import assert from 'node:assert/strict'
 import { aborted, deferred } from '@ottla/base'
 import {

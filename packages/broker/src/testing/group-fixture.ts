@@ -14,7 +14,10 @@ import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
 
 const ROUNDS_MAX = 10_000
-/** Client options that fire due timers, because the first rebalance of a group completes on a timer even without an initial delay. */
+/**
+ * Client options that fire due timers, because the first rebalance of a group completes on a timer even without an
+ * initial delay.
+ */
 const CLIENT = { host: '127.0.0.1', firesDueTimers: true }
 
 /** A stub coordinator on which every call fails, for handlers that must not call the coordinator. */

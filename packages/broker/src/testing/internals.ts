@@ -1,4 +1,6 @@
-/** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
+/**
+ * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
+ */
 
 export { DELIVER_AT_HEADER } from '@ottla/storage'
 export { possibleLeaders } from '../cluster/controller/partition-change.ts'

@@ -7,8 +7,8 @@ export interface LargeRequest {
 }
 
 /**
- * Returns one request for each non-empty array of the minimal request, with `count` elements in that array. All names and numbers are
- * distinct.
+ * Returns one request for each non-empty array of the minimal request, with `count` elements in that array. All names
+ * and numbers are distinct.
  */
 export function largeRequests(plain: unknown, count: number): LargeRequest[] {
   return pathsOf(plain).map((path) => ({ path: path.join('.'), request: inflated(plain, path, count) }))
@@ -49,7 +49,10 @@ function uuidOf(index: number): string {
   return bytes.toString('base64url')
 }
 
-/** Whether the field identifies an array element, and so must be distinct. All other fields must keep their valid values. */
+/**
+ * Whether the field identifies an array element, and so must be distinct. All other fields must keep their valid
+ * values.
+ */
 function isIdentity(name: string): boolean {
   return /^(index|partition|partitionIndex)$|^(name|topic|key|resourceName|groupId|memberId|transactionalId|entityName)$/.test(
     name,

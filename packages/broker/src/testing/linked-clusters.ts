@@ -32,8 +32,8 @@ export class LinkedClusters implements AsyncDisposable {
   }
 
   /**
-   * Starts both clusters with an authorizer. The clients `there` and `here` are superusers. The source also has the user `link`, which has
-   * no ACLs.
+   * Starts both clusters with an authorizer. The clients `there` and `here` are superusers. The source also has the
+   * user `link`, which has no ACLs.
    */
   static async startSecured(): Promise<LinkedClusters> {
     const own = {

@@ -1,6 +1,6 @@
 /**
- * For tests: preloads every API handler and the journal. Simulated time does not wait for lazily loaded modules, so fixtures with simulated
- * time must preload them.
+ * For tests: preloads every API handler and the journal. Simulated time does not wait for lazily loaded modules, so
+ * fixtures with simulated time must preload them.
  */
 import { lazyParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'

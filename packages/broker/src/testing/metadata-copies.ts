@@ -1,8 +1,8 @@
 /**
  * For tests of the metadata's history: the documents of a small cluster after some commits.
  *
- * Commits are written as the ids of their terms, and a digit in an id is its timeline. So `a a b r1` is two commits of one controller, one
- * of the next, and a recovery.
+ * Commits are written as the ids of their terms, and a digit in an id is its timeline. So `a a b r1` is two commits of
+ * one controller, one of the next, and a recovery.
  */
 import {
   advanceHistory,

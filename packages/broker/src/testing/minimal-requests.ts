@@ -8,8 +8,8 @@ const COMMITTED = { partitionIndex: 0, committedOffset: 0, committedMetadata: nu
 const FETCHED = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }
 
 /**
- * Returns the minimal request of an API version. With `topics`, optional topic lists are filled in, so that every response has
- * an error code field.
+ * Returns the minimal request of an API version. With `topics`, optional topic lists are filled in, so that every
+ * response has an error code field.
  */
 export function minimalRequest(key: number, version: number, { topics = false } = {}): RequestInputOf<AnyApi> {
   const topic = { name: 't', topic: 't', topicId: ZERO_UUID }

@@ -1,4 +1,7 @@
-/** For tests: brokers in fake time that accept the tokens of one identity provider, and have an authorizer. `User:root` is a super user. */
+/**
+ * For tests: brokers in fake time that accept the tokens of one identity provider, and have an authorizer. `User:root`
+ * is a super user.
+ */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'

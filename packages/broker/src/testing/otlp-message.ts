@@ -1,4 +1,7 @@
-/** Client metrics as OpenTelemetry MetricsData, encoded with a different library than the one that the broker uses to decode them. */
+/**
+ * Client metrics as OpenTelemetry MetricsData, encoded with a different library than the one that the broker uses to
+ * decode them.
+ */
 import protobuf from 'protobufjs/light.js'
 
 /** Numbers and types of the fields in opentelemetry/proto/metrics/v1/metrics.proto and common.proto. */

@@ -1,4 +1,7 @@
-/** The fixture for multi-partition tests. It runs one broker's partitions with a fake clock, on a disk that survives restarts. */
+/**
+ * The fixture for multi-partition tests. It runs one broker's partitions with a fake clock, on a disk that survives
+ * restarts.
+ */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
 import { DiskError, type DiskFile, MemoryDisk, SyncQueue } from '@ottla/base/disk'
@@ -88,7 +91,9 @@ export class PartitionsFixture {
     this.disk = new MemoryDisk({ random, clock: this.time, ...slowness })
   }
 
-  /** Restarts the broker on the same disk. If the previous instance was not stopped, this simulates a crash (kill -9). */
+  /**
+   * Restarts the broker on the same disk. If the previous instance was not stopped, this simulates a crash (kill -9).
+   */
   start(overrides: Partial<PartitionsOptions> = {}): void {
     for (const directory of this.directories ?? []) directory[Symbol.dispose]()
     const { disk, time, logger } = this
@@ -158,7 +163,10 @@ export class PartitionsFixture {
     await this.until(this.partitions.renameStrays())
   }
 
-  /** Like `open`, but the instance of the previous call no longer runs its timers or reaches the disk, as after a real kill. */
+  /**
+   * Like `open`, but the instance of the previous call no longer runs its timers or reaches the disk, as after a real
+   * kill.
+   */
   openProcess(topics: readonly TestTopic[]): Promise<void> {
     this.#process?.disk.end()
     this.#process?.timers.end()
@@ -190,7 +198,10 @@ export class PartitionsFixture {
       await assert.rejects(this.until(waiter.whenAcknowledged!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
-  /** Injects a failure into an upcoming directory operation. `step` is the number of that operation, counted from this call. */
+  /**
+   * Injects a failure into an upcoming directory operation. `step` is the number of that operation, counted from this
+   * call.
+   */
   failAtStep(step: number, onFailure: () => void): void {
     let steps = 0
     const { disk } = this

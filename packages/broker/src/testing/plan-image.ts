@@ -1,4 +1,7 @@
-/** For tests of controller plans: the metadata image of a small cluster with one topic, and the image after a plan is committed. */
+/**
+ * For tests of controller plans: the metadata image of a small cluster with one topic, and the image after a plan is
+ * committed.
+ */
 
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -37,8 +40,8 @@ export interface Cluster {
 }
 
 /**
- * Returns an image with the topic `t`. By default, its partitions are on brokers 1, 2 and 3, and broker 1 is the leader. The epoch of
- * broker n is 10 + n.
+ * Returns an image with the topic `t`. By default, its partitions are on brokers 1, 2 and 3, and broker 1 is the
+ * leader. The epoch of broker n is 10 + n.
  */
 export function clusterImage(partitions: readonly Partial<PartitionImage>[], options: Cluster = {}): MetadataImage {
   const { brokers = [1, 2, 3], fenced = [], configs = {}, stopping = [], registrations = {}, levels = {} } = options

@@ -1,4 +1,7 @@
-/** For tests of Produce: the handler on broker 1, with real partitions of the topics `t` and `u` whose states the test publishes. */
+/**
+ * For tests of Produce: the handler on broker 1, with real partitions of the topics `t` and `u` whose states the test
+ * publishes.
+ */
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'

@@ -1,6 +1,6 @@
 /**
- * For tests: one broker connection that sends requests of any version, or arbitrary bytes, and returns what it receives. It does not
- * negotiate versions, retry, or hide errors.
+ * For tests: one broker connection that sends requests of any version, or arbitrary bytes, and returns what it
+ * receives. It does not negotiate versions, retry, or hide errors.
  */
 import { deferred } from '@ottla/base'
 import { type Connection, NodeNetwork } from '@ottla/base/network'
@@ -9,7 +9,10 @@ import { type AnyApi, decodeResponse, encodeRequest, type RequestInputOf, type R
 const LENGTH_BYTES = 4
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** A callback that runs pending tasks while the client waits for a response. If there is none, the client waits for socket data. */
+/**
+ * A callback that runs pending tasks while the client waits for a response. If there is none, the client waits for
+ * socket data.
+ */
 export type Pump = () => Promise<void>
 
 export class RawClient implements Disposable {
@@ -80,8 +83,8 @@ export class RawClient implements Disposable {
   }
 
   /**
-   * Returns the next frame without its size prefix, or null once the broker has closed the connection. If a pump is set, the frame must
-   * arrive without the clock advancing.
+   * Returns the next frame without its size prefix, or null once the broker has closed the connection. If a pump is
+   * set, the frame must arrive without the clock advancing.
    */
   async frame(): Promise<Buffer | null> {
     for (;;) {
@@ -106,7 +109,9 @@ export class RawClient implements Disposable {
     return frame
   }
 
-  /** Returns the end position of the next frame, or the length of the size prefix if the prefix is not yet in `#bytes`. */
+  /**
+   * Returns the end position of the next frame, or the length of the size prefix if the prefix is not yet in `#bytes`.
+   */
   #frameEnd(): number {
     return LENGTH_BYTES + (this.#bytes.length < LENGTH_BYTES ? 0 : this.#bytes.readInt32BE(0))
   }

@@ -1,4 +1,7 @@
-/** The product's tiering components for partitions without a broker. No background work starts: the test runs each remote writer. */
+/**
+ * The product's tiering components for partitions without a broker. No background work starts: the test runs each
+ * remote writer.
+ */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import type { ObjectStore } from '@ottla/base/objects'

@@ -1,6 +1,7 @@
 /**
- * Two replicas of a tiered partition that share one object store. The test acts as the controller and the replica fetcher, one event at a
- * time. The clock does not advance, and a replica accesses the object store only when the test triggers it.
+ * Two replicas of a tiered partition that share one object store. The test acts as the controller and the replica
+ * fetcher, one event at a time. The clock does not advance, and a replica accesses the object store only when the test
+ * triggers it.
  */
 import assert from 'node:assert/strict'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
@@ -159,7 +160,10 @@ export class ReplicaPair {
     return kind === 'appended'
   }
 
-  /** Produces and commits a record, unless the leader rejects it. A follower that cannot replicate the record is removed from the ISR. */
+  /**
+   * Produces and commits a record, unless the leader rejects it. A follower that cannot replicate the record is removed
+   * from the ISR.
+   */
   async produce(): Promise<boolean> {
     const leader = this.#leader
     if (leader.image !== this.image || !(await this.append(this.image.leader))) return false
@@ -207,7 +211,10 @@ export class ReplicaPair {
     this.#connectedId = 0
   }
 
-  /** Triggers the periodic manifest read. The replica acts as leader or follower according to its own metadata, which may be stale. */
+  /**
+   * Triggers the periodic manifest read. The replica acts as leader or follower according to its own metadata, which
+   * may be stale.
+   */
   async readManifest(id: number): Promise<void> {
     const { tiering, isLeader, leaderEpoch } = this.#replica(id)
     const { remote } = tiering
@@ -255,8 +262,8 @@ export class ReplicaPair {
   }
 
   /**
-   * Runs the final check: replica 1 becomes the leader, and receives a produce request before it first reads the manifest. It must accept
-   * records and must have every uploaded record.
+   * Runs the final check: replica 1 becomes the leader, and receives a produce request before it first reads the
+   * manifest. It must accept records and must have every uploaded record.
    */
   async check(): Promise<void> {
     if (this.image.leader !== 1) this.elect(1)

@@ -1,4 +1,6 @@
-/** An in-memory metadata store that records the commits of the code under test, and lets a test act before each of them. */
+/**
+ * An in-memory metadata store that records the commits of the code under test, and lets a test act before each of them.
+ */
 import assert from 'node:assert/strict'
 import type { CommitOutcome, CommitRequest, Snapshot } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'

@@ -1,4 +1,7 @@
-/** Runs the share group handlers on real partitions of the topic `t`, with test consumers and a fake clock. It starts no broker. */
+/**
+ * Runs the share group handlers on real partitions of the topic `t`, with test consumers and a fake clock. It starts no
+ * broker.
+ */
 import { ByteBudget } from '@ottla/base'
 import {
   configKey,

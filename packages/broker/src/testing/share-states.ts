@@ -64,8 +64,8 @@ function textOf({ groupId, topicId, partition }: SharePartitionId): string {
 }
 
 /**
- * Merges a write into the stored records, assuming that writes arrive in order. The higher delivery count takes precedence, and then the
- * higher state.
+ * Merges a write into the stored records, assuming that writes arrive in order. The higher delivery count takes
+ * precedence, and then the higher state.
  */
 export function mergedRecords(stored: StoredRecords, changes: StoredRecords): StoredRecords {
   const byOffset = new Map<number, StoredRecords['batches'][number]>()

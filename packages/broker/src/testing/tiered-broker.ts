@@ -38,8 +38,8 @@ export async function openTieredBroker({
 }
 
 /**
- * Advances the clock until retention has removed the oldest segment of `t`. The directory fsync that completes the deletion, and so the new
- * log start offset, are delayed by a second.
+ * Advances the clock until retention has removed the oldest segment of `t`. The directory fsync that completes the
+ * deletion, and so the new log start offset, are delayed by a second.
  */
 export async function untilSegmentIsRemoved({ broker, disk, time }: BrokerFixture): Promise<void> {
   const { log } = [...broker.partitions()].find(({ topicName }) => topicName === 't')!

@@ -1,4 +1,6 @@
-/** The leader of a tiered partition, with a real log and without a broker. Several leaders can share one object store. */
+/**
+ * The leader of a tiered partition, with a real log and without a broker. Several leaders can share one object store.
+ */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
@@ -117,7 +119,8 @@ export async function appendOne({ fixture, remote: { partition } }: Awaited<Retu
 }
 
 /**
- * Creates a leader with three uploaded segments that are no longer in its log. `older` is the manifest that listed only the first segment.
+ * Creates a leader with three uploaded segments that are no longer in its log. `older` is the manifest that listed only
+ * the first segment.
  */
 export async function uploaded(objects: ObjectStore) {
   const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
@@ -146,8 +149,8 @@ export function smallStore(bytesMax: number) {
 }
 
 /**
- * Records the store's requests from now on, such as `put manifest` or `delete 0 1 page`, where a segment is named by its base offset.
- * `intercept` runs before each request, and may fail it.
+ * Records the store's requests from now on, such as `put manifest` or `delete 0 1 page`, where a segment is named by
+ * its base offset. `intercept` runs before each request, and may fail it.
  */
 export function recordRequests(objects: ObjectStore, intercept: (request: string) => unknown = () => {}): string[] {
   const requests: string[] = []

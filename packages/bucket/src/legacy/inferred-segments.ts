@@ -1,6 +1,6 @@
 /**
- * Reconstructs the manifest entry of a segment object that an earlier release has written. Its name does not record the section boundaries,
- * so the sections are recognized by their content.
+ * Reconstructs the manifest entry of a segment object that an earlier release has written. Its name does not record the
+ * section boundaries, so the sections are recognized by their content.
  */
 import { isSnapshot, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, TRANSACTION_ENTRY_BYTES } from '@ottla/storage'
 import { type PartSizes, parseObjectName, type RemoteSegment } from '@ottla/storage/remote'
@@ -8,7 +8,10 @@ import { type BucketAccess, objectPart } from '../access.ts'
 import type { PartitionFolder } from '../partition-folder.ts'
 import { hasIndexes, isAbortedEntry, scanSegment } from '../segment-scan.ts'
 
-/** If more bytes than this follow the last valid batch, they are treated as a corrupt batch rather than as indexes and a snapshot. */
+/**
+ * If more bytes than this follow the last valid batch, they are treated as a corrupt batch rather than as indexes and a
+ * snapshot.
+ */
 const TAIL_BYTES_MAX = 256 * 1024 * 1024
 const EMPTY_SNAPSHOT_BYTES = 10
 const SNAPSHOT_ENTRY_BYTES = 46
@@ -29,9 +32,10 @@ export async function inferSegment(
 }
 
 /**
- * Determines the sizes of the sections that follow the batches. The producer snapshot is recognized by its checksum. The time index ends
- * with the largest timestamp, and the aborted transactions fill the remaining space. The offset index ends at the first entry of the time
- * index, which is detected because it does not parse as a valid next offset index entry.
+ * Determines the sizes of the sections that follow the batches. The producer snapshot is recognized by its checksum.
+ * The time index ends with the largest timestamp, and the aborted transactions fill the remaining space. The offset
+ * index ends at the first entry of the time index, which is detected because it does not parse as a valid next offset
+ * index entry.
  */
 function partsOf(
   tail: Buffer,

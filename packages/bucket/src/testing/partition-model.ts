@@ -1,4 +1,6 @@
-/** A model of the objects that the leaders of a partition write, and of the faults that affect these objects afterwards. */
+/**
+ * A model of the objects that the leaders of a partition write, and of the faults that affect these objects afterwards.
+ */
 import { randomUuid, seededRandom } from '@ottla/base'
 import { bytesSource } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'

@@ -1,6 +1,6 @@
 /**
- * Plans the changes to ACLs. Deny rules are created before allow rules and deleted after them, so that no intermediate state permits
- * what both the old and the new ACLs deny.
+ * Plans the changes to ACLs. Deny rules are created before allow rules and deleted after them, so that no intermediate
+ * state permits what both the old and the new ACLs deny.
  */
 import { type Acl, listAcls } from '@ottla/client/admin'
 import { ruleText } from '@ottla/insight/access'

@@ -1,4 +1,6 @@
-/** Parses the file of `ottla apply`, which declares topics, users and ACLs. docs/operate/apply.md describes the format. */
+/**
+ * Parses the file of `ottla apply`, which declares topics, users and ACLs. docs/operate/apply.md describes the format.
+ */
 import type { Acl, UserCredential } from '@ottla/client/admin'
 import { aclsOf, checkedAcl } from '@ottla/insight/access'
 import { parseKnown } from '../arguments.ts'

@@ -1,4 +1,7 @@
-/** Plans the changes to topics. The brokers validate each creation and alteration, so that a bad entry stops the whole plan. */
+/**
+ * Plans the changes to topics. The brokers validate each creation and alteration, so that a bad entry stops the whole
+ * plan.
+ */
 import {
   type ConfigChange,
   type ConfigEntry,
@@ -142,7 +145,10 @@ function isSame(name: string, reported: string | null | undefined, declared: str
   return reported === declared || (key !== undefined && reported === canonical(key, declared))
 }
 
-/** Whether the cluster adds this setting by itself. Pruning it would make a second run of the same file change the topic. */
+/**
+ * Whether the cluster adds this setting by itself. Pruning it would make a second run of the same file change the
+ * topic.
+ */
 function isSetByCluster([key, value]: [string, string | null], { isInternal, partitions }: TopicDescription): boolean {
   // 0.6.0 and earlier stored their automatic minimum as an override.
   if (key === 'min.insync.replicas') return value === '2' && replicationFactorOf(partitions) >= 3
@@ -159,7 +165,10 @@ async function settingsOf(
   return entries
 }
 
-/** Kafka cannot validate a deletion. Without this check, a protected topic would stop the command after other topics were deleted. */
+/**
+ * Kafka cannot validate a deletion. Without this check, a protected topic would stop the command after other topics
+ * were deleted.
+ */
 async function deletion({ name, topicId }: TopicDescription, { client, signal }: Planning): Promise<Change> {
   const protection = (await settingsOf(name, { client, signal })).find(
     (one) => one.name === 'deletion.protection',

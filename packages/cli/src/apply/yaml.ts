@@ -14,8 +14,9 @@ const REASONS: Partial<Record<ErrorCode, string>> = {
 }
 
 /**
- * The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were written. Null is the
- * exception: generated JSON has it for a missing value, and it must not become the name "null". Throws UsageError.
+ * The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were
+ * written. Null is the exception: generated JSON has it for a missing value, and it must not become the name "null".
+ * Throws UsageError.
  */
 export function parseYaml(bytes: Buffer, path: string): unknown {
   const lineCounter = new LineCounter()

@@ -1,5 +1,6 @@
 /**
- * Displays the progress of a plan's execution. On a terminal it updates a single line, and otherwise it prints a new line every 10 seconds.
+ * Displays the progress of a plan's execution. On a terminal it updates a single line, and otherwise it prints a new
+ * line every 10 seconds.
  */
 import type { MoveProgress } from '@ottla/balance'
 import type { Stdio } from '@ottla/base/terminal'

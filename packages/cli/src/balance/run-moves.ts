@@ -1,4 +1,7 @@
-/** Runs the moves of a plan and displays their progress. If the run ends early, it reports the remaining moves and how to continue. */
+/**
+ * Runs the moves of a plan and displays their progress. If the run ends early, it reports the remaining moves and how
+ * to continue.
+ */
 import { type BalancePlan, Execution, ExecutionError, type Snapshot } from '@ottla/balance'
 import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'

@@ -1,6 +1,6 @@
 /**
- * Creates topics whose records are in an object store. It validates all topics first, and then copies and creates them one at a time. Each
- * step is idempotent, so an interrupted command resumes when it is run again.
+ * Creates topics whose records are in an object store. It validates all topics first, and then copies and creates them
+ * one at a time. Each step is idempotent, so an interrupted command resumes when it is run again.
  */
 import { printable } from '@ottla/base'
 import {
@@ -66,13 +66,19 @@ interface Plan {
 type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & { partition: number; bytes: number }
 
 const POLL_MS = 250
-/** The maximum number of attempts to read the object store lease, which recently started brokers may not have written yet. */
+/**
+ * The maximum number of attempts to read the object store lease, which recently started brokers may not have written
+ * yet.
+ */
 const OWNER_POLLS_MAX = 20
-/** How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the object store. */
+/**
+ * How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the
+ * object store.
+ */
 const SERVING_TIMEOUT_MS = 120_000
 /**
- * A dummy value for a validate-only request, which checks that the cluster supports attaching topics. The check runs before any data is
- * copied.
+ * A dummy value for a validate-only request, which checks that the cluster supports attaching topics. The check runs
+ * before any data is copied.
  */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
@@ -100,7 +106,10 @@ export async function attachAll(attachments: readonly Attachment[], options: Att
   throwFirst(errors)
 }
 
-/** Throws unless the target is this cluster's object store. With a different store, the topics would be created without records. */
+/**
+ * Throws unless the target is this cluster's object store. With a different store, the topics would be created without
+ * records.
+ */
 async function assertSameStore({ target, clusterId }: AttachmentOptions): Promise<void> {
   for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
     if (attempt === OWNER_POLLS_MAX) {
@@ -186,8 +195,8 @@ async function executePlan(
     const results = await createTopics(client, [{ ...topic, configs }], { validateOnly, signal: context.signal })
     throwFirst(results.map(({ error }) => error))
   }
-  // Validate again, because another topic may have taken the name in the meantime. If creation failed after the topic id was claimed, the
-  // records would have to be copied again.
+  // Validate again, because another topic may have taken the name in the meantime. If creation failed after the topic
+  // id was claimed, the records would have to be copied again.
   await create(true)
   await claimTopic(target, { ...staged, contents: { configs: topic.configs ?? {}, partitions } })
   await create(false)
@@ -199,7 +208,8 @@ async function executePlan(
 }
 
 /**
- * Verifies a topic that an earlier run created. That run may have been interrupted, or have timed out, before the leaders served the topic.
+ * Verifies a topic that an earlier run created. That run may have been interrupted, or have timed out, before the
+ * leaders served the topic.
  */
 async function confirm({ attachment, topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
   const [copied, withPlaceholder]: [Copied[], Copied[]] = [[], []]
@@ -222,7 +232,10 @@ async function confirm({ attachment, topic, staged }: Plan, options: AttachmentO
   return copied
 }
 
-/** Throws if this run would recover more than the earlier one, because operators delete the source once the command has succeeded. */
+/**
+ * Throws if this run would recover more than the earlier one, because operators delete the source once the command has
+ * succeeded.
+ */
 async function assertCurrent(attachment: Attachment, { contents }: StagedTopic): Promise<void> {
   if (contents === undefined) return
   const outdated = (lacking: string): Error =>
@@ -243,7 +256,10 @@ function bytesOf(segments: RecoveredPartition['segments']): number {
   return segments.reduce((sum, { sizes }) => sum + sizes.log, 0)
 }
 
-/** Waits until the leaders serve the records. The command reports success based on what the brokers serve, not on what was copied. */
+/**
+ * Waits until the leaders serve the records. The command reports success based on what the brokers serve, not on what
+ * was copied.
+ */
 async function awaitLeaders(
   { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
   { context: { signal }, client }: AttachmentOptions,

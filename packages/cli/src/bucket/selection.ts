@@ -1,4 +1,7 @@
-/** Opens the object store of an `ottla bucket` command, and finds the topics and partitions that the command's options select. */
+/**
+ * Opens the object store of an `ottla bucket` command, and finds the topics and partitions that the command's options
+ * select.
+ */
 import { systemRandom } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
 import {
@@ -64,7 +67,10 @@ export async function selectTopics(access: BucketAccess, options: SelectionOptio
   return named === undefined ? topics : [...new Set(named)]
 }
 
-/** Yields the partitions that have objects. A topic that is being deleted is incomplete, so it is included only if the user names it. */
+/**
+ * Yields the partitions that have objects. A topic that is being deleted is incomplete, so it is included only if the
+ * user names it.
+ */
 export async function* partitionsOf(
   access: BucketAccess,
   { topics, options }: { readonly topics: readonly StoredTopic[]; readonly options: SelectionOptions },

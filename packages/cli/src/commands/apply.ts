@@ -1,6 +1,7 @@
 /**
- * Implements `ottla apply`, which makes topics, users and ACLs match a file. The whole plan is made before the first change. Deletions
- * come last, and the first failure ends the command, so nothing is deleted unless everything else has succeeded.
+ * Implements `ottla apply`, which makes topics, users and ACLs match a file. The whole plan is made before the first
+ * change. Deletions come last, and the first failure ends the command, so nothing is deleted unless everything else has
+ * succeeded.
  */
 import { aclChanges } from '../apply/acl-changes.ts'
 import { type Change, type Planning, PRUNABLE } from '../apply/change.ts'
@@ -41,7 +42,10 @@ export async function apply(context: CommandContext, path: string, options: Appl
   await report(`Made ${all}.\n`)
 }
 
-/** A kind can be pruned only if the file has its section, so that the wrong file does not delete everything of that kind. */
+/**
+ * A kind can be pruned only if the file has its section, so that the wrong file does not delete everything of that
+ * kind.
+ */
 function prunedKinds(lists: readonly string[], declaration: Declaration): Planning['prune'] {
   const names = lists.flatMap((list) => list.split(','))
   const kinds = names.map((name) => parseKnown(name.trim(), PRUNABLE, 'kind to prune') as (typeof PRUNABLE)[number])

@@ -1,4 +1,7 @@
-/** Implements `ottla broker …`, which shows and changes broker settings, shows disks and strays, and unregisters brokers. */
+/**
+ * Implements `ottla broker …`, which shows and changes broker settings, shows disks and strays, and unregisters
+ * brokers.
+ */
 
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -192,8 +195,8 @@ function askEach<Result>(
   const ids = [...(brokers.length === 0 ? client.connections.brokers.keys() : new Set(brokers))].sort((a, b) => a - b)
   const askOne = (nodeId: number): Promise<Result> =>
     ask(nodeId).catch((error) => {
-      // Only one broker is unreachable, so convert the error. The original error would yield exit code 3, which indicates that the whole
-      // cluster is unreachable.
+      // Only one broker is unreachable, so convert the error. The original error would yield exit code 3, which
+      // indicates that the whole cluster is unreachable.
       throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
     })
   return forEachAtOnce(ids, askOne, { signal })

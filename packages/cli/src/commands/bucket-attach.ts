@@ -1,6 +1,6 @@
 /**
- * Implements `ottla bucket attach` and `ottla bucket restore`. This file selects the topics and their settings, and bucket/attachment.ts
- * creates them.
+ * Implements `ottla bucket attach` and `ottla bucket restore`. This file selects the topics and their settings, and
+ * bucket/attachment.ts creates them.
  */
 import { printable } from '@ottla/base'
 import {
@@ -36,7 +36,10 @@ export interface AttachOptions extends CreationOptions, SelectionOptions {
 /** Settings that are not copied, because they refer to brokers or links of the old cluster. */
 const NOT_ATTACHED = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 const TIERED = { 'remote.storage.enable': 'true' }
-/** Retention is unlimited if the original retention is unknown, so that the new cluster's default does not delete the records. */
+/**
+ * Retention is unlimited if the original retention is unknown, so that the new cluster's default does not delete the
+ * records.
+ */
 const UNLIMITED = { 'retention.ms': '-1', 'retention.bytes': '-1' }
 const PARTITION_KEY = /^([^/]+)\/([\w-]{22})\/(\d{1,9})\/([^/]+)$/
 

@@ -1,8 +1,9 @@
 /**
- * Implements `ottla cluster plan`, `balance` and `drain`, which show the replicas that should move, and move them with --execute.
+ * Implements `ottla cluster plan`, `balance` and `drain`, which show the replicas that should move, and move them
+ * with --execute.
  *
- * Moves take time, and partitions may grow or be created meanwhile. So the command makes a new plan after each round, until the plan is
- * empty or ROUNDS_MAX rounds have run.
+ * Moves take time, and partitions may grow or be created meanwhile. So the command makes a new plan after each round,
+ * until the plan is empty or ROUNDS_MAX rounds have run.
  */
 import {
   type BalancePlan,
@@ -42,8 +43,8 @@ export interface BalanceOptions extends BrokerOptions {
 }
 
 /**
- * The maximum number of rounds. The limit ensures that the command ends even if new records unbalance the brokers as fast as they are
- * rebalanced.
+ * The maximum number of rounds. The limit ensures that the command ends even if new records unbalance the brokers as
+ * fast as they are rebalanced.
  */
 const ROUNDS_MAX = 5
 
@@ -82,7 +83,8 @@ async function planAndMove(
   const stored = await readCluster(client, context)
   const sizes = new TieredSizes(client)
   const snapshot = await sizes.weigh(stored, context)
-  // A snapshot of an old cluster omits a stopped broker without replicas, so this is checked only before the first move.
+  // A snapshot of an old cluster omits a stopped broker without replicas, so this is checked only before the first
+  // move.
   const unknown = drained.find((id) => !hasBroker(snapshot.state, id))
   if (unknown !== undefined)
     throw new NotFoundError(`Broker ${unknown} does not exist: run "ottla cluster" to list the brokers`)
@@ -104,7 +106,9 @@ async function planAndMove(
   checkEmpty(last, drained)
 }
 
-/** Throws if a drained broker still has replicas, so that a script can rely on the exit code before it stops the broker. */
+/**
+ * Throws if a drained broker still has replicas, so that a script can rely on the exit code before it stops the broker.
+ */
 function checkEmpty(
   { snapshot: { state, running }, plan: { kept, leaderless } }: Work,
   drained: readonly number[],

@@ -1,4 +1,7 @@
-/** Implements `ottla cluster balancer`, which shows the cluster's own balancer, and `balance --continuous`, which runs one here. */
+/**
+ * Implements `ottla cluster balancer`, which shows the cluster's own balancer, and `balance --continuous`, which runs
+ * one here.
+ */
 import { Balancer, type BalancerStatus, describeBalancer, keyOf, type ReasonedMove } from '@ottla/balance'
 import { pause } from '@ottla/base/time'
 import { UsageError } from '../arguments.ts'

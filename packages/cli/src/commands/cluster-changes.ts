@@ -37,7 +37,10 @@ export async function elect(
   throwFirst(outcomes.map(({ error }) => (error !== null && HARMLESS.has(error.error) ? null : error)))
 }
 
-/** Formats an election result. If the new leader may lack acknowledged records, `replicas` describes the log of each replica. */
+/**
+ * Formats an election result. If the new leader may lack acknowledged records, `replicas` describes the log of each
+ * replica.
+ */
 export function electionText(
   elected: readonly { readonly topic: string; readonly partition: number; readonly replicas?: string }[],
 ): string {

@@ -61,7 +61,8 @@ export async function recoverCluster(context: CommandContext, url: string, optio
     await using store = await openExternalStore(location, storePorts, execute ? 'recover' : 'inspect')
     return await run({ ...ports, store, names, signal, without, force, waitMs, onWait })
   }
-  // The first broker that notices a loss of commits makes PostgreSQL refuse every open store, including one that is waiting for the hold.
+  // The first broker that notices a loss of commits makes PostgreSQL refuse every open store, including one that is
+  // waiting for the hold.
   const summary = await attempt().catch((error) =>
     error instanceof StoreRolledBack ? attempt() : Promise.reject(error),
   )

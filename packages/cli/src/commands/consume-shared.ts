@@ -1,6 +1,6 @@
 /**
- * Implements `ottla consume --share`, which prints the records that a share group delivers to this member, and acknowledges each record
- * once it is written.
+ * Implements `ottla consume --share`, which prints the records that a share group delivers to this member, and
+ * acknowledges each record once it is written.
  */
 import { ShareConsumer } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
@@ -9,8 +9,8 @@ import type { CommandContext } from '../context.ts'
 import { type ConsumeOptions, decoderOf, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
 /**
- * The options that conflict with --share, because the share group controls that behaviour. `from` is checked separately, because it has a
- * default value.
+ * The options that conflict with --share, because the share group controls that behaviour. `from` is checked
+ * separately, because it has a default value.
  */
 const OF_THE_GROUP = {
   group: '--group',

@@ -1,7 +1,8 @@
 /**
- * Implements `ottla consume`, which writes each record to standard output. Without --group it reads each partition up to the end offset
- * as of the start of the command, or indefinitely with --follow. With --group it joins the group, commits the offsets of the records
- * that it has written, and leaves the group at --until, or when the user interrupts it. consume-shared.ts implements --share.
+ * Implements `ottla consume`, which writes each record to standard output. Without --group it reads each partition up
+ * to the end offset as of the start of the command, or indefinitely with --follow. With --group it joins the group,
+ * commits the offsets of the records that it has written, and leaves the group at --until, or when the user interrupts
+ * it. consume-shared.ts implements --share.
  */
 import { formatIsoTime, pause, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -97,8 +98,9 @@ async function readPartitions(
 }
 
 /**
- * Unless the user specifies an isolation level, JSON output marks the records of aborted transactions, because `produce --json` would
- * otherwise reproduce them as committed records. With --follow, the records of an open transaction are written once it has ended.
+ * Unless the user specifies an isolation level, JSON output marks the records of aborted transactions, because
+ * `produce --json` would otherwise reproduce them as committed records. With --follow, the records of an open
+ * transaction are written once it has ended.
  */
 async function* batchesOf(
   context: CommandContext,
@@ -178,7 +180,9 @@ async function readAsMember(
   })
 }
 
-/** Runs `act`, and treats an interruption or a closed output as success. `runCommand` reports any output that was lost. */
+/**
+ * Runs `act`, and treats an interruption or a closed output as success. `runCommand` reports any output that was lost.
+ */
 export async function untilInterrupted(context: CommandContext, act: () => Promise<void>): Promise<void> {
   try {
     await act()
@@ -224,8 +228,8 @@ interface WriteOptions {
   readonly decoder: RecordDecoder | null
   readonly countMax: number
   /**
-   * Whether to write each batch as soon as it arrives. This is needed for interactive use, and in a group, where offsets are committed only
-   * for records that were written.
+   * Whether to write each batch as soon as it arrives. This is needed for interactive use, and in a group, where
+   * offsets are committed only for records that were written.
    */
   readonly atOnce: boolean
   readonly progress: Progress
@@ -301,8 +305,8 @@ interface WaitOptions {
 }
 
 /**
- * Reads committed records indefinitely. An open transaction blocks all later records of its partition, so this also reports which
- * transactions the command is waiting for.
+ * Reads committed records indefinitely. An open transaction blocks all later records of its partition, so this also
+ * reports which transactions the command is waiting for.
  */
 async function* committedBatches(
   consumer: AssignedConsumer,
@@ -316,8 +320,8 @@ async function* committedBatches(
     for (;;) {
       reader.isWaiting = true
       const { done, value } = await batches.next()
-      // Nothing is fetched while the command waits for slow output. The partition state is then stale, so no partition is reported as
-      // blocked.
+      // Nothing is fetched while the command waits for slow output. The partition state is then stale, so no partition
+      // is reported as blocked.
       reader.isWaiting = false
       if (done === true) return
       yield value

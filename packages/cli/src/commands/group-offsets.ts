@@ -34,7 +34,8 @@ export async function deleteOffsets(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const committed = await committedOffsets(client, groupId, signal)
-  // Take the partitions from the group's offsets and not from topic metadata, because a deleted topic may still have committed offsets.
+  // Take the partitions from the group's offsets and not from topic metadata, because a deleted topic may still have
+  // committed offsets.
   const partitions = selected.flatMap(({ topic, partitions: wanted }) =>
     committed.filter((row) => row.topic === topic && (wanted === null || wanted.includes(row.partition))),
   )

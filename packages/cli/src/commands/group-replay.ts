@@ -1,8 +1,10 @@
 /**
- * Implements `ottla group replay-dead-letters`. One transaction sends the records and commits the position in the dead-letter topic, so an
- * interrupted or repeated command continues after the last replayed record. Nothing is deleted, because groups may share the topic.
+ * Implements `ottla group replay-dead-letters`. One transaction sends the records and commits the position in the
+ * dead-letter topic, so an interrupted or repeated command continues after the last replayed record. Nothing is
+ * deleted, because groups may share the topic.
  *
- * Most groups also read aborted transactions. So a record that its topic may reject gets a transaction of its own, and repeats no others.
+ * Most groups also read aborted transactions. So a record that its topic may reject gets a transaction of its own, and
+ * repeats no others.
  */
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'

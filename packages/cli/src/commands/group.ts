@@ -1,6 +1,6 @@
 /**
- * Implements `ottla group list`, `describe`, `members` and `delete`. The other group commands are in reset-offsets.ts, group-offsets.ts and
- * group-settings.ts.
+ * Implements `ottla group list`, `describe`, `members` and `delete`. The other group commands are in reset-offsets.ts,
+ * group-offsets.ts and group-settings.ts.
  */
 
 import { forEachAtOnce } from '@ottla/base'
@@ -153,8 +153,8 @@ async function recordsInFlight(client: Client, groupId: string, signal: AbortSig
 }
 
 /**
- * Returns the field's value if it is the same for all members, or null otherwise. In a share group, several members may be assigned the
- * same partition.
+ * Returns the field's value if it is the same for all members, or null otherwise. In a share group, several members may
+ * be assigned the same partition.
  */
 function common(members: readonly GroupMember[], field: 'memberId' | 'clientId' | 'host'): string | null {
   const values = new Set(members.map((member) => member[field]))

@@ -1,6 +1,7 @@
 /**
- * Implements `ottla transaction find-hanging` and `abort`. A transaction is hanging if it is open in a partition but unknown to its
- * coordinator. Such a transaction never ends, and read_committed consumers are blocked at its first record.
+ * Implements `ottla transaction find-hanging` and `abort`. A transaction is hanging if it is open in a partition but
+ * unknown to its coordinator. Such a transaction never ends, and read_committed consumers are blocked at its first
+ * record.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -26,8 +27,8 @@ import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000
 /**
- * The number of partitions per request is limited, because a broker reads the state of every requested partition before it handles another
- * request.
+ * The number of partitions per request is limited, because a broker reads the state of every requested partition before
+ * it handles another request.
  */
 const REQUEST_PARTITIONS_MAX = 500
 
@@ -189,8 +190,8 @@ async function withoutCoordinator(
   const expected = await expectedEnds(client, new Set(open.map(({ producerId }) => producerId)), search.signal)
   const hanging = open.filter((row) => !expected.has(`${row.producerId} ${partitionKey(row)}`))
   if (hanging.length === 0) return []
-  // Check again that the transactions are still open. A transaction may have ended since the first query, and its coordinator then no
-  // longer lists its partitions.
+  // Check again that the transactions are still open. A transaction may have ended since the first query, and its
+  // coordinator then no longer lists its partitions.
   const { open: stillOpen, errors } = await openTransactions(client, hanging, search)
   throwFirst(errors)
   const keyOf = (row: OpenTransaction): string => `${row.transactionStartOffset} ${partitionKey(row)}`

@@ -1,6 +1,6 @@
 /**
- * Implements `ottla link describe`, which shows the mirroring progress of a link, and `ottla link verify`, which shows how this cluster
- * differs from its source.
+ * Implements `ottla link describe`, which shows the mirroring progress of a link, and `ottla link verify`, which shows
+ * how this cluster differs from its source.
  */
 import {
   describeMirrors,
@@ -78,7 +78,9 @@ function mirrorTable(mirrors: readonly MirrorDescription[], { partitions }: Desc
   return table(['TOPIC', 'PARTITIONS', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows)
 }
 
-/** Summarizes the mirrors: their least healthy state, their lag in records and in time, and the first reported problem. */
+/**
+ * Summarizes the mirrors: their least healthy state, their lag in records and in time, and the first reported problem.
+ */
 function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
   const records = totalLag(mirrors)
   const seconds = Math.max(...mirrors.map(({ behindMs }) => behindMs)) / 1000

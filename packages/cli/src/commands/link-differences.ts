@@ -1,4 +1,7 @@
-/** Helpers for the `ottla link` commands to fetch, accept and print the differences between this cluster and the source of a link. */
+/**
+ * Helpers for the `ottla link` commands to fetch, accept and print the differences between this cluster and the source
+ * of a link.
+ */
 import { printable } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
@@ -32,8 +35,8 @@ export async function compare(client: Client, link: string, options: VerifyOptio
 }
 
 /**
- * Returns the differences that are neither informational nor listed in `--accept`. Accepting `topic:T` also accepts differences in the
- * records and settings of T.
+ * Returns the differences that are neither informational nor listed in `--accept`. Accepting `topic:T` also accepts
+ * differences in the records and settings of T.
  */
 export function unaccepted(differences: readonly LinkDifference[], { accept = [] }: AcceptOptions): LinkDifference[] {
   return differences.filter(({ name, status }) => {

@@ -1,6 +1,6 @@
 /**
- * Implements `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again afterwards, and succeeds
- * only if the user has accepted each difference by name.
+ * Implements `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again
+ * afterwards, and succeeds only if the user has accepted each difference by name.
  */
 
 import type { Client } from '@ottla/client'
@@ -64,7 +64,10 @@ export async function promote(context: CommandContext, link: string, options: Pr
   )
 }
 
-/** Waits for the mirrors to catch up with the source. Returns the remaining differences, which are informational or accepted. */
+/**
+ * Waits for the mirrors to catch up with the source. Returns the remaining differences, which are informational or
+ * accepted.
+ */
 async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference[]> {
   const { context, client, link, options } = promotion
   const { signal } = context
@@ -159,8 +162,8 @@ async function statesOf({ context, client, link, options }: Promotion): Promise<
 }
 
 /**
- * Returns the mirrors to promote. Named topics that are already writable are skipped, so that rerunning the command completes an
- * interrupted promotion.
+ * Returns the mirrors to promote. Named topics that are already writable are skipped, so that rerunning the command
+ * completes an interrupted promotion.
  */
 async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]> {
   const { context, client, link, options } = promotion
@@ -175,8 +178,8 @@ async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]
 }
 
 /**
- * Returns the link of each topic, or null if it is not a mirror. Uses the topics' settings, because `describeMirrors` omits a topic whose
- * partitions currently have no leader.
+ * Returns the link of each topic, or null if it is not a mirror. Uses the topics' settings, because `describeMirrors`
+ * omits a topic whose partitions currently have no leader.
  */
 async function linksOf({ context, client }: Promotion, names: readonly string[]): Promise<Map<string, string | null>> {
   const topics = names.map((name) => ({ type: 'topic', name }) as const)
@@ -186,8 +189,8 @@ async function linksOf({ context, client }: Promotion, names: readonly string[])
 }
 
 /**
- * Detects when mirroring has stalled, that is, when the backlog no longer drops below its previous minimum. This happens quickly if the
- * source cluster still receives writes.
+ * Detects when mirroring has stalled, that is, when the backlog no longer drops below its previous minimum. This
+ * happens quickly if the source cluster still receives writes.
  */
 class Progress {
   readonly #clock: Client['ports']['clock']

@@ -56,7 +56,8 @@ export async function create(context: CommandContext, name: string, options: Cre
   const { from, topics, groups, fromConfig } = options
   const syncSettings = { ...(options.acls && { acls: 'true' }), ...(options.quotas && { quotas: 'true' }) }
   const security = fromConfig === undefined ? {} : await securitySettingsOf(context, fromConfig)
-  // Connect to the source now, so that an invalid address, credential or pattern is reported here and not only in a broker's log.
+  // Connect to the source now, so that an invalid address, credential or pattern is reported here and not only in a
+  // broker's log.
   await using source = await context.openClient(
     from,
     fromConfig === undefined ? {} : await fileSettings(context, fromConfig),
@@ -75,7 +76,8 @@ export async function create(context: CommandContext, name: string, options: Cre
   if ((await settingsOf(client, name, context)).length > 0)
     throw new UsageError(`The link "${name}" already exists: delete it first, or choose another name`)
   const proposed = { 'bootstrap.servers': from, topics, groups, ...syncSettings, ...security }
-  // The controller repeats the check, because it may not reach what this machine reaches. It also finds what the link will not copy.
+  // The controller repeats the check, because it may not reach what this machine reaches. It also finds what the link
+  // will not copy.
   const { differences } = await compare(client, name, { proposed, signal })
   const reported = new Set([...denied, ...uncertain].map((one) => one.name))
   const lasting = differences.filter((one) => one.status !== 'pending' && !reported.has(one.name))
@@ -102,7 +104,10 @@ function itemsOf(list: string): string[] {
   return list.split(',').flatMap((item) => item.trim() || [])
 }
 
-/** Checks the link's permissions to read settings, ACLs and quotas on the source cluster. Returns the requests that were denied. */
+/**
+ * Checks the link's permissions to read settings, ACLs and quotas on the source cluster. Returns the requests that were
+ * denied.
+ */
 async function deniedRequests(
   source: Client,
   topics: readonly { readonly name: string }[],
@@ -161,7 +166,9 @@ export async function alterLink(context: CommandContext, name: string, options: 
   await print(context, `Changed link ${name}.\n`)
 }
 
-/** Reads the connection settings from a properties file. The certificates are inlined, because every broker needs them. */
+/**
+ * Reads the connection settings from a properties file. The certificates are inlined, because every broker needs them.
+ */
 async function securitySettingsOf(context: CommandContext, path: string): Promise<Values> {
   const { tls, kerberos } = await fileSettings(context, path)
   if (kerberos !== undefined && kerberos.keytab?.startsWith('/') !== true)
@@ -228,7 +235,8 @@ export async function remove(context: CommandContext, name: string, options: Bro
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
   if (entries.length === 0) throw new UsageError(`Link "${name}" does not exist: see "ottla link list"`)
-  // Compare the clusters before the link is deleted, because this is the last chance to notice topics that were never mirrored.
+  // Compare the clusters before the link is deleted, because this is the last chance to notice topics that were never
+  // mirrored.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
   await change(context, client, { resource: { type: 'link', name }, changes })

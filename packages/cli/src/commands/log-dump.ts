@@ -1,4 +1,6 @@
-/** Implements `ottla log dump`, which prints the files of a data directory with one line per entry. It needs no broker. */
+/**
+ * Implements `ottla log dump`, which prints the files of a data directory with one line per entry. It needs no broker.
+ */
 
 import { printable } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
@@ -60,7 +62,10 @@ function jsonLine(file: string, line: DumpedLine): string {
   return `${JSON.stringify({ file, kind: line.kind, ...shownFields(line.fields) })}\n`
 }
 
-/** Formats each field as `name: value`, as Kafka's tool does. Keys, payloads and headers are printed as single-line JSON. */
+/**
+ * Formats each field as `name: value`, as Kafka's tool does. Keys, payloads and headers are printed as single-line
+ * JSON.
+ */
 function textLine(line: DumpedLine): string {
   if (line.kind === 'problem') {
     return `DAMAGED${line.position === null ? '' : ` at ${line.position}`}: ${line.problem}\n`

@@ -1,6 +1,6 @@
 /**
- * Implements `ottla log verify`, which lists the corrupt files of a data directory, and the files that the broker will rebuild at its next
- * startup.
+ * Implements `ottla log verify`, which lists the corrupt files of a data directory, and the files that the broker will
+ * rebuild at its next startup.
  */
 import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
@@ -12,10 +12,16 @@ export interface VerifyCommandOptions {
   readonly json?: boolean
 }
 
-/** The maximum number of findings listed per path. Further findings are only counted, because a whole disk may be corrupt. */
+/**
+ * The maximum number of findings listed per path. Further findings are only counted, because a whole disk may be
+ * corrupt.
+ */
 const WAITING_FINDINGS_MAX = 100_000
 
-/** Verifies the paths, and fails if any data is corrupt. Informational findings and files that the broker will rebuild are not errors. */
+/**
+ * Verifies the paths, and fails if any data is corrupt. Informational findings and files that the broker will rebuild
+ * are not errors.
+ */
 export async function verify(
   context: CommandContext,
   paths: readonly string[],

@@ -1,4 +1,7 @@
-/** Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is preserved. */
+/**
+ * Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is
+ * preserved.
+ */
 import { aborted, printable } from '@ottla/base'
 import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -92,8 +95,8 @@ export async function produce(context: CommandContext, topic: string, options: P
 }
 
 /**
- * Returns the topic's partition count, or 0 if it is unknown. Warns if the topic does not exist, because its name may be a typo. Throws
- * NotFoundError if the topic lacks the requested partition.
+ * Returns the topic's partition count, or 0 if it is unknown. Warns if the topic does not exist, because its name may
+ * be a typo. Throws NotFoundError if the topic lacks the requested partition.
  */
 async function checkTopic(
   { signal, streams }: CommandContext,
@@ -137,8 +140,9 @@ interface LineSenderOptions {
 }
 
 /**
- * Sends lines without waiting for their acknowledgements, except after a record that is likely to be rejected: one for an unknown
- * partition, or the largest so far. If such a record fails, no later line has been sent, so the user can continue from its line.
+ * Sends lines without waiting for their acknowledgements, except after a record that is likely to be rejected: one for
+ * an unknown partition, or the largest so far. If such a record fails, no later line has been sent, so the user can
+ * continue from its line.
  */
 class LineSender {
   readonly sent = new SentLines()
@@ -162,7 +166,10 @@ class LineSender {
     this.#partitionCount = options.partitionCount
   }
 
-  /** Resolves at the end of the input, or after a record has failed. Rejects for an invalid line, or when the signal aborts. */
+  /**
+   * Resolves at the end of the input, or after a record has failed. Rejects for an invalid line, or when the signal
+   * aborts.
+   */
   async sendAll(chunks: AsyncIterable<readonly Buffer[]>): Promise<void> {
     const { producer, signal, progress } = this.#options
     for await (const lines of chunks) {
@@ -175,8 +182,8 @@ class LineSender {
       }
       progress?.update(this.sent.stored, this.#bytes)
       if (this.sent.hasFailed) return
-      // Wait for buffer space after sending and not before, because an interruption during the wait would lose the records that were
-      // already read.
+      // Wait for buffer space after sending and not before, because an interruption during the wait would lose the
+      // records that were already read.
       await producer.writable({ signal })
     }
     this.nextLine = null
@@ -246,8 +253,8 @@ class LeftOutRecords {
   }
 
   /**
-   * Returns the summary. With `isShort`, it reports only the skipped records of open transactions, because those may still be
-   * committed.
+   * Returns the summary. With `isShort`, it reports only the skipped records of open transactions, because those may
+   * still be committed.
    */
   text({ isShort }: { readonly isShort: boolean }): string {
     const { aborted, open } = this.#counts

@@ -27,7 +27,10 @@ export interface LimitOptions extends EntityOptions {
 
 type Entity = QuotaChange['entity']
 
-/** The label of a default entity in tables. JSON output uses null instead, which cannot be confused with a user or client id. */
+/**
+ * The label of a default entity in tables. JSON output uses null instead, which cannot be confused with a user or
+ * client id.
+ */
 const EVERY = '(every other)'
 const NONE = 'none'
 

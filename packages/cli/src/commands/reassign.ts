@@ -244,5 +244,8 @@ async function alter(
   )
 }
 
-/** The error for a deleted topic. The protocol treats it as retriable, because a new topic takes a moment to propagate to all brokers. */
+/**
+ * The error for a deleted topic. The protocol treats it as retriable, because a new topic takes a moment to propagate
+ * to all brokers.
+ */
 const GONE = 'UNKNOWN_TOPIC_OR_PARTITION'

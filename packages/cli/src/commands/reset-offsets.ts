@@ -1,6 +1,7 @@
 /**
- * Implements `ottla group reset-offsets`, which computes new committed offsets for a group, shows them as a table, and commits them with
- * --execute. It rejects a group with active members, because their next commit would overwrite the new offsets.
+ * Implements `ottla group reset-offsets`, which computes new committed offsets for a group, shows them as a table, and
+ * commits them with --execute. It rejects a group with active members, because their next commit would overwrite the
+ * new offsets.
  */
 import { decodeText } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -108,8 +109,8 @@ function alone({ topic, partition }: GroupPartition): TopicPartitions {
 }
 
 /**
- * Returns a warning about offsets beyond the log end. A timestamp given as an offset, or an offset from another topic, would otherwise
- * silently skip all records.
+ * Returns a warning about offsets beyond the log end. A timestamp given as an offset, or an offset from another topic,
+ * would otherwise silently skip all records.
  */
 function beyondText(beyond: readonly PlannedOffset[], target: ResetTarget | null): string {
   const ends = beyond.map(({ topic, partition, end }) => `${topic}:${partition} at ${end}`).join(', ')

@@ -1,4 +1,7 @@
-/** Implements `ottla cluster restart`, a rolling restart with the operator's own command, and its check `ottla broker can-stop`. */
+/**
+ * Implements `ottla cluster restart`, a rolling restart with the operator's own command, and its check
+ * `ottla broker can-stop`.
+ */
 
 import type { Client } from '@ottla/client'
 import { listBrokers } from '@ottla/client/admin'
@@ -136,8 +139,8 @@ function checkRegistered(ids: readonly number[], registered: Brokers): void {
 }
 
 /**
- * Whether a host runs several brokers in one `ottla start`, so that they stop together. Their ids show that. `brokers.per.host` does not,
- * because the brokers that it no longer includes run until they have been drained.
+ * Whether a host runs several brokers in one `ottla start`, so that they stop together. Their ids show that.
+ * `brokers.per.host` does not, because the brokers that it no longer includes run until they have been drained.
  */
 function sharesProcess(hosts: ReadonlyMap<number, string>): boolean {
   return hosts.entries().some(([id, host]) => id >= HOST_ID_STEP && hosts.get(id % HOST_ID_STEP) === host)

@@ -1,4 +1,7 @@
-/** Implements `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka connection. */
+/**
+ * Implements `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka
+ * connection.
+ */
 import { printable } from '@ottla/base'
 import {
   deleteVersions,
@@ -139,7 +142,9 @@ export async function remove(
   })
 }
 
-/** Shows the compatibility settings that apply to a subject or context, after it has changed them as the options say. */
+/**
+ * Shows the compatibility settings that apply to a subject or context, after it has changed them as the options say.
+ */
 export async function compatibility(
   context: CommandContext,
   subject: string | null,

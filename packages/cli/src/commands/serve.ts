@@ -1,4 +1,7 @@
-/** Implements `ottla serve`, which runs one of the `ottla start` services standalone, without a broker, until the user interrupts it. */
+/**
+ * Implements `ottla serve`, which runs one of the `ottla start` services standalone, without a broker, until the user
+ * interrupts it.
+ */
 import { aborted } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { serveStandalone } from '@ottla/server/standalone'
@@ -29,8 +32,8 @@ export async function serve(context: CommandContext, name: string, options: Serv
   const settings = Object.fromEntries([...ofFile, ...(options.set ?? []).map(parsePair)])
   using deadline = context.exitDeadline?.(LOG)
   signal.addEventListener('abort', () => deadline?.waitFor(`the ${name} to stop`), { once: true })
-  // Callers authenticate with their own credentials. The command's credentials are used only by the service's internal client, if it has
-  // one.
+  // Callers authenticate with their own credentials. The command's credentials are used only by the service's internal
+  // client, if it has one.
   await (await context.openClient(options.bootstrap))[Symbol.asyncDispose]()
   const cluster = {
     bootstrap: resolveBootstrap(options.bootstrap, clustersFile),

@@ -1,4 +1,6 @@
-/** Implements `ottla sql`. This file reads the statements and writes their results, and the `sql` package executes them. */
+/**
+ * Implements `ottla sql`. This file reads the statements and writes their results, and the `sql` package executes them.
+ */
 import { extname } from 'node:path'
 import { decodeText, printable } from '@ottla/base'
 import type { Prompt } from '@ottla/base/terminal'
@@ -156,7 +158,10 @@ class StatementRunner {
   }
 }
 
-/** Runs the interactive prompt. An error or Ctrl+C aborts the statement and discards the rest of the input, but the prompt stays open. */
+/**
+ * Runs the interactive prompt. An error or Ctrl+C aborts the statement and discards the rest of the input, but the
+ * prompt stays open.
+ */
 async function runPrompt(
   context: CommandContext,
   run: (text: string, signal: AbortSignal) => Promise<void>,

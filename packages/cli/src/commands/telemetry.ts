@@ -1,4 +1,6 @@
-/** Implements `ottla telemetry list`, `set` and `delete`, which manage Kafka's config resources of type client-metrics. */
+/**
+ * Implements `ottla telemetry list`, `set` and `delete`, which manage Kafka's config resources of type client-metrics.
+ */
 
 import type { Client } from '@ottla/client'
 import { type ConfigChange, describeConfigs, listConfigResources } from '@ottla/client/admin'

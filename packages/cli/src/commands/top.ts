@@ -1,4 +1,6 @@
-/** Implements `ottla top`, which shows a live view on a terminal, and otherwise prints one page as a table or as JSON. */
+/**
+ * Implements `ottla top`, which shows a live view on a terminal, and otherwise prints one page as a table or as JSON.
+ */
 
 import { assert, printable } from '@ottla/base'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

@@ -1,9 +1,10 @@
 /**
- * Implements `ottla topic export`, which writes partitions as log segments that Apache Kafka can open. Each batch keeps its offset.
+ * Implements `ottla topic export`, which writes partitions as log segments that Apache Kafka can open. Each batch keeps
+ * its offset.
  *
- * The leader epoch of each batch is set to 0, which does not affect its checksum. This is needed because a Java consumer commits the epoch
- * of its last batch, and ignores the metadata of a partition whose epoch is lower. Kafka builds the indexes and the producer state when it
- * starts.
+ * The leader epoch of each batch is set to 0, which does not affect its checksum. This is needed because a Java
+ * consumer commits the epoch of its last batch, and ignores the metadata of a partition whose epoch is lower. Kafka
+ * builds the indexes and the producer state when it starts.
  */
 import { join } from 'node:path'
 import type { Disk, DiskFile } from '@ottla/base/disk'
@@ -89,7 +90,8 @@ class SegmentFiles implements Disposable {
   readonly #disk: Disk
   readonly #directory: string
   /**
-   * The log start offset, which Kafka derives from the name of the first segment. Compaction may have removed the batches at that offset.
+   * The log start offset, which Kafka derives from the name of the first segment. Compaction may have removed the
+   * batches at that offset.
    */
   readonly #startOffset: number
   #active: { readonly file: DiskFile; readonly baseOffset: number; bytes: number } | null = null
@@ -110,7 +112,10 @@ class SegmentFiles implements Disposable {
     this.#active!.bytes += batch.length
   }
 
-  /** Completes the export. For an empty log it writes an empty segment, because Kafka derives the end offset from the file name. */
+  /**
+   * Completes the export. For an empty log it writes an empty segment, because Kafka derives the end offset from the
+   * file name.
+   */
   async finish(): Promise<void> {
     if (this.#active === null) await this.#roll(this.#startOffset)
     await this.#active!.file.sync()

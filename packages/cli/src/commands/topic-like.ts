@@ -1,6 +1,6 @@
 /**
- * Implements `ottla topic create --like`, which creates topics with the partition counts and settings of the same topics on another
- * cluster. Records that are copied afterwards then have the same retention.
+ * Implements `ottla topic create --like`, which creates topics with the partition counts and settings of the same
+ * topics on another cluster. Records that are copied afterwards then have the same retention.
  */
 
 import type { Client } from '@ottla/client'
@@ -12,8 +12,9 @@ import { CommandError, throwFirst } from '../exit-codes.ts'
 /** Settings that are not copied, because they refer to brokers in the other cluster or configure mirroring. */
 export const CLUSTER_SPECIFIC_SETTINGS = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 /**
- * The brokers' value of this setting is not copied, because the new cluster's default is suited to that cluster's replication factor. An
- * override is copied, and so is the topic's automatic minimum if the new topic would get a lower one.
+ * The brokers' value of this setting is not copied, because the new cluster's default is suited to that cluster's
+ * replication factor. An override is copied, and so is the topic's automatic minimum if the new topic would get a lower
+ * one.
  */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
@@ -67,8 +68,9 @@ export async function withSourceDefaults(
 }
 
 /**
- * Returns the settings that a new topic needs to match the topic on the other cluster. Defaults are compared too, because they may differ
- * between the clusters. For example, a shorter default retention would delete the copied records.
+ * Returns the settings that a new topic needs to match the topic on the other cluster. Defaults are compared too,
+ * because they may differ between the clusters. For example, a shorter default retention would delete the copied
+ * records.
  */
 function differing(
   there: readonly ConfigEntry[],

@@ -1,4 +1,7 @@
-/** Implements `ottla topic alter --replication-factor`, which reassigns each partition of the topic to the given number of replicas. */
+/**
+ * Implements `ottla topic alter --replication-factor`, which reassigns each partition of the topic to the given number
+ * of replicas.
+ */
 import {
   type BalancedBroker,
   type BalancedPartition,
@@ -37,8 +40,9 @@ export async function alterReplicas(
 /**
  * Chooses the brokers for a topic whose replication factor changes. It has no side effects.
  *
- * Existing replicas and their order are retained as far as possible, so that leaders do not change and little data is copied. A new replica
- * goes to a host and rack that have no replica yet, and among those to the broker with the fewest bytes. Throws TooFewBrokersError.
+ * Existing replicas and their order are retained as far as possible, so that leaders do not change and little data is
+ * copied. A new replica goes to a host and rack that have no replica yet, and among those to the broker with the fewest
+ * bytes. Throws TooFewBrokersError.
  */
 export function planReplicaCount(
   state: ClusterState,
@@ -107,8 +111,8 @@ function chosen(current: BalancedPartition, choice: Choice): number[] {
 }
 
 /**
- * Adds candidates until there are `count` replicas. Each step picks the first candidate that shares the fewest failure domains with the
- * replicas chosen so far.
+ * Adds candidates until there are `count` replicas. Each step picks the first candidate that shares the fewest failure
+ * domains with the replicas chosen so far.
  */
 function take(before: readonly number[], candidates: readonly number[], { domains, count }: Choice): number[] {
   const taken = [...before]

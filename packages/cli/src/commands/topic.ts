@@ -61,8 +61,8 @@ export async function create(context: CommandContext, names: readonly string[], 
     },
     { signal },
   )
-  // After a lost response, the client reports any existing topic with the requested partition count and replication factor as created.
-  // Compare topic ids to detect topics that existed before.
+  // After a lost response, the client reports any existing topic with the requested partition count and replication
+  // factor as created. Compare topic ids to detect topics that existed before.
   const isOld = ({ name, topicId }: CreatedTopic): boolean => existed.get(name)?.topicId === topicId
   const created = results.map((outcome) =>
     outcome.error === null && isOld(outcome) ? { ...outcome, error: new TopicExistsError(outcome.name) } : outcome,
@@ -112,7 +112,9 @@ async function modelled(
   return await (await import('./topic-like.ts')).withSourceDefaults(context, client, { topics, like, likeConfig })
 }
 
-/** Warns about topics with a single replica, unless all brokers share one host and would therefore fail together anyway. */
+/**
+ * Warns about topics with a single replica, unless all brokers share one host and would therefore fail together anyway.
+ */
 function warnAboutSingleReplicas(
   { streams }: CommandContext,
   client: Client,
@@ -146,7 +148,10 @@ class NoTopicError extends CommandError {
   }
 }
 
-/** Returns a note if the existing topic differs from the requested partition count or replication factor, and null otherwise. */
+/**
+ * Returns a note if the existing topic differs from the requested partition count or replication factor, and null
+ * otherwise.
+ */
 function difference({ name, partitions }: TopicDescription, wanted: CreateOptions): string | null {
   const replicas = replicationFactorOf(partitions)
   const isWanted =
@@ -282,7 +287,8 @@ export async function remove(
     },
     { signal },
   )
-  // Report an error for topics that never existed, because after a lost response the client treats any missing topic as deleted.
+  // Report an error for topics that never existed, because after a lost response the client treats any missing topic as
+  // deleted.
   const outcomes = results.map(({ name, error }) => {
     return { name, error: error === null && !existed.has(name) ? new NoTopicError(name) : error }
   })

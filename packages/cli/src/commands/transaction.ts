@@ -1,4 +1,6 @@
-/** Implements `ottla transaction list` and `describe`. The other transaction commands are in hanging-transactions.ts. */
+/**
+ * Implements `ottla transaction list` and `describe`. The other transaction commands are in hanging-transactions.ts.
+ */
 import { formatIsoTime } from '@ottla/base/time'
 import { describeTransactions, errorOf, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { errorCode } from '@ottla/protocol'
@@ -22,7 +24,8 @@ export interface ListOptions extends BrokerOptions {
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
   const { state, match, olderThan } = options
   const isByAge = olderThan !== undefined
-  // When filtering by age, default to the open states, because brokers also report a duration for transactions that have ended.
+  // When filtering by age, default to the open states, because brokers also report a duration for transactions that
+  // have ended.
   const states = state?.map((text) => parseKnown(text, STATES, 'transaction state')) ?? (isByAge ? OPEN_STATES : [])
   const filter = {
     states,

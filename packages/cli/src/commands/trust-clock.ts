@@ -1,4 +1,7 @@
-/** Implements `ottla broker trust-clock`, which ends the brokers' wait after a downtime, a suspension or a step of their clocks. */
+/**
+ * Implements `ottla broker trust-clock`, which ends the brokers' wait after a downtime, a suspension or a step of their
+ * clocks.
+ */
 
 import { forEachAtOnce } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'

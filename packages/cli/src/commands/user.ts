@@ -27,7 +27,10 @@ export async function list(context: CommandContext, options: BrokerOptions & { j
   await print(context, table(['USER', 'MECHANISM', 'ITERATIONS'], rows))
 }
 
-/** Sets a user's password. It is read from standard input, because command-line arguments are visible to other local users. */
+/**
+ * Sets a user's password. It is read from standard input, because command-line arguments are visible to other local
+ * users.
+ */
 export async function set(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
   if (context.readSecretLine !== undefined) context.streams.writeError(`Password of ${user}: `)
   const password = checked(await (context.readSecretLine?.() ?? firstLine(context)))
@@ -54,7 +57,9 @@ export async function remove(context: CommandContext, user: string, options: Mec
   await print(context, `User ${user} can no longer authenticate with ${mechanism}\n`)
 }
 
-/** Reads the first input line, allowing for the encoding and line endings that a Windows editor or shell may have used. */
+/**
+ * Reads the first input line, allowing for the encoding and line endings that a Windows editor or shell may have used.
+ */
 async function firstLine({ streams, signal }: CommandContext): Promise<string> {
   const lines = inputLines(streams.input(), { encoding: undefined, isText: true })
   for await (const [line] of untilAborted(lines, signal)) if (line !== undefined) return line.toString('utf8')

@@ -28,7 +28,9 @@ const API_NAMES: readonly string[] = `
 
 const BROKER_MS_MAX = 5000
 
-/** As in Kafka, it succeeds if the bootstrap server responds, even if an advertised address cannot be reached from here. */
+/**
+ * As in Kafka, it succeeds if the bootstrap server responds, even if an advertised address cannot be reached from here.
+ */
 export const apiVersions = defineScript(CONNECTION_OPTIONS, async (context, options) => {
   const { signal } = context
   await using client = await connect(context, options)

@@ -1,4 +1,7 @@
-/** The parts of kafka-cluster.sh, kafka-metadata-quorum.sh, kafka-storage.sh and Confluent's cub with which services start and check a cluster. */
+/**
+ * The parts of kafka-cluster.sh, kafka-metadata-quorum.sh, kafka-storage.sh and Confluent's cub with which services
+ * start and check a cluster.
+ */
 import { systemRandom } from '@ottla/base'
 import { adminRequest, describeCluster, errorOf } from '@ottla/client/admin'
 import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'

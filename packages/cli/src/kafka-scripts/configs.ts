@@ -1,4 +1,7 @@
-/** kafka-configs.sh: its arguments, and the settings of topics, brokers and groups. client-configs.ts has quotas and SCRAM users. */
+/**
+ * kafka-configs.sh: its arguments, and the settings of topics, brokers and groups. client-configs.ts has quotas and
+ * SCRAM users.
+ */
 import type { Client } from '@ottla/client'
 import {
   adminRequest,

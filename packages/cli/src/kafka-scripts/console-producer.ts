@@ -1,4 +1,6 @@
-/** kafka-console-producer.sh. Unlike Kafka's, it stops and fails at a record that is not stored, even without --sync. */
+/**
+ * kafka-console-producer.sh. Unlike Kafka's, it stops and fails at a record that is not stored, even without --sync.
+ */
 import type { ProducerRecord } from '@ottla/client/producer'
 import { UsageError } from '../arguments.ts'
 import { produce } from '../commands/produce.ts'
@@ -54,7 +56,10 @@ export const consoleProducer = defineScript(OPTIONS, async (context, options) =>
   })
 })
 
-/** Parses lines as Kafka's LineMessageReader does: the headers, the key and the value, with a delimiter after each of the first two. */
+/**
+ * Parses lines as Kafka's LineMessageReader does: the headers, the key and the value, with a delimiter after each of
+ * the first two.
+ */
 function lineReader(properties: ReadonlyMap<string, string>): LineParser {
   for (const [name, value] of properties)
     if (value === '' && name !== 'null.marker') throw new UsageError(`Property ${name} must not be empty`)

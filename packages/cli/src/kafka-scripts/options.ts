@@ -1,4 +1,6 @@
-/** Parses arguments as Kafka's scripts do: an option has one or two hyphens, and takes its value after `=` or a space. */
+/**
+ * Parses arguments as Kafka's scripts do: an option has one or two hyphens, and takes its value after `=` or a space.
+ */
 import { UsageError } from '../arguments.ts'
 
 /** Whether an option takes no value, one, an optional one, or one each time that it is repeated. */

@@ -1,4 +1,6 @@
-/** Implements `ottla kafka-script NAME ARGUMENT…`, which the container image links under the names of Kafka's scripts. */
+/**
+ * Implements `ottla kafka-script NAME ARGUMENT…`, which the container image links under the names of Kafka's scripts.
+ */
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-codes.ts'

@@ -1,7 +1,8 @@
 /**
- * Ends the reading of a group member at given offsets, for `consume --group --until`. The member is done when the whole group has reached
- * them: its own partitions by their positions, and the others by their committed offsets. Its assignment alone cannot decide that, because
- * it is empty or partial during a rebalance, and while a dead predecessor's session lasts.
+ * Ends the reading of a group member at given offsets, for `consume --group --until`. The member is done when the whole
+ * group has reached them: its own partitions by their positions, and the others by their committed offsets. Its
+ * assignment alone cannot decide that, because it is empty or partial during a rebalance, and while a dead
+ * predecessor's session lasts.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'

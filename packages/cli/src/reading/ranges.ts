@@ -1,4 +1,6 @@
-/** Turns the positions that a user gives for `consume` into offsets: where to begin and where to stop in each partition. */
+/**
+ * Turns the positions that a user gives for `consume` into offsets: where to begin and where to stop in each partition.
+ */
 
 import type { Client } from '@ottla/client'
 import { type Isolation, listOffsets } from '@ottla/client/admin'
@@ -92,7 +94,10 @@ async function offsetsAt(
   )
 }
 
-/** Throws if the offset is beyond the end of every partition, because it was probably meant as a timestamp, or belongs to another topic. */
+/**
+ * Throws if the offset is beyond the end of every partition, because it was probably meant as a timestamp, or belongs
+ * to another topic.
+ */
 function rejectBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return

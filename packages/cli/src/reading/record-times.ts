@@ -1,4 +1,7 @@
-/** Finds timestamps that identify a group's position, so that it can be translated to a copy of the topic with different offsets. */
+/**
+ * Finds timestamps that identify a group's position, so that it can be translated to a copy of the topic with different
+ * offsets.
+ */
 
 import type { Client } from '@ottla/client'
 import { listOffsets } from '@ottla/client/admin'
@@ -11,7 +14,10 @@ interface CommittedOffset {
   readonly offset: number
 }
 
-/** Timestamps in epoch milliseconds. Both are null if the partition has no records, or was still empty when the group committed. */
+/**
+ * Timestamps in epoch milliseconds. Both are null if the partition has no records, or was still empty when the group
+ * committed.
+ */
 export interface ReadTimes {
   /** The timestamp of the first record that the group has not consumed; null if it has consumed everything. */
   readonly nextMs: number | null
@@ -19,7 +25,10 @@ export interface ReadTimes {
   readonly lastMs: number | null
 }
 
-/** Returns the timestamps at the group's offsets. Skips records of aborted and open transactions, which a copy of the topic omits. */
+/**
+ * Returns the timestamps at the group's offsets. Skips records of aborted and open transactions, which a copy of the
+ * topic omits.
+ */
 export async function readTimesOf(
   client: Client,
   committed: readonly CommittedOffset[],

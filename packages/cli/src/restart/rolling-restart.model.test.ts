@@ -1,7 +1,8 @@
 /**
- * Restarts a scripted cluster of five brokers on four hosts. Each broker takes its own time to stop, to be fenced, to start and to catch up.
- * Meanwhile other brokers crash, the controller moves, and the operator's command returns early or fails. The model judges each run of the
- * command by the true state of the cluster, which the metadata shows only later.
+ * Restarts a scripted cluster of five brokers on four hosts. Each broker takes its own time to stop, to be fenced, to
+ * start and to catch up. Meanwhile other brokers crash, the controller moves, and the operator's command returns early
+ * or fails. The model judges each run of the command by the true state of the cluster, which the metadata shows only
+ * later.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

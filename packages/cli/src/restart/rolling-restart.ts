@@ -1,7 +1,7 @@
 /**
- * Restarts brokers step by step with an operator's command. A step waits until its brokers may stop, runs the command, waits until their
- * processes have ended and new ones are in sync, and returns their leaderships. The run stores nothing: it continues with the brokers that
- * are left.
+ * Restarts brokers step by step with an operator's command. A step waits until its brokers may stop, runs the command,
+ * waits until their processes have ended and new ones are in sync, and returns their leaderships. The run stores
+ * nothing: it continues with the brokers that are left.
  */
 
 import { electPreferredLeaders } from '@ottla/balance'
@@ -69,10 +69,13 @@ export class RollingRestart {
     }
   }
 
-  /** Chooses the first step that may run now. Brokers that are down go first, because others may have to wait for them. */
+  /**
+   * Chooses the first step that may run now. Brokers that are down go first, because others may have to wait for them.
+   */
   #next(replication: Replication): Verdict<{ step: Step; running: readonly number[] }> {
     const { alive, unresponsive, controllerId } = replication
-    // The controller's step is not held back if another of its brokers is down, because the other steps may wait for that one.
+    // The controller's step is not held back if another of its brokers is down, because the other steps may wait for
+    // that one.
     const isDown = (id: number): boolean => id !== controllerId && !alive.has(id)
     const others = this.#pending.filter(({ brokers }) => !brokers.includes(controllerId) || brokers.some(isDown))
     const judged = (others.length > 0 ? others : this.#pending).map((step) => {
@@ -91,7 +94,10 @@ export class RollingRestart {
     return shortfalls.length === 0 ? null : shortfallText(stopping, shortfalls)
   }
 
-  /** The command is never killed, because it may be installing a package. An interruption waits for it, and a timeout leaves it running. */
+  /**
+   * The command is never killed, because it may be installing a package. An interruption waits for it, and a timeout
+   * leaves it running.
+   */
   async #restart({ brokers, host, rack }: Step, running: readonly number[]): Promise<void> {
     const { client, signal, run } = this.#options
     using watch = new ProcessWatch(client)

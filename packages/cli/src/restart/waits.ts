@@ -21,7 +21,10 @@ export interface WaitOptions {
   readonly onWaiting: (obstacle: string) => Promise<void>
 }
 
-/** Repeats `check` until it has a result. An outage of the cluster is one more obstacle. Rejects with CommandError after the timeout. */
+/**
+ * Repeats `check` until it has a result. An outage of the cluster is one more obstacle. Rejects with CommandError after
+ * the timeout.
+ */
 export async function waitFor<Result>(
   check: () => Promise<Verdict<Result>>,
   { client, signal, timeoutMs, onWaiting }: WaitOptions,

@@ -1,7 +1,8 @@
 /**
- * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the registry performs the
- * check. If an import is new or changed, the check runs locally with the subject's config and mode, because a request cannot refer to an
- * unregistered schema. Warnings about the schema itself always come from the local parser.
+ * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the
+ * registry performs the check. If an import is new or changed, the check runs locally with the subject's config and
+ * mode, because a request cannot refer to an unregistered schema. Warnings about the schema itself always come from the
+ * local parser.
  */
 import { SchemaRegistryError } from '@ottla/client/errors'
 import {
@@ -140,7 +141,10 @@ export class CompatibilityCheck {
     return parseDefinition(file.type, file.text, await this.#dependenciesOf(file), options)
   }
 
-  /** Returns the schemas that the file depends on. Like the registry, rejects a reference name that resolves to two different schemas. */
+  /**
+   * Returns the schemas that the file depends on. Like the registry, rejects a reference name that resolves to two
+   * different schemas.
+   */
   async #dependenciesOf(file: SchemaFile): Promise<ReferencedSchema[]> {
     const files = new Set([file])
     for (const { imports } of files) for (const one of imports) files.add(one)

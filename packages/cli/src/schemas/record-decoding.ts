@@ -1,4 +1,7 @@
-/** Decodes the keys and values to JSON text for `ottla consume --decode`. Bytes without a usable schema are left unchanged. */
+/**
+ * Decodes the keys and values to JSON text for `ottla consume --decode`. Bytes without a usable schema are left
+ * unchanged.
+ */
 import { printable } from '@ottla/base'
 import { fetchSchema, ifFound, schemaOf } from '@ottla/client/registry'
 import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/records'
@@ -28,7 +31,10 @@ export class RecordDecoder {
     this.#warn = warn
   }
 
-  /** Decodes the key and value. Rejects if the registry is unavailable or denies access, rather than treating the record as invalid. */
+  /**
+   * Decodes the key and value. Rejects if the registry is unavailable or denies access, rather than treating the record
+   * as invalid.
+   */
   async decode(record: PrintableRecord): Promise<PrintableRecord> {
     const [key, value] = [await this.#json(record, 'key'), await this.#json(record, 'value')]
     const isJson = { key: key !== null, value: value !== null }

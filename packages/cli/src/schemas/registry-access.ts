@@ -1,4 +1,7 @@
-/** Determines the schema registry and the credentials that a command uses. The settings have the names that Confluent's clients use. */
+/**
+ * Determines the schema registry and the credentials that a command uses. The settings have the names that Confluent's
+ * clients use.
+ */
 import { systemRandom } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
 import { parseBootstrap, retryRequest } from '@ottla/client'

@@ -1,6 +1,7 @@
 /**
- * Verifies a migration: asks the new registry for each version of the old one, as serializers and deserializers would. It only reads.
- * Where a registry's answer depends on its own rules, as that of a lookup does, the old registry's answer is the expected one.
+ * Verifies a migration: asks the new registry for each version of the old one, as serializers and deserializers would.
+ * It only reads. Where a registry's answer depends on its own rules, as that of a lookup does, the old registry's
+ * answer is the expected one.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -34,7 +35,10 @@ interface SourceVersion {
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** The settings that determine whether a registration succeeds. Modes and `validateNewSchemas` are left out, because a migration changes them. */
+/**
+ * The settings that determine whether a registration succeeds. Modes and `validateNewSchemas` are left out, because a
+ * migration changes them.
+ */
 const SETTINGS = [
   'compatibilityLevel',
   'compatibilityPolicy',
@@ -47,7 +51,10 @@ const SETTINGS = [
   'defaultRuleSet',
   'overrideRuleSet',
 ]
-/** The second form in which serializers send a schema: generated Avro classes inline references, and Protobuf clients send descriptors. */
+/**
+ * The second form in which serializers send a schema: generated Avro classes inline references, and Protobuf clients
+ * send descriptors.
+ */
 const FORMATS: Readonly<Record<string, string>> = { AVRO: 'resolved', PROTOBUF: 'serialized' }
 
 export async function compareRegistries(registries: Registries): Promise<Comparison> {
@@ -74,7 +81,10 @@ export async function compareRegistries(registries: Registries): Promise<Compari
   return { subjects: subjects.length, versions, differences }
 }
 
-/** Some registries list other contexts only for the prefix `:*:`, which others take literally. Some limit a page, and some ignore `offset`. */
+/**
+ * Some registries list other contexts only for the prefix `:*:`, which others take literally. Some limit a page, and
+ * some ignore `offset`.
+ */
 async function allSubjects(registry: RegistryAccess): Promise<string[]> {
   const all = new Set<string>()
   for (const prefix of ['', '&subjectPrefix=%3A*%3A']) {

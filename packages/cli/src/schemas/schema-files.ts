@@ -92,7 +92,9 @@ function typeOf(file: string, text: string, { type }: FileOptions): SchemaType {
   return found === 'JSON' && isAvro(text) ? 'AVRO' : found
 }
 
-/** Detects an Avro schema, which is often stored in a `.json` file. Syntax errors are left for the registry to report. */
+/**
+ * Detects an Avro schema, which is often stored in a `.json` file. Syntax errors are left for the registry to report.
+ */
 function isAvro(text: string): boolean {
   try {
     const schema = JSON.parse(text)
@@ -121,7 +123,8 @@ function importsOf(name: string, text: string): string[] {
 }
 
 async function readImport(context: CommandContext, name: string, directories: readonly string[]): Promise<string> {
-  // Reject absolute paths, "." and "..", as protoc does. Otherwise a schema could cause any local file to be sent to the registry.
+  // Reject absolute paths, "." and "..", as protoc does. Otherwise a schema could cause any local file to be sent to
+  // the registry.
   if (name.split(/[\\/]/).some((part) => /^\.{0,2}$/.test(part)))
     throw new CommandError(`The import "${name}" must be a relative path without "." and ".."`)
   for (const directory of directories) {

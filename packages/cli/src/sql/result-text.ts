@@ -1,6 +1,6 @@
 /**
- * Implements the text output formats of `ottla sql`. Values are escaped so that a terminal does not interpret them and a spreadsheet does
- * not evaluate them.
+ * Implements the text output formats of `ottla sql`. Values are escaped so that a terminal does not interpret them and
+ * a spreadsheet does not evaluate them.
  */
 import { printable } from '@ottla/base'
 import type { QueryResult, ResultColumn } from '@ottla/sql'
@@ -22,8 +22,8 @@ const PADDING_MAX = 80
 const FORMULA = /^(\s*[=+\-@]|[\t\r])/
 const NUMBER = /^[-+]?\d+(\.\d+)?$/
 /**
- * Matches NaN and Infinity, which DuckDB writes without quotes although that is invalid JSON. It also matches strings, so that their
- * content is skipped.
+ * Matches NaN and Infinity, which DuckDB writes without quotes although that is invalid JSON. It also matches strings,
+ * so that their content is skipped.
  */
 const NON_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|NaN|-?Infinity/g
 
@@ -31,7 +31,9 @@ export function resultText(result: QueryResult, style: ResultStyle): AsyncGenera
   return { table: tableText, csv: csvText, jsonl: jsonLines }[style.format](result, style)
 }
 
-/** Formats the result as a table. Column widths are computed from the first 2,048 rows, so that memory usage is bounded. */
+/**
+ * Formats the result as a table. Column widths are computed from the first 2,048 rows, so that memory usage is bounded.
+ */
 async function* tableText(result: QueryResult, { signal }: ResultStyle): AsyncGenerator<string> {
   const { columns } = result
   const names = columns.map(({ name }) => printable(name))

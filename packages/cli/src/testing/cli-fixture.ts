@@ -12,13 +12,19 @@ import { BrokersUnreachableError } from '@ottla/client/errors'
 import type { CommandContext } from '../context.ts'
 import { runCommand } from '../run.ts'
 
-/** A record batch encoded by Kafka's Java code: three records at 2023-11-14T22:13:20Z, the first with key k1 and value v1. */
+/**
+ * A record batch encoded by Kafka's Java code: three records at 2023-11-14T22:13:20Z, the first with key k1 and value
+ * v1.
+ */
 export const BATCH_HEX =
   '00000000000000000000006affffffff021b1467820000000000020000018bcfe568000000018bcfe56805ffffffffffffffffffffffffffff00' +
   '00000322000000046b310476310402680278026e013a000a02012e68656c6c6f2068656c6c6f2068656c6c6f2068656c6c6f0010001304046b33' +
   '0100'
 
-/** Returns fake standard streams. The input is empty and the output is discarded, unless `given` overrides these members. */
+/**
+ * Returns fake standard streams. The input is empty and the output is discarded, unless `given` overrides these
+ * members.
+ */
 export function fakeStreams(given: Partial<Stdio>): Stdio {
   return {
     input: async function* () {},
@@ -76,7 +82,10 @@ export function runInMemory(cluster: InMemory, args: readonly string[], disk?: M
   return cluster.time.until(startInMemory(cluster, args, disk))
 }
 
-/** Returns a command line for a cluster whose time advances by itself. A command must exit with `code`. Spaces in its output are squeezed. */
+/**
+ * Returns a command line for a cluster whose time advances by itself. A command must exit with `code`. Spaces in its
+ * output are squeezed.
+ */
 export function commandLine(cluster: InMemory) {
   return async (line: string, { code = 0, file = '' } = {}): Promise<string> => {
     const disk = new MemoryDisk()

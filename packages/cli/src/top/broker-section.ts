@@ -1,4 +1,6 @@
-/** The table of brokers. If a host has several brokers, each host has a row with its totals, followed by its brokers. */
+/**
+ * The table of brokers. If a host has several brokers, each host has a row with its totals, followed by its brokers.
+ */
 import type { BrokerSummary, HostSummary } from '@ottla/insight/views'
 import { bytesText, countOf, countText } from '../output.ts'
 import { type Column, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'

@@ -1,6 +1,7 @@
 /**
- * Fetches the data that `ottla top` shows. One request to each broker returns the sizes of all topics, so that they can be sorted by
- * traffic. Record counts and group lag are fetched for the visible rows, and for some off-screen rows in rotation.
+ * Fetches the data that `ottla top` shows. One request to each broker returns the sizes of all topics, so that they can
+ * be sorted by traffic. Record counts and group lag are fetched for the visible rows, and for some off-screen rows in
+ * rotation.
  */
 import { type Clock, pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -18,7 +19,10 @@ import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
 import type { ClusterReader, ClusterStats, PageLocation, Reading, Shown, TopicStats } from './readings.ts'
 
-/** The number of groups that each refresh queries in addition to the visible ones, because a group that is off-screen may start to lag. */
+/**
+ * The number of groups that each refresh queries in addition to the visible ones, because a group that is off-screen
+ * may start to lag.
+ */
 const GROUPS_AHEAD = 20
 /** Record counts are always fetched for this many of the busiest topics, even if they are off-screen. */
 const TOPICS_AHEAD = 20
@@ -141,7 +145,8 @@ export class BrokersReader implements ClusterReader {
     const { groups } = this.#memory
     await groups.list(this.#client, { signal: this.#signal })
     if (shown === 'all') return await groups.refresh(access, { first: [], count: Number.POSITIVE_INFINITY })
-    // The first query for a group may be slow, because it reads the commits of the last hour. Meanwhile the list is shown without lag.
+    // The first query for a group may be slow, because it reads the commits of the last hour. Meanwhile the list is
+    // shown without lag.
     this.#groupsRead ??= groups
       .refresh(access, { first: shown.groups, count: shown.groups.length + GROUPS_AHEAD })
       .catch(() => {})

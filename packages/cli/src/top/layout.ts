@@ -7,7 +7,10 @@ import { colorized, fit, type Span, wrapped } from './styled-text.ts'
 
 const GAP = '  '
 const NAME_WIDTH_MIN = 12
-/** The name column's width is a multiple of this step, so that small changes in name length do not shift the other columns. */
+/**
+ * The name column's width is a multiple of this step, so that small changes in name length do not shift the other
+ * columns.
+ */
 const NAME_WIDTH_STEP = 20
 
 export interface Area {
@@ -135,7 +138,10 @@ function spanOf(cell: string | Span): Span {
   return typeof cell === 'string' ? { text: cell, style: 'plain' } : cell
 }
 
-/** Computes the column widths. One flexible column fills the remaining space. On a narrow screen the last columns are truncated. */
+/**
+ * Computes the column widths. One flexible column fills the remaining space. On a narrow screen the last columns are
+ * truncated.
+ */
 function widthsOf(shown: readonly Shown[], width: number): number[] {
   const wanted = shown.map((one) =>
     one.column.isTight === true ? Math.min(one.column.width, widest(one)) : one.column.width,

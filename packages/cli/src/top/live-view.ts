@@ -24,7 +24,10 @@ const READ_EVERY_MS = 2_000
 const SECOND_READING_MS = 1_000
 /** The polling delay while the user scrolls through a long list. */
 const SCROLLED_MS = 200
-/** The pause after a poll is at least this multiple of the poll's duration, so that a large cluster is not polled continuously. */
+/**
+ * The pause after a poll is at least this multiple of the poll's duration, so that a large cluster is not polled
+ * continuously.
+ */
 const SHARE_OF_TIME = 4
 const DRAW_EVERY_MS = 1_000
 

@@ -8,8 +8,8 @@ export interface Column {
   readonly width: number
   readonly toTheRight?: boolean
   /**
-   * Whether to shrink the column to its content. Use this only for columns whose width rarely changes, because a change shifts the other
-   * columns.
+   * Whether to shrink the column to its content. Use this only for columns whose width rarely changes, because a change
+   * shifts the other columns.
    */
   readonly isTight?: boolean
   /** The column is shown only if the screen is at least this wide. */

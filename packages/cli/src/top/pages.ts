@@ -1,6 +1,6 @@
 /**
- * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. It has no side effects, and the screen
- * decides how much of the content fits.
+ * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. It has no side
+ * effects, and the screen decides how much of the content fits.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import { isUnderReplicated } from '@ottla/insight/cluster'
@@ -90,7 +90,10 @@ function overviewPage(cluster: Overview, context: RenderContext): Page {
   }
 }
 
-/** Returns only the most severe problems, to leave space for the tables. The pages of the brokers and the groups have the others. */
+/**
+ * Returns only the most severe problems, to leave space for the tables. The pages of the brokers and the groups have
+ * the others.
+ */
 function worstProblems(problems: readonly (Problem | GroupProblem)[], { nowMs, rows }: RenderContext): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length

@@ -1,6 +1,6 @@
 /**
- * The view state of `ottla top`: the page, the selected row and the filter. Takes key presses and cluster data, and returns the lines of
- * the screen. Does no I/O.
+ * The view state of `ottla top`: the page, the selected row and the filter. Takes key presses and cluster data, and
+ * returns the lines of the screen. Does no I/O.
  */
 import { BoundedMap, errorMessageOf } from '@ottla/base'
 import type { TerminalSize } from '@ottla/base/terminal'
@@ -30,7 +30,10 @@ const START: ClockReading = { wallMs: 0, monotonicMs: 0 }
 const FIRST: Choice = { key: null, index: 0 }
 /** The number of lines that the tab bar and the key help occupy. */
 const FRAME_LINES = 2
-/** How long to wait for a response before showing the cluster as unresponsive. This allows for slow responses from a busy cluster. */
+/**
+ * How long to wait for a response before showing the cluster as unresponsive. This allows for slow responses from a
+ * busy cluster.
+ */
 const UNRESPONSIVE_MS = 5_000
 const READINGS_MAX = 20
 
@@ -126,8 +129,8 @@ export class Screen {
     if (key === 'enter' || key === 'escape') this.#isTyping = false
     if (key === 'escape') visit.filter = ''
     if (key === 'backspace') visit.filter = [...visit.filter].slice(0, -1).join('')
-    // Treat the key as typed text only if it is a single code point, because names of special keys are longer. Count code points, since an
-    // emoji may have two UTF-16 units.
+    // Treat the key as typed text only if it is a single code point, because names of special keys are longer. Count
+    // code points, since an emoji may have two UTF-16 units.
     if ([...key].length === 1) visit.filter += key
     visit.choice = FIRST
   }
@@ -285,7 +288,9 @@ function titled(title: string, page: Page): Page {
   return { ...page, sentences: [{ text: title, style: 'strong' }, ...page.sentences] }
 }
 
-/** Marks a page as stale, and removes the lines that report a healthy cluster, because the current health is unknown. */
+/**
+ * Marks a page as stale, and removes the lines that report a healthy cluster, because the current health is unknown.
+ */
 function outdated({ sentences, sections }: Page): Page {
   const old: Span = { text: 'The cluster is not responding. Showing the last known values.', style: 'bad' }
   return { sentences: [old, ...sentences.filter(({ style }) => style !== 'good')], sections }

@@ -42,7 +42,9 @@ function truncate(text: string, width: number): string {
   return prefix
 }
 
-/** Joins the spans and applies their colours. The caller must already have sized the spans to the line width with `fit`. */
+/**
+ * Joins the spans and applies their colours. The caller must already have sized the spans to the line width with `fit`.
+ */
 export function colorized(spans: readonly Span[]): string {
   return spans.map(({ text, style }) => (style === 'plain' ? text : `${CODES[style]}${text}\x1b[0m`)).join('')
 }

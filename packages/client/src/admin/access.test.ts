@@ -8,7 +8,9 @@ import { type AccessCheck, type AccessQuery, explainAccess } from './access.ts'
 const READ: AccessCheck = { resourceType: 'topic', resourceName: 't', operation: 'read' }
 const CALLER = { principal: 'User:ann', groups: ['staff'], host: '192.0.2.1' }
 
-/** The broker allows only the topic `t`, by a rule of the cluster. It gives an unknown resource type for other topics. */
+/**
+ * The broker allows only the topic `t`, by a rule of the cluster. It gives an unknown resource type for other topics.
+ */
 async function fixture(error: ErrorName = 'NONE') {
   const { time, broker, open } = await fakeCluster()
   const requests: RequestOf<typeof ExplainAccess>[] = []

@@ -20,7 +20,10 @@ export interface AccessQuery {
   readonly checks: readonly AccessCheck[]
   /** `User:NAME`. Default: the client itself, with the groups of its token. */
   readonly principal?: string
-  /** The names of the groups of `principal`, without `Group:`. Default: none, because brokers learn a user's groups only from a token. */
+  /**
+   * The names of the groups of `principal`, without `Group:`. Default: none, because brokers learn a user's groups only
+   * from a token.
+   */
   readonly groups?: readonly string[]
   /** The IP address from which the principal connects. Default: the client's. */
   readonly host?: string
@@ -29,11 +32,14 @@ export interface AccessQuery {
 export interface AccessDecision extends AccessCheck {
   readonly isAllowed: boolean
   /**
-   * The rule that decided: `allow-acl`, `deny-acl`, `no-allow-acl`, `super-user`, `no-acl-found` (the resource has no ACL, and
-   * `allow.everyone.if.no.acl.found` is set) or `no-authorizer`. Later releases may add rules.
+   * The rule that decided: `allow-acl`, `deny-acl`, `no-allow-acl`, `super-user`, `no-acl-found` (the resource has no
+   * ACL, and `allow.everyone.if.no.acl.found` is set) or `no-authorizer`. Later releases may add rules.
    */
   readonly rule: string
-  /** The type of the resource whose rule decided. It is `cluster` if a permission on the cluster allows creating or deleting a topic. */
+  /**
+   * The type of the resource whose rule decided. It is `cluster` if a permission on the cluster allows creating or
+   * deleting a topic.
+   */
   readonly ruleResourceType: Acl['resourceType']
   /** The entry of `super.users` that matches. Null unless the rule is `super-user`. */
   readonly superUser: string | null
@@ -43,7 +49,10 @@ export interface AccessDecision extends AccessCheck {
 
 export interface AccessExplanation {
   readonly principal: string
-  /** The names of the groups. Null if the broker does not know the client's groups, so that the deny rules of all groups apply. */
+  /**
+   * The names of the groups. Null if the broker does not know the client's groups, so that the deny rules of all groups
+   * apply.
+   */
   readonly groups: readonly string[] | null
   readonly host: string
   /** One decision for each check, in the same order. */
@@ -51,8 +60,9 @@ export interface AccessExplanation {
 }
 
 /**
- * Resolves with a broker's decision for each check, and the rule that made it. Every client may ask about itself. With `principal` or
- * `host`, it needs Describe on the cluster. Rejects with UnsupportedVersionError on Apache Kafka and on Ottla before 0.5.0.
+ * Resolves with a broker's decision for each check, and the rule that made it. Every client may ask about itself. With
+ * `principal` or `host`, it needs Describe on the cluster. Rejects with UnsupportedVersionError on Apache Kafka and on
+ * Ottla before 0.5.0.
  */
 export async function explainAccess(
   client: Client,

@@ -68,7 +68,10 @@ export async function createAcls(
   })
 }
 
-/** Deletes all ACLs that match any of the queries, and resolves with the deleted ACLs. If it rejects, some may have been deleted. */
+/**
+ * Deletes all ACLs that match any of the queries, and resolves with the deleted ACLs. If it rejects, some may have been
+ * deleted.
+ */
 export async function deleteAcls(
   client: Client,
   queries: readonly AclQuery[],

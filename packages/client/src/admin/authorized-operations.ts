@@ -1,4 +1,7 @@
-/** Asks which operations this client may perform on a resource (KIP-430). Unlike `explainAccess`, it works on Apache Kafka too. */
+/**
+ * Asks which operations this client may perform on a resource (KIP-430). Unlike `explainAccess`, it works on Apache
+ * Kafka too.
+ */
 
 import { ACL_OPERATIONS, type Acl, errorName, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -18,8 +21,8 @@ const GROUPS_VERSION_MAX = 5
 const NOT_REPORTED = -1
 
 /**
- * Resolves with the permitted operations, or with null if the brokers do not report them. The set is empty if the client may not describe
- * the resource, because the brokers then conceal its other permissions.
+ * Resolves with the permitted operations, or with null if the brokers do not report them. The set is empty if the
+ * client may not describe the resource, because the brokers then conceal its other permissions.
  */
 export async function authorizedOperations(
   client: Client,

@@ -28,8 +28,8 @@ export interface Outcome {
 }
 
 /**
- * Tracks the retries of one idempotent change. If the response is lost, the request is retried. If the cluster then reports that the change
- * is already in place, the first attempt is considered successful.
+ * Tracks the retries of one idempotent change. If the response is lost, the request is retried. If the cluster then
+ * reports that the change is already in place, the first attempt is considered successful.
  */
 export class RetryState {
   /** The error of an attempt that received no response, or null if every attempt received one. */
@@ -46,15 +46,18 @@ export interface ControllerCall<A extends AnyApi> {
 }
 
 export const ADMIN_TIMEOUT_MS = 30_000
-/** Added to the client-side timeout, so that the client still receives a response that is sent when the broker-side timeout expires. */
+/**
+ * Added to the client-side timeout, so that the client still receives a response that is sent when the broker-side
+ * timeout expires.
+ */
 const RESPONSE_MARGIN_MS = 1000
 
 /** How long failed DNS lookups are retried, in ms. The host name of a new broker may not resolve immediately. */
 const UNKNOWN_HOST_MS_MAX = 3000
 
 /**
- * Sends a request to any broker, which forwards controller requests. After a lost connection, only read-only requests and those with
- * `retryState` are retried.
+ * Sends a request to any broker, which forwards controller requests. After a lost connection, only read-only requests
+ * and those with `retryState` are retried.
  */
 export async function adminRequest<A extends AnyApi>(
   client: Client,
@@ -95,14 +98,16 @@ export async function adminRequest<A extends AnyApi>(
   try {
     return await retryRequest(client, attempt, { timeoutMs, canRetry, ...abort })
   } catch (error) {
-    // Throw the first attempt's error if that attempt may have succeeded, because a later error would suggest that nothing was changed.
+    // Throw the first attempt's error if that attempt may have succeeded, because a later error would suggest that
+    // nothing was changed.
     throw mayBeDone() && isRetriable(error) ? retryState!.lost : error
   }
 }
 
 /**
- * Like `adminRequest`, but for controller-only requests, which ZooKeeper-based brokers do not forward. If every error code in the response
- * indicates that the broker is not the controller, nothing was changed, and the request is resent once to the controller.
+ * Like `adminRequest`, but for controller-only requests, which ZooKeeper-based brokers do not forward. If every error
+ * code in the response indicates that the broker is not the controller, nothing was changed, and the request is resent
+ * once to the controller.
  */
 export async function controllerRequest<A extends AnyApi>(
   client: Client,
@@ -124,8 +129,8 @@ interface ThrottledOutcomes<One extends Outcome> {
 }
 
 /**
- * Waits for the throttle time, and then retries items that exceeded the controller mutation quota, as the Java admin client does. Stops
- * retrying if the timeout would expire first.
+ * Waits for the throttle time, and then retries items that exceeded the controller mutation quota, as the Java admin
+ * client does. Stops retrying if the timeout would expire first.
  */
 export async function withinQuota<Item extends string | { readonly name: string }, One extends Outcome>(
   client: Client,
@@ -159,7 +164,10 @@ function isBeyondQuota({ error }: Outcome): boolean {
   return error?.error === 'THROTTLING_QUOTA_EXCEEDED'
 }
 
-/** Like `errorOf`, but returns null if the error indicates that an earlier attempt succeeded and only its response was lost. */
+/**
+ * Like `errorOf`, but returns null if the error indicates that an earlier attempt succeeded and only its response was
+ * lost.
+ */
 export function errorUnlessDone(
   { lost }: RetryState,
   done: ErrorName,

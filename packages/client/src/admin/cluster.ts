@@ -12,7 +12,8 @@ import { warnOfCall } from './option-names.ts'
 export interface ClusterDescription {
   readonly clusterId: string | null
   /**
-   * The controller's node id, or −1 if unknown. With KRaft, this is an arbitrary live broker, which forwards requests to the controller.
+   * The controller's node id, or −1 if unknown. With KRaft, this is an arbitrary live broker, which forwards requests
+   * to the controller.
    */
   readonly controllerId: number
   /** Sorted by node id. */
@@ -49,8 +50,9 @@ export interface LogDirectory {
 }
 
 /**
- * Returns the id, the controller and the brokers of the cluster. Uses a Metadata request for brokers before 2.8. With `includeFenced`, also
- * returns fenced brokers, and rejects with UnsupportedVersionError if the cluster does not support that.
+ * Returns the id, the controller and the brokers of the cluster. Uses a Metadata request for brokers before 2.8. With
+ * `includeFenced`, also returns fenced brokers, and rejects with UnsupportedVersionError if the cluster does not
+ * support that.
  */
 export async function describeCluster(
   client: Client,
@@ -84,7 +86,10 @@ export async function describeCluster(
   }
 }
 
-/** Unregisters a permanently removed broker. Ottla also removes its settings. Rejects if the broker is not registered, or is still running. */
+/**
+ * Unregisters a permanently removed broker. Ottla also removes its settings. Rejects if the broker is not registered,
+ * or is still running.
+ */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
   warnOfCall(client, 'unregisterBroker', options)
   const retryState = new RetryState()
@@ -95,7 +100,10 @@ export async function unregisterBroker(client: Client, nodeId: number, options: 
   if (error !== null) throw error
 }
 
-/** Returns the log directories of brokers, with the size of each replica. `nodeIds` defaults to all brokers, and `topics` to all topics. */
+/**
+ * Returns the log directories of brokers, with the size of each replica. `nodeIds` defaults to all brokers, and
+ * `topics` to all topics.
+ */
 export async function describeLogDirs(
   client: Client,
   options: AdminOptions & {

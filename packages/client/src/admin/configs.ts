@@ -86,8 +86,8 @@ export async function describeConfigs(
 }
 
 /**
- * Changes individual settings of topics, brokers or groups, and leaves the others unchanged. Resolves with an outcome for each resource,
- * whose `error` is null on success. With `validateOnly`, nothing is changed.
+ * Changes individual settings of topics, brokers or groups, and leaves the others unchanged. Resolves with an outcome
+ * for each resource, whose `error` is null on success. With `validateOnly`, nothing is changed.
  */
 export async function incrementalAlterConfigs(
   client: Client,

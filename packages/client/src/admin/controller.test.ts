@@ -8,7 +8,10 @@ import { FakeBroker, fakeCluster, metadataResponse, settled } from '../testing/f
 import { listPartitionReassignments } from './reassignments.ts'
 import { createTopics } from './topics.ts'
 
-/** Two brokers that do not forward requests, as with ZooKeeper. The client's metadata still lists the first broker as the controller. */
+/**
+ * Two brokers that do not forward requests, as with ZooKeeper. The client's metadata still lists the first broker as
+ * the controller.
+ */
 async function fixture(controllerId: number) {
   const { time, network, broker, open } = await fakeCluster()
   const brokers = [broker, await FakeBroker.start(network.join('b2'), 9092)]

@@ -18,8 +18,8 @@ export interface ElectionOutcome {
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 
 /**
- * Elects leaders for the given partitions, or for all partitions that need an election. If no in-sync replica can lead, `unclean` elects
- * the live replica with the most complete log, which may lack acknowledged records.
+ * Elects leaders for the given partitions, or for all partitions that need an election. If no in-sync replica can lead,
+ * `unclean` elects the live replica with the most complete log, which may lack acknowledged records.
  */
 export async function electLeaders(
   client: Client,

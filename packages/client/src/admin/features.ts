@@ -51,8 +51,8 @@ export async function describeFeatures(client: Client, options: AdminOptions = {
 }
 
 /**
- * Updates the features atomically. Rejects with ProtocolError INVALID_UPDATE_VERSION, whose message names a broker that does not support
- * the requested level.
+ * Updates the features atomically. Rejects with ProtocolError INVALID_UPDATE_VERSION, whose message names a broker that
+ * does not support the requested level.
  */
 export async function updateFeatures(
   client: Client,

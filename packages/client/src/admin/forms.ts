@@ -1,6 +1,6 @@
 /**
- * Usage examples for JavaScript callers who pass the wrong arguments. Many users migrate from kafkajs, whose admin methods take a single
- * object.
+ * Usage examples for JavaScript callers who pass the wrong arguments. Many users migrate from kafkajs, whose admin
+ * methods take a single object.
  */
 const FORMS = {
   createTopics: "createTopics([{ name: 'TOPIC', partitions: 3 }])",
@@ -36,7 +36,9 @@ const OF_NAMES = [
   'resetGroupOffsets',
 ]
 
-/** Throws TypeError with a usage example if the argument is not a list, or has names instead of objects or the reverse. */
+/**
+ * Throws TypeError with a usage example if the argument is not a list, or has names instead of objects or the reverse.
+ */
 export function checkList(of: keyof typeof FORMS, given: unknown): void {
   if (!Array.isArray(given)) throw new TypeError(`${of} expects an array: ${FORMS[of]}`)
   // It takes a list of each kind.

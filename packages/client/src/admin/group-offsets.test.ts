@@ -11,8 +11,8 @@ import { alterGroupOffsets, listGroupOffsets, resetGroupOffsets } from './group-
 const END = 5
 
 /**
- * Creates the topic `t` with two partitions. In partition 0, offset 2 has timestamp 1000; in partition 1, all records are older. An open
- * transaction is about to change the group's committed offset for partition 0, which is 3.
+ * Creates the topic `t` with two partitions. In partition 0, offset 2 has timestamp 1000; in partition 1, all records
+ * are older. An open transaction is about to change the group's committed offset for partition 0, which is 3.
  */
 async function fixture() {
   const { broker, open, time } = await fakeCluster({ partitions: 2 })

@@ -1,6 +1,6 @@
 /**
- * Lists, alters, resets and deletes group offsets through each group's coordinator. The requests for share groups are in
- * share-group-offsets.ts.
+ * Lists, alters, resets and deletes group offsets through each group's coordinator. The requests for share groups are
+ * in share-group-offsets.ts.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -28,8 +28,8 @@ export interface GroupOffset extends CommittedOffset {
   /** The end offset of the partition, or −1 if the partition does not exist or has no leader. */
   readonly endOffset: number
   /**
-   * The number of retained records between the committed offset and the end offset, excluding records that a share group has completed. −1
-   * if the end offset is unknown.
+   * The number of retained records between the committed offset and the end offset, excluding records that a share
+   * group has completed. −1 if the end offset is unknown.
    */
   readonly lag: number
 }
@@ -44,8 +44,8 @@ export interface ResetOffset extends PartitionOutcome {
 }
 
 /**
- * Returns all committed offsets of a group with their lag, sorted by topic and partition. For a share group, returns the start offsets,
- * which are the offsets of the first uncompleted records.
+ * Returns all committed offsets of a group with their lag, sorted by topic and partition. For a share group, returns
+ * the start offsets, which are the offsets of the first uncompleted records.
  */
 export async function listGroupOffsets(
   client: Client,
@@ -71,7 +71,10 @@ export async function groupPositions(client: Client, groupId: string, options: A
   return own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
 }
 
-/** The second half, which asks the leaders, with the same requests for any number of groups. Rejects if any of them fails. */
+/**
+ * The second half, which asks the leaders, with the same requests for any number of groups. Rejects if any of them
+ * fails.
+ */
 export async function withLags(
   client: Client,
   groups: readonly (readonly GroupPosition[])[],
@@ -115,7 +118,8 @@ export async function endOffsets(
   }
   const isLed = ({ topic, partition }: GroupPartition): boolean =>
     client.metadata.leader(topic, partition) !== undefined
-  // The cached metadata may be stale: the partition may have been created, or may have regained a leader, since the last refresh.
+  // The cached metadata may be stale: the partition may have been created, or may have regained a leader, since the
+  // last refresh.
   if (!partitions.every(isLed)) await client.metadata.refresh(abortOf(options))
   const led = partitions.filter(isLed)
   const queries = led.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
@@ -124,9 +128,10 @@ export async function endOffsets(
 }
 
 /**
- * Sets the committed offsets of a group, which must be empty. A missing group is created: as a share group with `share: true` or if it has
- * a `share.…` setting, otherwise as a consumer group. Rejects with RangeError for a negative offset, such as the −1 that `listOffsets`
- * returns if all records are older than the timestamp. `resetGroupOffsets` uses the end offset in that case.
+ * Sets the committed offsets of a group, which must be empty. A missing group is created: as a share group with
+ * `share: true` or if it has a `share.…` setting, otherwise as a consumer group. Rejects with RangeError for a negative
+ * offset, such as the −1 that `listOffsets` returns if all records are older than the timestamp. `resetGroupOffsets`
+ * uses the end offset in that case.
  */
 export async function alterGroupOffsets(
   client: Client,
@@ -167,8 +172,9 @@ export async function alterGroupOffsets(
 }
 
 /**
- * Resets a group's offsets in all partitions of the topics to the beginning, to the end, or to the first record at or after a timestamp. A
- * partition whose records are all older than the timestamp is reset to the end. The group must be empty.
+ * Resets a group's offsets in all partitions of the topics to the beginning, to the end, or to the first record at or
+ * after a timestamp. A partition whose records are all older than the timestamp is reset to the end. The group must be
+ * empty.
  */
 export async function resetGroupOffsets(
   client: Client,
@@ -190,8 +196,8 @@ export async function resetGroupOffsets(
 }
 
 /**
- * Deletes committed offsets of a group. No member may be subscribed to the topics. A share group must be empty, and its offsets can only be
- * deleted for whole topics.
+ * Deletes committed offsets of a group. No member may be subscribed to the topics. A share group must be empty, and its
+ * offsets can only be deleted for whole topics.
  */
 export async function deleteGroupOffsets(
   client: Client,

@@ -9,7 +9,10 @@ import { encodeAssignment } from '../consumer/group/consumer-protocol.ts'
 import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 
-/** The outcome of the first attempt. With `lost`, the request is executed, and the connection closes before the response. */
+/**
+ * The outcome of the first attempt. With `lost`, the request is executed, and the connection closes before the
+ * response.
+ */
 type First = 'answered' | 'lost' | ErrorName
 
 /** Creates a coordinator for group `g`, whose members `a` and `b` can each be removed once. */

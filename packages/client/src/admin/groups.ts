@@ -1,6 +1,6 @@
 /**
- * Lists, describes and deletes groups, and removes their members, through each group's coordinator. Groups of all types are described in
- * the same form. Group offsets are in group-offsets.ts.
+ * Lists, describes and deletes groups, and removes their members, through each group's coordinator. Groups of all types
+ * are described in the same form. Group offsets are in group-offsets.ts.
  */
 
 import { DecodeError, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -38,7 +38,9 @@ export interface GroupMember {
   readonly host: string
   /** Empty if `assignmentError` is set. */
   readonly assignment: readonly GroupPartition[]
-  /** Set if the assignment, which the leader of a classic group writes, is not in the format of the consumer protocol. */
+  /**
+   * Set if the assignment, which the leader of a classic group writes, is not in the format of the consumer protocol.
+   */
   readonly assignmentError: Error | null
 }
 
@@ -47,7 +49,10 @@ export interface GroupDescription {
   readonly error: ProtocolError | null
   /** `Dead` if the group does not exist. */
   readonly state: string
-  /** Members of a share group may share a partition. In a streams group, members are assigned the partitions of their active tasks. */
+  /**
+   * Members of a share group may share a partition. In a streams group, members are assigned the partitions of their
+   * active tasks.
+   */
   readonly type: 'classic' | 'consumer' | 'share' | 'streams'
   readonly assignor: string
   /** The group epoch; −1 for classic groups. */
@@ -59,7 +64,9 @@ export interface GroupDescription {
 const LEAVE_VERSION_MIN = 3
 const NO_ASSIGNMENT = { assignment: [], assignmentError: null }
 
-/** Lists the groups of all brokers, optionally filtered. Filtering by state requires Kafka 2.6, and by type Kafka 3.8. */
+/**
+ * Lists the groups of all brokers, optionally filtered. Filtering by state requires Kafka 2.6, and by type Kafka 3.8.
+ */
 export async function listGroups(
   client: Client,
   options: AdminOptions & { states?: readonly string[]; types?: readonly string[] } = {},
@@ -89,7 +96,10 @@ export async function listGroups(
     .sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
 }
 
-/** Returns the state and members of each group, in the order of the ids. A group that does not exist has the error GROUP_ID_NOT_FOUND. */
+/**
+ * Returns the state and members of each group, in the order of the ids. A group that does not exist has the error
+ * GROUP_ID_NOT_FOUND.
+ */
 export async function describeGroups(
   client: Client,
   groupIds: readonly string[],
@@ -113,8 +123,8 @@ export async function describeGroups(
 }
 
 /**
- * Deletes groups and their offsets, and resolves with an outcome for each. A group with members is not deleted. If the response to an
- * earlier attempt was lost and the group does not exist, the deletion is treated as successful.
+ * Deletes groups and their offsets, and resolves with an outcome for each. A group with members is not deleted. If the
+ * response to an earlier attempt was lost and the group does not exist, the deletion is treated as successful.
  */
 export async function deleteGroups(
   client: Client,
@@ -139,8 +149,8 @@ export async function deleteGroups(
 }
 
 /**
- * Removes members by id or, for static members, by instance id. The outcomes are in the order of the response. If the response to an
- * earlier attempt was lost and the member is unknown, the removal is treated as successful.
+ * Removes members by id or, for static members, by instance id. The outcomes are in the order of the response. If the
+ * response to an earlier attempt was lost and the member is unknown, the removal is treated as successful.
  */
 export async function removeMembers(
   client: Client,
@@ -173,7 +183,10 @@ export async function removeMembers(
   })
 }
 
-/** Describes a group of the given type. Returns null if the group has a different type, or if the broker does not support the type. */
+/**
+ * Describes a group of the given type. Returns null if the group has a different type, or if the broker does not
+ * support the type.
+ */
 async function describeNewer(
   coordinator: Coordinator,
   type: 'consumer' | 'share',
@@ -246,7 +259,8 @@ async function describeClassic(coordinator: Coordinator, options: AdminOptions):
       groupInstanceId: member.groupInstanceId,
       clientId: member.clientId,
       host: member.clientHost,
-      // The assignment is decoded only for the `consumer` protocol type, because other protocol types use other formats.
+      // The assignment is decoded only for the `consumer` protocol type, because other protocol types use other
+      // formats.
       ...(row?.protocolType === 'consumer' ? readAssignment(member.memberAssignment) : NO_ASSIGNMENT),
     })),
   }
@@ -264,8 +278,8 @@ function readAssignment(bytes: Buffer): Pick<GroupMember, 'assignment' | 'assign
 type Described = ResponseOf<typeof StreamsGroupDescribe>['groups'][number]
 
 /**
- * Describes a streams group (KIP-1071) in the same form as other groups, by mapping its tasks to the partitions that they read. Returns
- * null if the group is of another type, or if the broker does not support streams groups.
+ * Describes a streams group (KIP-1071) in the same form as other groups, by mapping its tasks to the partitions that
+ * they read. Returns null if the group is of another type, or if the broker does not support streams groups.
  */
 async function describeStreamsGroup(client: Client, coordinator: Coordinator, options: AdminOptions) {
   const groupId = coordinator.key

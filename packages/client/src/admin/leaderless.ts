@@ -1,6 +1,6 @@
 /**
- * Finds the partitions whose leader cannot serve them. If the log of a sole replica is offline, the cluster's metadata still names its broker
- * as the leader, and only that broker reports that there is none.
+ * Finds the partitions whose leader cannot serve them. If the log of a sole replica is offline, the cluster's metadata
+ * still names its broker as the leader, and only that broker reports that there is none.
  */
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import type { Client } from '../client.ts'

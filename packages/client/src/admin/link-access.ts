@@ -1,6 +1,6 @@
 /**
- * Checks what a cluster link's principal may describe and read in the source cluster. Kafka omits from its listings the resources that a
- * user may not describe, so a listing alone never proves that all resources are visible.
+ * Checks what a cluster link's principal may describe and read in the source cluster. Kafka omits from its listings the
+ * resources that a user may not describe, so a listing alone never proves that all resources are visible.
  */
 import { matchesWildcards } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -30,8 +30,8 @@ export interface SourceSurvey {
 }
 
 /**
- * How complete the source's listings are. `all`: the source has no authorizer. `listed`: the user may describe the cluster. `filtered`: the
- * user may not describe the cluster.
+ * How complete the source's listings are. `all`: the source has no authorizer. `listed`: the user may describe the
+ * cluster. `filtered`: the user may not describe the cluster.
  */
 type Visibility = 'all' | 'listed' | 'filtered'
 
@@ -53,13 +53,17 @@ export function missingPermission(name: string, permission: string): LinkDiffere
   return { name, status: 'unknown', reason, remedy: 'Grant it there', lag: 0 }
 }
 
-/** Determines which resources the link's principal can access in the source cluster. Rejects if that cluster is unavailable. */
+/**
+ * Determines which resources the link's principal can access in the source cluster. Rejects if that cluster is
+ * unavailable.
+ */
 export async function surveySource(
   source: Client,
   patterns: LinkPatterns,
   options: AdminOptions,
 ): Promise<SourceSurvey> {
-  // The permissions are checked after the listings, so that a permission that is revoked in between cannot hide a resource.
+  // The permissions are checked after the listings, so that a permission that is revoked in between cannot hide a
+  // resource.
   const [allTopics, allGroups] = await Promise.all([
     listTopics(source, options),
     patterns.groups.length === 0 ? [] : listGroups(source, options),
@@ -92,8 +96,8 @@ export async function surveySource(
 }
 
 /**
- * Reports that the group listing is incomplete if a partition of `__consumer_offsets` has no leader, because no broker then lists that
- * partition's groups.
+ * Reports that the group listing is incomplete if a partition of `__consumer_offsets` has no leader, because no broker
+ * then lists that partition's groups.
  */
 function offlineGroups(topics: readonly TopicDescription[]): LinkDifference[] {
   const offline = topics.find(({ name }) => name === '__consumer_offsets')?.partitions.find(({ leader }) => leader < 0)
@@ -121,7 +125,10 @@ async function visibilityOf(source: Client, options: AdminOptions): Promise<Visi
   }
 }
 
-/** Lists all topics through DescribeLogDirs, which ignores topic ACLs. Returns null if the source does not serve the request. */
+/**
+ * Lists all topics through DescribeLogDirs, which ignores topic ACLs. Returns null if the source does not serve the
+ * request.
+ */
 async function storedTopics(source: Client, options: AdminOptions): Promise<string[] | null> {
   const directories = await describeLogDirs(source, options).catch(() => [])
   if (directories.length === 0) return null
@@ -129,7 +136,10 @@ async function storedTopics(source: Client, options: AdminOptions): Promise<stri
   return [...names].filter((name) => !/^__(consumer_offsets|transaction_state|share_group_state)$/.test(name))
 }
 
-/** Returns dummy resource names for probing permissions, one for each pattern that has no match in a possibly incomplete listing. */
+/**
+ * Returns dummy resource names for probing permissions, one for each pattern that has no match in a possibly incomplete
+ * listing.
+ */
 function probes(patterns: readonly string[], names: readonly string[], isComplete: boolean): string[] {
   if (isComplete) return []
   const unmatched = patterns.filter((pattern) => !names.some((name) => matchesWildcards(pattern, name)))
@@ -156,7 +166,10 @@ async function undescribedTopics(source: Client, names: string[], options: Admin
   return denied.map(({ name }) => undescribed('topic', name))
 }
 
-/** Finds the topics that the user may not read. Any broker can be queried, because ACLs are checked before partition leadership. */
+/**
+ * Finds the topics that the user may not read. Any broker can be queried, because ACLs are checked before partition
+ * leadership.
+ */
 async function unreadableTopics(source: Client, topics: readonly TopicDescription[], options: AdminOptions) {
   if (topics.length === 0) return []
   const partitions = [{ partition: 0, fetchOffset: Number.MAX_SAFE_INTEGER, partitionMaxBytes: 0 }]

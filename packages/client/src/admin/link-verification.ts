@@ -6,14 +6,14 @@ import { type AdminOptions, adminRequest, errorOf } from './call.ts'
 
 export interface LinkDifference {
   /**
-   * `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas`, `clients` or `source`. The notes on what a link does not
-   * copy are `users`, `other-acls`, `other-quotas`, `defaults`, `group-settings` and `group-settings:G`. The note
-   * `topic-defaults` lists the source's defaults that the link sets on each mirror.
+   * `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas`, `clients` or `source`. The
+   * notes on what a link does not copy are `users`, `other-acls`, `other-quotas`, `defaults`, `group-settings` and
+   * `group-settings:G`. The note `topic-defaults` lists the source's defaults that the link sets on each mirror.
    */
   readonly name: string
   /**
-   * `pending`: the link is expected to resolve the difference. `different`: an operator must resolve it. `unknown`: one side could not be
-   * read. `note`: informational; nothing that the link copies is missing.
+   * `pending`: the link is expected to resolve the difference. `different`: an operator must resolve it. `unknown`: one
+   * side could not be read. `note`: informational; nothing that the link copies is missing.
    */
   readonly status: 'pending' | 'different' | 'unknown' | 'note'
   readonly reason: string
@@ -35,7 +35,10 @@ export interface VerifyOptions extends AdminOptions {
   readonly topics?: readonly string[] | undefined
   /** Whether to compare the checksum of every batch. This transfers all records of both clusters to one broker. */
   readonly records?: boolean | undefined
-  /** The settings of a link that does not exist yet. The broker compares with them, and stores nothing. Needs AlterConfigs on the cluster. */
+  /**
+   * The settings of a link that does not exist yet. The broker compares with them, and stores nothing. Needs
+   * AlterConfigs on the cluster.
+   */
   readonly proposed?: Readonly<Record<string, string>> | undefined
 }
 
@@ -45,8 +48,8 @@ const REQUEST_TIMEOUT_MS = 10_000
 const RESPONSE_TIMEOUT_MS = 300_000
 
 /**
- * Compares the cluster with the link's source. `timeoutMs` limits each request that the broker sends. Rejects with UnsupportedVersionError
- * if the broker is too old to support the comparison.
+ * Compares the cluster with the link's source. `timeoutMs` limits each request that the broker sends. Rejects with
+ * UnsupportedVersionError if the broker is too old to support the comparison.
  */
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
   const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options

@@ -64,8 +64,8 @@ interface TopicLeaders {
 }
 
 /**
- * Adds the partitions that `describeMirrors` has omitted, with unknown offsets. A topic without any leader is recognized by its
- * `mirror.link` setting, so it stays omitted for a caller without DescribeConfigs on it.
+ * Adds the partitions that `describeMirrors` has omitted, with unknown offsets. A topic without any leader is
+ * recognized by its `mirror.link` setting, so it stays omitted for a caller without DescribeConfigs on it.
  */
 export async function withUnreportedMirrors(
   client: Client,

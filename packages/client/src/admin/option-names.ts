@@ -1,7 +1,10 @@
 /** The names that admin operations accept, for the warnings about other names. */
 import { type Reporter, warnOfUnknown } from '../ignored-options.ts'
 
-/** The options of each operation, besides those of AdminOptions. A type check in wrong-use.test.ts compares them with the signatures. */
+/**
+ * The options of each operation, besides those of AdminOptions. A type check in wrong-use.test.ts compares them with
+ * the signatures.
+ */
 export const OWN_OPTIONS = {
   alterGroupOffsets: ['offsets', 'share'],
   alterPartitionReassignments: ['allowReplicationFactorChange'],

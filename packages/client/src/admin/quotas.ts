@@ -20,7 +20,9 @@ export interface QuotaChange {
   readonly values: { readonly [name in QuotaName]?: number | null }
 }
 
-/** Returns the quotas of all entities that match the given names, including entities with additional entity components. */
+/**
+ * Returns the quotas of all entities that match the given names, including entities with additional entity components.
+ */
 export async function listQuotas(
   client: Client,
   entity: QuotaEntity = {},
@@ -43,7 +45,10 @@ export async function listQuotas(
   }))
 }
 
-/** Alters quotas. Resolves with one outcome per change, in the same order. The outcome is null if the quotas were set or removed. */
+/**
+ * Alters quotas. Resolves with one outcome per change, in the same order. The outcome is null if the quotas were set or
+ * removed.
+ */
 export async function alterQuotas(
   client: Client,
   changes: readonly QuotaChange[],

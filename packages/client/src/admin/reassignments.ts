@@ -33,14 +33,20 @@ export interface RunningReassignment {
 }
 
 export interface ReassignmentOptions extends AdminOptions {
-  /** If false, changing the replication factor fails with INVALID_REPLICATION_FACTOR (KIP-860). Older brokers ignore this option. */
+  /**
+   * If false, changing the replication factor fails with INVALID_REPLICATION_FACTOR (KIP-860). Older brokers ignore
+   * this option.
+   */
   readonly allowReplicationFactorChange?: boolean
 }
 
 /** The first API version that supports `allowReplicationFactorChange`. */
 const FACTOR_CHANGE_SINCE = 1
 
-/** Starts or cancels partition reassignments. Resolves once the reassignments have started; they continue in the background. */
+/**
+ * Starts or cancels partition reassignments. Resolves once the reassignments have started; they continue in the
+ * background.
+ */
 export async function alterPartitionReassignments(
   client: Client,
   reassignments: readonly Reassignment[],

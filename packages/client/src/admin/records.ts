@@ -27,8 +27,8 @@ export interface DeletedRecords {
 const HIGH_WATERMARK = -1
 
 /**
- * Deletes the oldest records of partitions, and resolves with an outcome for each. Consumers positioned at deleted records follow their
- * offset reset policy.
+ * Deletes the oldest records of partitions, and resolves with an outcome for each. Consumers positioned at deleted
+ * records follow their offset reset policy.
  */
 export async function deleteRecords(
   client: Client,

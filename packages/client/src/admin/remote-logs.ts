@@ -17,8 +17,8 @@ export interface RemoteLogDescription {
 }
 
 /**
- * Describes the partitions of a tiered topic. `nodeIds` are the partition leaders. Brokers that do not support the request return no
- * partitions. Rejects with ProtocolError.
+ * Describes the partitions of a tiered topic. `nodeIds` are the partition leaders. Brokers that do not support the
+ * request return no partitions. Rejects with ProtocolError.
  */
 export async function describeRemoteLogs(
   client: Client,

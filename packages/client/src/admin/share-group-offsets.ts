@@ -1,6 +1,6 @@
 /**
- * Lists, alters and deletes the start offsets of share groups. group-offsets.ts falls back to this module when it finds no consumer group
- * offsets.
+ * Lists, alters and deletes the start offsets of share groups. group-offsets.ts falls back to this module when it finds
+ * no consumer group offsets.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -52,8 +52,8 @@ export async function listShareOffsets(coordinator: Coordinator, options: AdminO
 }
 
 /**
- * Returns whether the group has share settings, which are the only way to recognize a share group that has never had a member. Returns
- * false if the client may not describe the group's settings.
+ * Returns whether the group has share settings, which are the only way to recognize a share group that has never had a
+ * member. Returns false if the client may not describe the group's settings.
  */
 export async function hasShareSettings(
   client: Client,

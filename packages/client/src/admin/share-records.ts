@@ -1,4 +1,7 @@
-/** Describes the in-flight records of a share group. Only partition leaders have this state, and only Ottla brokers report it. */
+/**
+ * Describes the in-flight records of a share group. Only partition leaders have this state, and only Ottla brokers
+ * report it.
+ */
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
@@ -14,15 +17,17 @@ export interface ShareRecords extends GroupPartition {
   readonly waiting: number
   /** Records whose delivery delay has not elapsed yet. */
   readonly delayed: number
-  /** Records that were rejected or reached the delivery limit since the group started consuming from the current leader. */
+  /**
+   * Records that were rejected or reached the delivery limit since the group started consuming from the current leader.
+   */
   readonly archived: number
   /** @deprecated Use `archived`. */
   readonly givenUp: number
 }
 
 /**
- * Returns the record counts of each partition. Omits a partition if no member reads it, or if its leader does not respond or is not an
- * Ottla broker. The timeout applies to each broker.
+ * Returns the record counts of each partition. Omits a partition if no member reads it, or if its leader does not
+ * respond or is not an Ottla broker. The timeout applies to each broker.
  */
 export async function describeShareRecords(
   client: Client,

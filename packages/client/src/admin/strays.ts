@@ -11,8 +11,9 @@ export interface StrayDirectory {
   readonly name: string
   readonly sizeBytes: number
   /**
-   * With `deleted` and `moved`, the broker is about to remove it. With `awaiting-replicas`, the partition is not in sync and may need it.
-   * With `unknown-partition`, `other-lineage` and `unknown-origin`, it stays until an operator removes it.
+   * With `deleted` and `moved`, the broker is about to remove it. With `awaiting-replicas`, the partition is not in
+   * sync and may need it. With `unknown-partition`, `other-lineage` and `unknown-origin`, it stays until an operator
+   * removes it.
    */
   readonly reason: string
 }

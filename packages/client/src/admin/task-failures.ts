@@ -7,8 +7,8 @@ export interface TaskFailure {
   readonly nodeId: number
   readonly task: string
   /**
-   * The item for which the task fails, or an empty string if the whole task fails. For a link, the subject starts with the link's name and
-   * a space.
+   * The item for which the task fails, or an empty string if the whole task fails. For a link, the subject starts with
+   * the link's name and a space.
    */
   readonly subject: string
   readonly message: string

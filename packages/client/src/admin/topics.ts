@@ -68,8 +68,8 @@ const DEFAULTS_VERSION_MIN = 4
 /**
  * Creates topics. Resolves with an outcome for each topic, whose `error` is null if the topic was created.
  *
- * If the response is lost, the request is retried. If the retry finds that the topic exists, the topic is treated as created if it has the
- * requested partition count and replication factor.
+ * If the response is lost, the request is retried. If the retry finds that the topic exists, the topic is treated as
+ * created if it has the requested partition count and replication factor.
  */
 export async function createTopics(
   client: Client,
@@ -137,8 +137,8 @@ async function asCreated(
 /**
  * Deletes topics. Resolves with an outcome for each topic, whose `error` is null if the topic was deleted.
  *
- * If the response is lost, the request is not retried, because it could delete a new topic of the same name. Instead, the deletion is
- * treated as successful if the topic no longer exists.
+ * If the response is lost, the request is not retried, because it could delete a new topic of the same name. Instead,
+ * the deletion is treated as successful if the topic no longer exists.
  */
 export async function deleteTopics(
   client: Client,
@@ -185,8 +185,8 @@ async function remove(client: Client, names: readonly string[], options: AdminOp
 }
 
 /**
- * Returns whether the topics no longer exist. Polls for a few seconds, because the broker may still be processing the request whose
- * connection was lost.
+ * Returns whether the topics no longer exist. Polls for a few seconds, because the broker may still be processing the
+ * request whose connection was lost.
  */
 async function areGone(client: Client, names: readonly string[], options: AdminOptions): Promise<boolean> {
   const { activeTime } = client
@@ -199,7 +199,10 @@ async function areGone(client: Client, names: readonly string[], options: AdminO
   }
 }
 
-/** Adds partitions to topics. `total` is the new partition count. Record keys may map to different partitions afterwards. */
+/**
+ * Adds partitions to topics. `total` is the new partition count. Record keys may map to different partitions
+ * afterwards.
+ */
 export async function createPartitions(
   client: Client,
   topics: readonly { readonly name: string; readonly total: number }[],
@@ -241,7 +244,10 @@ async function grow(
   return { outcomes, throttleTimeMs: response.throttleTimeMs }
 }
 
-/** Returns the partitions and leaders of each topic, in the order of the names. A topic that does not exist has an error. */
+/**
+ * Returns the partitions and leaders of each topic, in the order of the names. A topic that does not exist has an
+ * error.
+ */
 export async function describeTopics(
   client: Client,
   names: readonly string[],

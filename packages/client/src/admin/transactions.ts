@@ -1,6 +1,7 @@
 /**
- * Transaction admin operations (KIP-664): list and describe transactions, describe the producers of a partition, and abort a hanging
- * transaction. Requests for transactional ids go to coordinators, and requests for producers go to replicas.
+ * Transaction admin operations (KIP-664): list and describe transactions, describe the producers of a partition, and
+ * abort a hanging transaction. Requests for transactional ids go to coordinators, and requests for producers go to
+ * replicas.
  */
 
 import { ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -113,7 +114,8 @@ async function listAt(
     if (error !== null) throw error
     return response
   }
-  // `adminRequest` does not retry error responses, so retriable errors, such as from a loading coordinator, are retried here.
+  // `adminRequest` does not retry error responses, so retriable errors, such as from a loading coordinator, are retried
+  // here.
   const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
   const response = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
@@ -214,8 +216,9 @@ async function producersAt(
 }
 
 /**
- * Writes an abort marker to one partition, so that `read_committed` consumers can advance. Use it only for a hanging transaction, which is
- * unknown to its coordinator. Any other transaction would be aborted in this partition only, which breaks its atomicity.
+ * Writes an abort marker to one partition, so that `read_committed` consumers can advance. Use it only for a hanging
+ * transaction, which is unknown to its coordinator. Any other transaction would be aborted in this partition only,
+ * which breaks its atomicity.
  */
 export async function abortTransaction(
   client: Client,

@@ -3,7 +3,10 @@ import { TrustClock } from '@ottla/protocol/apis/10013-trust-clock.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, errorOf } from './call.ts'
 
-/** Resolves to the machine's time, and to whether the broker follows it now. It does not while other brokers contradict it. */
+/**
+ * Resolves to the machine's time, and to whether the broker follows it now. It does not while other brokers contradict
+ * it.
+ */
 export async function trustClock(
   client: Client,
   { nodeId, ...options }: AdminOptions & { readonly nodeId: number },

@@ -35,8 +35,8 @@ const SALT_BYTES = 18
 /** Lists the users that have SCRAM credentials. Passwords are never returned. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
   warnOfCall(client, 'listUserCredentials', options)
-  // An empty list requests all users. Null has the same meaning, but Apache Kafka fails to build an error response to such a request, and
-  // then never responds on that connection again.
+  // An empty list requests all users. Null has the same meaning, but Apache Kafka fails to build an error response to
+  // such a request, and then never responds on that connection again.
   const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
   const response = await adminRequest(client, call, options)
   const error = errorOf('list the users', response.errorCode, response.errorMessage)

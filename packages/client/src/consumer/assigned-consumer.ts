@@ -1,4 +1,7 @@
-/** Consumes manually assigned partitions without a group, between start and end positions. Records are fetched by fetcher.ts. */
+/**
+ * Consumes manually assigned partitions without a group, between start and end positions. Records are fetched by
+ * fetcher.ts.
+ */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
 import { assert } from '@ottla/base'
@@ -17,9 +20,14 @@ import { RecordIterator, type RecordSource } from './record-iterator.ts'
 export interface Assignment {
   readonly topic: string
   readonly partition: number
-  /** The first record to read. With a timestamp, the first record at or after it, or the end of the partition if there is none. */
+  /**
+   * The first record to read. With a timestamp, the first record at or after it, or the end of the partition if there
+   * is none.
+   */
   readonly from: number | 'beginning' | 'end' | { readonly timestampMs: number }
-  /** The exclusive end position. Without it, reading never ends. `end` and timestamps are resolved once, at the start. */
+  /**
+   * The exclusive end position. Without it, reading never ends. `end` and timestamps are resolved once, at the start.
+   */
   readonly until?: number | 'end' | { readonly timestampMs: number }
 }
 
@@ -39,7 +47,9 @@ export class AssignedConsumer {
   readonly #client: Client
   #isIterated = false
 
-  /** Resolves the start and end positions. Rejects with ProtocolError, RangeError, or if the brokers are unreachable. */
+  /**
+   * Resolves the start and end positions. Rejects with ProtocolError, RangeError, or if the brokers are unreachable.
+   */
   static async open(
     client: Client,
     options: AssignedConsumerOptions,
@@ -65,8 +75,8 @@ export class AssignedConsumer {
   }
 
   /**
-   * The next offset to fetch in each partition, with the partition offsets reported in the last fetch response (−1 before the first
-   * response).
+   * The next offset to fetch in each partition, with the partition offsets reported in the last fetch response (−1
+   * before the first response).
    */
   get positions(): readonly Readonly<
     Pick<PartitionPosition, 'topic' | 'partition' | 'offset' | 'highWatermark' | 'lastStableOffset' | 'logStartOffset'>
@@ -75,9 +85,10 @@ export class AssignedConsumer {
   }
 
   /**
-   * Calls the handler for each record. Resolves when every partition has reached its `until` or, without an end position, when the consumer
-   * or its client is closed. If the handler throws, the call rejects with that error, and the next read resumes its partition at that record. Other
-   * errors are the same as for `batches`. The signal is checked between records.
+   * Calls the handler for each record. Resolves when every partition has reached its `until` or, without an end
+   * position, when the consumer or its client is closed. If the handler throws, the call rejects with that error, and
+   * the next read resumes its partition at that record. Other errors are the same as for `batches`. The signal is
+   * checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
     warnOfUnknown(this.#client, 'AssignedConsumer.forEach', { options, known: SIGNAL })
@@ -115,10 +126,10 @@ export class AssignedConsumer {
   }
 
   /**
-   * Yields batches, in order within each partition, until every partition has reached its `until` or, without an end position, until the
-   * consumer or its client is closed. Rejects with a non-retriable error, or with the signal's reason. This is the fastest way to read,
-   * because it needs no promise per record. If the loop body throws, the batch is treated as read, whereas `forEachBatch` would redeliver
-   * it.
+   * Yields batches, in order within each partition, until every partition has reached its `until` or, without an end
+   * position, until the consumer or its client is closed. Rejects with a non-retriable error, or with the signal's
+   * reason. This is the fastest way to read, because it needs no promise per record. If the loop body throws, the batch
+   * is treated as read, whereas `forEachBatch` would redeliver it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     warnOfUnknown(this.#client, 'AssignedConsumer.batches', { options, known: SIGNAL })
@@ -127,8 +138,8 @@ export class AssignedConsumer {
   }
 
   /**
-   * Like `batches`, but yields single records. If a loop stops in the middle of a batch, the next read returns the remaining records. If
-   * the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
+   * Like `batches`, but yields single records. If a loop stops in the middle of a batch, the next read returns the
+   * remaining records. If the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     warnOfUnknown(this.#client, 'AssignedConsumer.records', { options, known: SIGNAL })
@@ -166,7 +177,8 @@ export class AssignedConsumer {
         if (turn !== null) await turn
       }
     } catch (error) {
-      // Closing is the normal way to end an unbounded read. For a bounded read, returning normally would imply that everything was read.
+      // Closing is the normal way to end an unbounded read. For a bounded read, returning normally would imply that
+      // everything was read.
       const isEndless = this.#fetcher.positions.some(({ untilOffset }) => untilOffset === Number.POSITIVE_INFINITY)
       if (!wasOpen || !isEndless || !(error instanceof DisposedError)) throw error
     } finally {
@@ -174,7 +186,10 @@ export class AssignedConsumer {
     }
   }
 
-  /** Yields the batches to read. If the reader stops early, the unread records are returned to the buffer for the next reader. */
+  /**
+   * Yields the batches to read. If the reader stops early, the unread records are returned to the buffer for the next
+   * reader.
+   */
   async *#reads(options: { signal?: AbortSignal }): AsyncGenerator<BatchRead, void, void> {
     for await (const batch of this.#batches(options)) {
       const read = new BatchRead(batch, options.signal)
@@ -188,7 +203,10 @@ export class AssignedConsumer {
     }
   }
 
-  /** Polls for new partitions and starts reading them, until the consumer is disposed. A failed lookup is retried at the next poll. */
+  /**
+   * Polls for new partitions and starts reading them, until the consumer is disposed. A failed lookup is retried at the
+   * next poll.
+   */
   async #readAdded(client: Client, topics: readonly string[], isolation: Isolation): Promise<void> {
     const { signal } = this.#disposing
     while (!signal.aborted) {
@@ -239,7 +257,9 @@ class BatchRead implements RecordSource {
     this.#endOffset = batch.nextOffset
   }
 
-  /** Returns the next record, or null at the end. Throws the signal's reason, RecordFormatError or DecompressionError. */
+  /**
+   * Returns the next record, or null at the end. Throws the signal's reason, RecordFormatError or DecompressionError.
+   */
   nextRecord(): ConsumerRecord | null {
     this.#signal?.throwIfAborted()
     const record = this.#records.next()
@@ -255,8 +275,8 @@ class BatchRead implements RecordSource {
 }
 
 /**
- * Rejects a missing or negative start position, which would make the partition appear fully read. −1 is allowed and means the end offset,
- * because `listOffsets` returns it if all records are older than the requested timestamp.
+ * Rejects a missing or negative start position, which would make the partition appear fully read. −1 is allowed and
+ * means the end offset, because `listOffsets` returns it if all records are older than the requested timestamp.
  */
 function checkStart({ topic, partition, from }: Assignment): void {
   if (typeof from === 'number' ? from >= -1 : from != null) return
@@ -300,8 +320,8 @@ async function resolvePositions(
 }
 
 /**
- * Returns whether the end offset is needed: as the fallback for a timestamp that is newer than all records, or to detect that the partition
- * does not exist.
+ * Returns whether the end offset is needed: as the fallback for a timestamp that is newer than all records, or to
+ * detect that the partition does not exist.
  */
 function needsEnd(client: Client, { topic, partition, from, until }: Assignment): boolean {
   const isKnown = client.metadata.topic(topic)?.partitions[partition] !== undefined

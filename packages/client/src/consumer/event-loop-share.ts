@@ -1,10 +1,12 @@
 /**
- * Makes a reader yield to the event loop. Prefetched records are available without waiting, so synchronous handlers would otherwise block
- * the event loop until all prefetched records are processed. This could delay heartbeats, commits, other requests and signals for minutes.
+ * Makes a reader yield to the event loop. Prefetched records are available without waiting, so synchronous handlers
+ * would otherwise block the event loop until all prefetched records are processed. This could delay heartbeats,
+ * commits, other requests and signals for minutes.
  *
- * A turn of the event loop is not enough after a slow handler, because a heartbeat takes a round trip. The reader then also waits for that.
- * Concurrent handlers continue one by one, in the order in which they began to wait, because each of them may block the event loop again.
- * So do the readers of one process, although they share no state: see `#untilOthersHaveRun`.
+ * A turn of the event loop is not enough after a slow handler, because a heartbeat takes a round trip. The reader then
+ * also waits for that. Concurrent handlers continue one by one, in the order in which they began to wait, because each
+ * of them may block the event loop again. So do the readers of one process, although they share no state: see
+ * `#untilOthersHaveRun`.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
@@ -17,12 +19,16 @@ const BLOCKED_MS = 100
 const STALLED_MS = 500
 /** How often a reader lets other code block the event loop first. That code may never stop doing so. */
 const PASSES_MAX = 5
-/** The maximum number of records between clock reads. Reading the clock costs up to half as much as processing a record. */
+/**
+ * The maximum number of records between clock reads. Reading the clock costs up to half as much as processing a record.
+ */
 const RECORDS_MAX = 64
 
 /** The requests by which a reader keeps its partitions or records: heartbeats, or renewals of locks. */
 export interface Renewals {
-  /** Whether a renewal is overdue because the process was stalled. Called with the monotonic time before each record. */
+  /**
+   * Whether a renewal is overdue because the process was stalled. Called with the monotonic time before each record.
+   */
   isBehind(nowMs: number): boolean
   /** Reads the clock after a wait, so that a session that has expired meanwhile admits no further record. */
   check?(): void
@@ -52,7 +58,10 @@ export class EventLoopShare {
     this.#checkedMs = ports.clock.monotonicMs()
   }
 
-  /** Called directly before each record or batch. Returns a promise to await if the reader must yield, and null otherwise. */
+  /**
+   * Called directly before each record or batch. Returns a promise to await if the reader must yield, and null
+   * otherwise.
+   */
   next(): Promise<void> | null {
     if (--this.#left > 0) return null
     const nowMs = this.#ports.clock.monotonicMs()
@@ -61,8 +70,9 @@ export class EventLoopShare {
   }
 
   /**
-   * Like `next`, for the first record of a batch that is handled concurrently with others. Handlers that started together would all pass
-   * `next`, and could then block one after another, for example after the promises of a framework.
+   * Like `next`, for the first record of a batch that is handled concurrently with others. Handlers that started
+   * together would all pass `next`, and could then block one after another, for example after the promises of a
+   * framework.
    */
   nextInLine(): Promise<void> {
     const waiting = deferred<void>()
@@ -71,7 +81,10 @@ export class EventLoopShare {
     return waiting.promise
   }
 
-  /** Called by a handler between two pieces of synchronous work. Like `next`, but also waits for a renewal that is due without a stall. */
+  /**
+   * Called by a handler between two pieces of synchronous work. Like `next`, but also waits for a renewal that is due
+   * without a stall.
+   */
   async renew(): Promise<void> {
     if (this.#renewals?.isBehind(this.#ports.clock.monotonicMs()) === false) await this.#renewals.catchUp()
     await this.next()
@@ -114,7 +127,8 @@ export class EventLoopShare {
     const nowMs = clock.monotonicMs()
     const isBehind = this.#renewals?.isBehind(nowMs) === true
     if (!isBehind && nowMs - sinceMs < BLOCKED_MS) return
-    // The first turn may have been only the rest of an iteration. This one runs the timers and reads the sockets of the whole process.
+    // The first turn may have been only the rest of an iteration. This one runs the timers and reads the sockets of the
+    // whole process.
     await nextTurn(timers)
     await this.#renewals?.catchUp()
     // A response may start a rebalance, which must take effect before the next record.
@@ -123,9 +137,10 @@ export class EventLoopShare {
   }
 
   /**
-   * Waits for a whole iteration of the event loop without a stall, in which each reader of the process sends its heartbeat. Two handlers
-   * could otherwise block directly after each other, and exceed a session together. The wait ends in a timer, because only a timer gets a
-   * task of its own. A reader that was passed over needs fewer turns than the one that has just blocked, so they alternate.
+   * Waits for a whole iteration of the event loop without a stall, in which each reader of the process sends its
+   * heartbeat. Two handlers could otherwise block directly after each other, and exceed a session together. The wait
+   * ends in a timer, because only a timer gets a task of its own. A reader that was passed over needs fewer turns than
+   * the one that has just blocked, so they alternate.
    */
   async #untilOthersHaveRun(): Promise<void> {
     const { clock, timers } = this.#ports

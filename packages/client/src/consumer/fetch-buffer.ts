@@ -1,7 +1,7 @@
 /**
- * Buffers the fetched batches that the reader has not consumed yet, and tracks their size. Each partition has a queue. The reader takes one
- * batch of a partition, and releases the partition after processing that batch. It can therefore process several partitions concurrently,
- * and still receives the batches of each partition in order.
+ * Buffers the fetched batches that the reader has not consumed yet, and tracks their size. Each partition has a queue.
+ * The reader takes one batch of a partition, and releases the partition after processing that batch. It can therefore
+ * process several partitions concurrently, and still receives the batches of each partition in order.
  */
 import { getOrInsert } from '@ottla/base'
 import type { FetchedBatch, ReaderPosition } from './fetched-batch.ts'
@@ -11,7 +11,10 @@ import type { PartitionPosition } from './partition-position.ts'
 const EMPTY_SLOTS_MAX = 1024
 /** The default size limit for merged batches, before decompression. Merging larger batches has no benefit. */
 const JOINED_BYTES_MAX = 1024 * 1024
-/** A visit to a partition ends with the batch that reaches one of these limits. Bytes alone would not limit compressed records. */
+/**
+ * A visit to a partition ends with the batch that reaches one of these limits. Bytes alone would not limit compressed
+ * records.
+ */
 const VISIT_BYTES_MAX = 256 * 1024
 const VISIT_RECORDS_MAX = 500
 
@@ -48,8 +51,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and one visit to a partition covers
-   * the batches that were buffered when the visit began, up to its limits.
+   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and one visit to
+   * a partition covers the batches that were buffered when the visit began, up to its limits.
    */
   shift(): FetchedBatch | undefined {
     const queue = this.#ready.shift()
@@ -61,8 +64,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and `bytesMax` bytes.
-   * Batches are not joined if offsets go backwards: in that case the log was truncated and rewritten.
+   * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and
+   * `bytesMax` bytes. Batches are not joined if offsets go backwards: in that case the log was truncated and rewritten.
    */
   takeMore(
     batch: FetchedBatch,
@@ -86,8 +89,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Returns a batch to the front of its partition's queue. Once released, that partition is served next, unless the batch `hasFailed`: a
-   * batch that fails every time would then starve the other partitions.
+   * Returns a batch to the front of its partition's queue. Once released, that partition is served next, unless the
+   * batch `hasFailed`: a batch that fails every time would then starve the other partitions.
    */
   putBack(batch: FetchedBatch, { hasFailed = false } = {}): void {
     const queue = this.#queueOf(batch)
@@ -118,7 +121,10 @@ export class FetchBuffer {
     if (queue !== undefined) this.#offer(queue)
   }
 
-  /** Drops the batches of paused partitions, except for requeued batches. The dropped batches are fetched again after `resume`. */
+  /**
+   * Drops the batches of paused partitions, except for requeued batches. The dropped batches are fetched again after
+   * `resume`.
+   */
   dropPaused(): void {
     for (const queue of this.#queues.values()) {
       const { position } = queue
@@ -182,11 +188,14 @@ class BufferedPartition {
   isTaken = false
   /** Whether this queue is in the list of ready queues. */
   isOffered = false
-  /** The number of batches that the reader may still take before it moves on to the next partition. At most 0 between visits. */
+  /**
+   * The number of batches that the reader may still take before it moves on to the next partition. At most 0 between
+   * visits.
+   */
   batchesLeftInVisit = 0
   /**
-   * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the whole fetch response,
-   * and the queue of a lagging reader may never become empty.
+   * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the
+   * whole fetch response, and the queue of a lagging reader may never become empty.
    */
   #batches: (FetchedBatch | null)[] = []
   #at = 0

@@ -1,6 +1,6 @@
 /**
- * Decides which partition errors are fatal to a reader. Most errors are transient, caused by a leader change or a starting broker. A
- * persistent error must reach the application, or consumer lag would grow for no visible reason.
+ * Decides which partition errors are fatal to a reader. Most errors are transient, caused by a leader change or a
+ * starting broker. A persistent error must reach the application, or consumer lag would grow for no visible reason.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { type TopicMetadata, topicError } from '../metadata.ts'

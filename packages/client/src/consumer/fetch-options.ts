@@ -6,15 +6,18 @@ export interface FetchOptions {
   /** The isolation level. Default: `read_uncommitted`, as in Kafka. */
   readonly isolation?: Isolation
   /**
-   * The client's rack, matching the brokers' `broker.rack`. Partitions are fetched from a replica in this rack if the leader selects one
-   * (KIP-392).
+   * The client's rack, matching the brokers' `broker.rack`. Partitions are fetched from a replica in this rack if the
+   * leader selects one (KIP-392).
    */
   readonly rack?: string
   /** What to do if the offset is out of range: fail (the default), or reset to the beginning or the end. */
   readonly onOutOfRange?: 'error' | 'beginning' | 'end'
   /** How long a broker may wait for `fetchBytesMin`, in ms. Default: 500. */
   readonly fetchWaitMs?: number
-  /** The minimum size of a fetch response, in bytes. Default: 1, so the broker responds as soon as records are available. */
+  /**
+   * The minimum size of a fetch response, in bytes. Default: 1, so the broker responds as soon as records are
+   * available.
+   */
   readonly fetchBytesMin?: number
   /** The maximum size of a fetch response, in bytes. Default: 16 MiB. A larger batch is still delivered. */
   readonly fetchBytesMax?: number
@@ -27,21 +30,28 @@ export interface FetchOptions {
    */
   readonly bufferBytesMax?: number
   /**
-   * How long a topic may be missing before reading fails, in ms. Default: 30,000. A group member keeps waiting for as long as the partition
-   * is assigned to it.
+   * How long a topic may be missing before reading fails, in ms. Default: 30,000. A group member keeps waiting for as
+   * long as the partition is assigned to it.
    */
   readonly topicTimeoutMs?: number
-  /** With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default: false. @internal */
+  /**
+   * With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default:
+   * false. @internal
+   */
   readonly marksAborted?: boolean
   /** Whether a recreated topic is read from its beginning even if `onOutOfRange` is `end`. Default: false. @internal */
   readonly rewindsRecreated?: boolean
   /** Whether control batches are also delivered. Default: false. @internal */
   readonly showsControl?: boolean
   /**
-   * Wakes a waiting reader after each response, because positions can advance even if no records are returned. Default: false. @internal
+   * Wakes a waiting reader after each response, because positions can advance even if no records are returned. Default:
+   * false. @internal
    */
   readonly reportsProgress?: boolean
-  /** Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all partitions. @internal */
+  /**
+   * Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all
+   * partitions. @internal
+   */
   readonly onPartitionError?: (position: PartitionPosition, error: Error) => void
 }
 

@@ -32,7 +32,9 @@ export interface FetchedPartition {
   readonly namesLeader: boolean
 }
 
-/** Added to the maximum fetch wait to obtain the request timeout, in ms. It allows for slow disk reads on the broker. */
+/**
+ * Added to the maximum fetch wait to obtain the request timeout, in ms. It allows for slow disk reads on the broker.
+ */
 const RESPONSE_MARGIN_MS = 30_000
 /** The last version that identifies topics by name. */
 const BY_NAME_VERSION_MAX = 12
@@ -67,8 +69,9 @@ export async function fetchFrom(
 ): Promise<FetchedPartition[]> {
   const { brokerId, positions, settings, lane, session, signal } = call
   const connection = await client.connections.to(brokerId, lane, { signal })
-  // The leader may have changed while the client was connecting, so partitions that have moved are omitted. If the request carried the new
-  // leader's epoch, the old leader would accept it, but might lack the newest records and return OFFSET_OUT_OF_RANGE.
+  // The leader may have changed while the client was connecting, so partitions that have moved are omitted. If the
+  // request carried the new leader's epoch, the old leader would accept it, but might lack the newest records and
+  // return OFFSET_OUT_OF_RANGE.
   const requested = positions.filter((one) => isReadAt(client, one, brokerId)).map((one) => requestedOf(client, one))
   if (requested.length === 0) return []
   const byName = requested.some(({ topicId }) => topicId === ZERO_UUID)
@@ -76,7 +79,8 @@ export async function fetchFrom(
   const version = connection.versionOf(Fetch, bounds)
   const timeoutMs = settings.fetchWaitMs + RESPONSE_MARGIN_MS
   const rows = requested.map((one) => rowOf(one, settings, version >= EPOCHS_VERSION_MIN))
-  // The broker omits a partition whose end offsets it has already sent, so a position that replaces another would never learn them.
+  // The broker omits a partition whose end offsets it has already sent, so a position that replaces another would never
+  // learn them.
   if (requested.some(({ position }) => position.responseCount === 0 && session.has(position))) session.lost()
   for (;;) {
     const request = session.next(rows, { usesIds: version > BY_NAME_VERSION_MAX })
@@ -101,8 +105,9 @@ export async function fetchFrom(
 }
 
 /**
- * Closes the fetch session without awaiting the response; otherwise the broker would cache the session for minutes. The request uses the
- * main lane: on the reader's lane it would wait for a long poll, and the broker would keep that connection open until then.
+ * Closes the fetch session without awaiting the response; otherwise the broker would cache the session for minutes. The
+ * request uses the main lane: on the reader's lane it would wait for a long poll, and the broker would keep that
+ * connection open until then.
  */
 export function endSession(client: Client, session: FetchSession, brokerId: number): void {
   const end = session.end()
@@ -130,7 +135,10 @@ function requestedOf(client: Client, position: PartitionPosition): RequestedPart
   }
 }
 
-/** Builds a partition's fetch parameters. The last fetched epoch is sent once to each new leader, to detect log divergence (KIP-320). */
+/**
+ * Builds a partition's fetch parameters. The last fetched epoch is sent once to each new leader, to detect log
+ * divergence (KIP-320).
+ */
 function rowOf(
   { position, topicId, leaderEpoch }: RequestedPartition,
   settings: FetchSettings,
@@ -171,7 +179,10 @@ function byTopic<T>(rows: readonly SessionRow[], of: (row: SessionRow) => T) {
   return [...topics.values()]
 }
 
-/** Treats partitions that are absent from the response as unchanged, because an incremental response contains only changed partitions. */
+/**
+ * Treats partitions that are absent from the response as unchanged, because an incremental response contains only
+ * changed partitions.
+ */
 function confirmUnnamed(requested: readonly RequestedPartition[], parts: readonly FetchedPartition[]): void {
   const named = new Set(parts.map(({ position }) => position))
   for (const one of requested)
@@ -193,7 +204,8 @@ function matched(
       const one = open.get(`${topic.topic === '' ? topic.topicId : topic.topic} ${row.partitionIndex}`)
       if (one === undefined) return []
       const { position, moves, topicId, leaderEpoch } = one
-      // Record the topic id only after a successful fetch, because the metadata may still contain the id of a deleted topic.
+      // Record the topic id only after a successful fetch, because the metadata may still contain the id of a deleted
+      // topic.
       if (row.errorCode === 0) position.topicId = topicId
       const topicPartition = { topic: position.topic, topicId, partition: row.partitionIndex }
       const hint = { leader: row.currentLeader, endpoints: response.nodeEndpoints }

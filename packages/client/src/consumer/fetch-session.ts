@@ -1,10 +1,10 @@
 /**
- * The client side of an incremental fetch session (KIP-227): requests and responses contain only the partitions that have changed. No I/O.
- * Each request is built with `next`, and ends with `onResponse`, `onError` or `lost`.
+ * The client side of an incremental fetch session (KIP-227): requests and responses contain only the partitions that
+ * have changed. No I/O. Each request is built with `next`, and ends with `onResponse`, `onError` or `lost`.
  *
- * A broker may evict a session at any time, or decline to create one. The next request is then a full fetch. The request after a lost
- * response is also a full fetch, because it is unknown whether the broker advanced the session epoch. A full fetch also closes the old
- * session.
+ * A broker may evict a session at any time, or decline to create one. The next request is then a full fetch. The
+ * request after a lost response is also a full fetch, because it is unknown whether the broker advanced the session
+ * epoch. A full fetch also closes the old session.
  */
 import type { ErrorName } from '@ottla/protocol'
 
@@ -37,13 +37,18 @@ const EPOCH_MAX = 0x7fff_ffff
 
 export class FetchSession {
   #id = 0
-  /** The first request creates no session, because an application that reads a short range needs only a few requests. */
+  /**
+   * The first request creates no session, because an application that reads a short range needs only a few requests.
+   */
   #epoch = NO_EPOCH
   #usesIds = true
   /** The fetch parameters last sent for each partition, by topic and partition. */
   #known: ReadonlyMap<string, SessionRow> = new Map()
 
-  /** Builds the request for these partitions; all others are removed from the session. With `usesIds`, topics are identified by id. */
+  /**
+   * Builds the request for these partitions; all others are removed from the session. With `usesIds`, topics are
+   * identified by id.
+   */
   next(rows: readonly SessionRow[], { usesIds }: { usesIds: boolean }): SessionRequest {
     // A session cannot switch between topic names and topic ids, so a new session is started.
     if (this.#epoch > FIRST_EPOCH && usesIds !== this.#usesIds) this.lost()
@@ -72,7 +77,8 @@ export class FetchSession {
   onResponse(sessionId: number, partitionCount: number): void {
     const isComplete = this.#epoch > FIRST_EPOCH || partitionCount === this.#known.size
     this.#id = sessionId
-    // If the session lacks some partitions, as happens when the broker throttles this client, the broker would never return their records.
+    // If the session lacks some partitions, as happens when the broker throttles this client, the broker would never
+    // return their records.
     if (sessionId === 0 || !isComplete) this.lost()
     else this.#epoch = this.#epoch === EPOCH_MAX ? 1 : Math.max(this.#epoch, FIRST_EPOCH) + 1
   }
@@ -98,8 +104,8 @@ export class FetchSession {
 }
 
 /**
- * Whether the partition stays in the session. Without topic ids, a recreated topic's partitions must stay, because they would be removed by
- * topic name.
+ * Whether the partition stays in the session. Without topic ids, a recreated topic's partitions must stay, because they
+ * would be removed by topic name.
  */
 function isStillRequested(next: SessionRow | undefined, before: SessionRow, usesIds: boolean): boolean {
   return next !== undefined && (!usesIds || next.topicId === before.topicId)

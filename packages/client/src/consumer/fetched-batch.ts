@@ -1,7 +1,7 @@
 /**
- * The batches that a consumer delivers, each from a single partition and decoded on demand. A group member may receive several small
- * batches joined into one. The records of a batch are views of the whole fetch response, up to 16 MiB, and retain it in memory. Single
- * records are copies (`SingleRecords`).
+ * The batches that a consumer delivers, each from a single partition and decoded on demand. A group member may receive
+ * several small batches joined into one. The records of a batch are views of the whole fetch response, up to 16 MiB,
+ * and retain it in memory. Single records are copies (`SingleRecords`).
  */
 
 import { YoungGarbage } from '@ottla/base'
@@ -18,13 +18,13 @@ import {
 } from '@ottla/protocol/records'
 
 /**
- * The maximum size of a buffer that records are copied into, unless a single record is larger. Holding on to one record can
- * retain this much memory.
+ * The maximum size of a buffer that records are copied into, unless a single record is larger. Holding on to one record
+ * can retain this much memory.
  */
 const COPY_BYTES_MAX = 64 * 1024
 /**
- * The size threshold for a large record. Only large records need GC accounting, because allocating small records triggers minor GCs often
- * enough.
+ * The size threshold for a large record. Only large records need GC accounting, because allocating small records
+ * triggers minor GCs often enough.
  */
 const LARGE_RECORD_BYTES = 512
 
@@ -47,7 +47,10 @@ export interface ReaderPosition {
 
 export interface FetchedBatchOptions {
   readonly topic: string
-  /** The topic id, which distinguishes a recreated topic from its predecessor. The zero UUID if the brokers do not support topic ids. */
+  /**
+   * The topic id, which distinguishes a recreated topic from its predecessor. The zero UUID if the brokers do not
+   * support topic ids.
+   */
   readonly topicId: string
   readonly partition: number
   /** The whole batch, as it was received. */
@@ -108,7 +111,10 @@ export class FetchedBatch {
     return rest
   }
 
-  /** Returns the part of the batch in this range. It keeps its records, so that the batch is not decoded again for each slice. @internal */
+  /**
+   * Returns the part of the batch in this range. It keeps its records, so that the batch is not decoded again for each
+   * slice. @internal
+   */
   slice(records: readonly ConsumerRecord[], range: { fromOffset: number; untilOffset: number }): FetchedBatch {
     const partWith = (offset: number): number => this.#parts.findIndex((bytes) => batchLastOffset(bytes, 0) >= offset)
     const parts = this.#parts.slice(partWith(range.fromOffset), partWith(range.untilOffset - 1) + 1)
@@ -145,7 +151,10 @@ export class FetchedBatch {
     return this.#parts
   }
 
-  /** The raw bytes, as the broker sent them. Joined batches are concatenated, and a part of a split batch has the bytes of the whole. */
+  /**
+   * The raw bytes, as the broker sent them. Joined batches are concatenated, and a part of a split batch has the bytes
+   * of the whole.
+   */
   get bytes(): Buffer {
     this.#bytes ??= this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts)
     return this.#bytes
@@ -159,8 +168,9 @@ export class FetchedBatch {
   }
 
   /**
-   * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all batches, and the other fields come
-   * from the first batch. For a part of a split batch, the offsets and the count cover only that part.
+   * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all batches, and
+   * the other fields come from the first batch. For a part of a split batch, the offsets and the count cover only that
+   * part.
    */
   get header(): BatchHeader {
     const all = this.#parts.map((bytes) => readBatchHeader(bytes, 0))
@@ -205,9 +215,9 @@ export class FetchedBatch {
   }
 
   /**
-   * Returns the batch's records in offset order, excluding those outside the requested range. Each call decodes them again. A key, value or
-   * header retains the whole fetch response in memory, so copy what you keep (`Buffer.from(value)`). Throws RecordFormatError or
-   * DecompressionError.
+   * Returns the batch's records in offset order, excluding those outside the requested range. Each call decodes them
+   * again. A key, value or header retains the whole fetch response in memory, so copy what you keep
+   * (`Buffer.from(value)`). Throws RecordFormatError or DecompressionError.
    */
   records(): ConsumerRecord[] {
     if (this.#sliced !== null) return this.#sliced.map((record) => ({ ...record }))
@@ -223,7 +233,9 @@ export class FetchedBatch {
     return records
   }
 
-  /** Returns a decoder that yields the records one at a time, as copies that do not retain the fetch response. @internal */
+  /**
+   * Returns a decoder that yields the records one at a time, as copies that do not retain the fetch response. @internal
+   */
   singly(): SingleRecords {
     return new SingleRecords(this, this.#parts)
   }
@@ -247,7 +259,10 @@ export class BatchSlices {
     this.#fromOffset = batch.fromOffset
   }
 
-  /** Returns the next slice, which ends at the first of the `splitOffsets` after its first record. The last one ends with the batch. */
+  /**
+   * Returns the next slice, which ends at the first of the `splitOffsets` after its first record. The last one ends
+   * with the batch.
+   */
   next(recordsMax: number, splitOffsets: readonly number[]): FetchedBatch {
     const records: ConsumerRecord[] = []
     const endOffset =
@@ -272,9 +287,9 @@ export interface RecordRange {
 }
 
 /**
- * Decodes the records of batches one at a time. An application may retain a few records, and a value of 1 KB must not keep the whole fetch
- * response in memory, so the records are views into smaller copied buffers. Each buffer holds several records, because one copy per record
- * would double the cost of a small record.
+ * Decodes the records of batches one at a time. An application may retain a few records, and a value of 1 KB must not
+ * keep the whole fetch response in memory, so the records are views into smaller copied buffers. Each buffer holds
+ * several records, because one copy per record would double the cost of a small record.
  */
 export class SingleRecords {
   readonly #range: RecordRange
@@ -288,7 +303,10 @@ export class SingleRecords {
   /** Whether the records were decompressed into a private buffer. */
   #isDecompressed = false
   #hasLargeRecords = false
-  /** The cursor position up to which records have been copied into a small buffer that the application can safely retain. */
+  /**
+   * The cursor position up to which records have been copied into a small buffer that the application can safely
+   * retain.
+   */
   #copiedTo = 0
   readonly #garbage = new YoungGarbage()
 
@@ -371,8 +389,8 @@ function recordAt(
 }
 
 /**
- * Copies a record from `FetchedBatch.records`, so that an application that retains a 1 KB value does not keep a 16 MiB fetch response in
- * memory.
+ * Copies a record from `FetchedBatch.records`, so that an application that retains a 1 KB value does not keep a 16 MiB
+ * fetch response in memory.
  */
 export function withOwnMemory(record: ConsumerRecord): ConsumerRecord {
   const { key, value, headers } = record

@@ -6,7 +6,10 @@ import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
-/** A fetcher whose buffer is full with one record. Each fetch returns one for both partitions, but the first `emptyCount` have none for partition 1. */
+/**
+ * A fetcher whose buffer is full with one record. Each fetch returns one for both partitions, but the first
+ * `emptyCount` have none for partition 1.
+ */
 async function fixture({ emptyCount = 0 } = {}) {
   const { time, open, broker } = await fakeCluster({ partitions: 2 })
   broker.on(Fetch, ({ topics }) => ({

@@ -1,11 +1,12 @@
 /**
- * Prefetches records for a reader. One fetch is in flight to each broker, on a dedicated connection. The next fetch is sent when the
- * response arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes, and fetches from a replica in its
- * own rack if the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several
- * partitions concurrently (fetch-buffer.ts).
+ * Prefetches records for a reader. One fetch is in flight to each broker, on a dedicated connection. The next fetch is
+ * sent when the response arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes,
+ * and fetches from a replica in its own rack if the leader selects one. Its owner adds and removes partitions while it
+ * runs. A reader may process batches of several partitions concurrently (fetch-buffer.ts).
  *
- * A slow reader may take minutes to free space in a buffer that one backlog has filled. Meanwhile, the partitions without buffered batches
- * are probed, with small fetches that do not wait. Each probe needs an emptier buffer than the one before, so they cannot add up.
+ * A slow reader may take minutes to free space in a buffer that one backlog has filled. Meanwhile, the partitions
+ * without buffered batches are probed, with small fetches that do not wait. Each probe needs an emptier buffer than the
+ * one before, so they cannot add up.
  */
 
 import { assert, getOrInsert, Notifier } from '@ottla/base'
@@ -28,7 +29,10 @@ import { UnreadPartitions } from './unread-partitions.ts'
 
 /** The lower bound of the per-partition fetch size, in bytes, regardless of the number of partitions. */
 const PARTITION_BYTES_MIN = 64 * 1024
-/** The minimum time from a fetch to a probe, in ms. A fast reader frees space for a regular fetch sooner, and so never probes. */
+/**
+ * The minimum time from a fetch to a probe, in ms. A fast reader frees space for a regular fetch sooner, and so never
+ * probes.
+ */
 const PROBE_AFTER_MS = 100
 const PROBE_BYTES_MAX = 64 * 1024
 
@@ -39,16 +43,16 @@ export class Fetcher {
   #requestSettings: FetcherSettings
   readonly #lane: Lane
   /**
-   * The fetch positions, in request order. A partition that has returned records moves to the end, so that `fetchBytesMax` does not starve
-   * the other partitions.
+   * The fetch positions, in request order. A partition that has returned records moves to the end, so that
+   * `fetchBytesMax` does not starve the other partitions.
    */
   #positions: PartitionPosition[] = []
   readonly #fetching = new Set<number>()
   readonly #disposing = new AbortController()
   readonly #buffer = new FetchBuffer()
   /**
-   * The pool of response buffers. The reader notifies the pool when it has finished with a batch, or has passed the batch itself to the
-   * application.
+   * The pool of response buffers. The reader notifies the pool when it has finished with a batch, or has passed the
+   * batch itself to the application.
    */
   readonly memory = new ResponseMemory()
   /** Used to yield to the event loop periodically while records are delivered. */
@@ -88,8 +92,8 @@ export class Fetcher {
   }
 
   /**
-   * Sets how many partitions the reader processes concurrently. If no other partition has buffered data, the partitions being processed may
-   * together buffer up to `bufferBytesMax`.
+   * Sets how many partitions the reader processes concurrently. If no other partition has buffered data, the partitions
+   * being processed may together buffer up to `bufferBytesMax`.
    */
   readSideBySide(partitionsMax: number): void {
     const { bufferBytesMax, partitionBytesMax } = this.#settings
@@ -137,9 +141,9 @@ export class Fetcher {
   }
 
   /**
-   * Returns the next batch, in order within each partition, waiting if necessary. The next batch of the same partition becomes available
-   * after `release`. With `ends`, returns undefined when every position has reached its end offset. Rejects with a non-retriable error, or
-   * with the signal's reason.
+   * Returns the next batch, in order within each partition, waiting if necessary. The next batch of the same partition
+   * becomes available after `release`. With `ends`, returns undefined when every position has reached its end offset.
+   * Rejects with a non-retriable error, or with the signal's reason.
    */
   async next(options: { ends: boolean; signal?: AbortSignal }): Promise<FetchedBatch | undefined> {
     for (;;) {
@@ -148,8 +152,8 @@ export class Fetcher {
       if (batch !== undefined) return batch
       if (options.ends && this.#positions.every((position) => position.isFinished)) {
         assert(this.#buffer.bytes === 0, 'All fetched batches must have been released')
-        // The connections are closed here, because an application that reads many ranges without disposing its readers would otherwise leak
-        // them.
+        // The connections are closed here, because an application that reads many ranges without disposing its readers
+        // would otherwise leak them.
         this.#disconnect()
         return undefined
       }
@@ -177,7 +181,10 @@ export class Fetcher {
     return this.#buffer.holds(position)
   }
 
-  /** Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not wait. */
+  /**
+   * Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not
+   * wait.
+   */
   join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax?: number; isWithinVisit?: boolean }): FetchedBatch {
     const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount, limits)
     if (more.length === 0) return batch
@@ -200,8 +207,8 @@ export class Fetcher {
   }
 
   /**
-   * Returns a batch, or its unprocessed remainder, to the buffer. It is delivered after `release`: next or, if it `hasFailed`, after the
-   * other partitions.
+   * Returns a batch, or its unprocessed remainder, to the buffer. It is delivered after `release`: next or, if it
+   * `hasFailed`, after the other partitions.
    */
   putBack(rest: FetchedBatch, { hasFailed = false } = {}): void {
     if (this.#disposing.signal.aborted) return
@@ -244,8 +251,8 @@ export class Fetcher {
 
   /** Sends a fetch to each broker that has no fetch in flight and leads a partition to be read. */
   #fetch(isStarving = !this.#buffer.isReady && this.#changes.hasWaiters): void {
-    // The reader may be starving although the buffer is full, because the buffered batches belong to partitions that it is processing, has
-    // paused, or fails on. Fetching must then continue for the other partitions.
+    // The reader may be starving although the buffer is full, because the buffered batches belong to partitions that it
+    // is processing, has paused, or fails on. Fetching must then continue for the other partitions.
     if (this.#isFull && isStarving) this.#buffer.dropPaused()
     const isFull = this.#isFull
     const isProbe = isFull && !isStarving
@@ -316,8 +323,8 @@ export class Fetcher {
   }
 
   /**
-   * Resets the position according to `onOutOfRange`, because the topic was recreated and the old offsets are meaningless. Buffered batches
-   * of the old topic are dropped.
+   * Resets the position according to `onOutOfRange`, because the topic was recreated and the old offsets are
+   * meaningless. Buffered batches of the old topic are dropped.
    */
   async #resetForNewTopic(position: PartitionPosition, topicId: string): Promise<void> {
     position.isFetching = true
@@ -360,12 +367,12 @@ export class Fetcher {
       return
     }
     const isTruncated = error === 'NONE' && response.divergingEpoch.endOffset >= 0
-    // A follower may lag or have stale leader information. Only the leader's log is authoritative, so the fetch falls back to
-    // the leader.
+    // A follower may lag or have stale leader information. Only the leader's log is authoritative, so the fetch falls
+    // back to the leader.
     if ((error !== 'NONE' || isTruncated) && position.readFromLeader())
       return this.#unread.retryLater(position, new ProtocolError(isTruncated ? 'OFFSET_NOT_AVAILABLE' : error))
-    // The response contained a leader hint, so the next fetch goes to the new leader immediately. The refresh updates the remaining
-    // metadata.
+    // The response contained a leader hint, so the next fetch goes to the new leader immediately. The refresh updates
+    // the remaining metadata.
     if (namesLeader) return this.#unread.refresh()
     if (error !== 'NONE') return await this.#unread.onError(position, error)
     if (isTruncated) return await this.#unread.truncated(position, response.divergingEpoch)
@@ -389,8 +396,8 @@ export class Fetcher {
   }
 
   /**
-   * Schedules the next fetch attempt. The timer keeps the process alive, because a consume-only application has no other active event loop
-   * handle while no broker is reachable.
+   * Schedules the next fetch attempt. The timer keeps the process alive, because a consume-only application has no
+   * other active event loop handle while no broker is reachable.
    */
   #wakeAt(atMs: number): void {
     const { signal } = this.#disposing
@@ -409,7 +416,10 @@ function probeSettings(settings: FetcherSettings): FetcherSettings {
   return { ...settings, fetchWaitMs: 0, fetchBytesMax: Math.min(settings.fetchBytesMax, PROBE_BYTES_MAX) }
 }
 
-/** Returns the broker to fetch from: the preferred read replica (KIP-392) if it is still in the cluster, otherwise the leader, or null. */
+/**
+ * Returns the broker to fetch from: the preferred read replica (KIP-392) if it is still in the cluster, otherwise the
+ * leader, or null.
+ */
 function brokerFor({ metadata, connections }: Client, position: PartitionPosition, nowMs: number): number | null {
   const nearest = position.nearest(nowMs)
   if (nearest !== null && connections.brokers.has(nearest)) return nearest
@@ -419,9 +429,9 @@ function brokerFor({ metadata, connections }: Client, position: PartitionPositio
 }
 
 /**
- * Whether this consumer, or its group's committed offset, has a later leader epoch than the metadata. The old leader may be unaware that it
- * was replaced, and would report the fetch offset as out of range. After RETRY_MS_MAX the old leader is used anyway, because the epoch may
- * belong to a deleted topic.
+ * Whether this consumer, or its group's committed offset, has a later leader epoch than the metadata. The old leader
+ * may be unaware that it was replaced, and would report the fetch offset as out of range. After RETRY_MS_MAX the old
+ * leader is used anyway, because the epoch may belong to a deleted topic.
  */
 function isDeposed({ leaderEpoch }: PartitionMetadata, position: PartitionPosition, nowMs: number): boolean {
   if (leaderEpoch < 0 || leaderEpoch >= position.lastEpoch) return false
@@ -429,7 +439,8 @@ function isDeposed({ leaderEpoch }: PartitionMetadata, position: PartitionPositi
 }
 
 /**
- * Fetches from this replica until the metadata expires, and then from the leader again. Returns false if the replica is not in the cluster.
+ * Fetches from this replica until the metadata expires, and then from the leader again. Returns false if the replica is
+ * not in the cluster.
  */
 function readFromReplica({ metadata, ports, connections }: Client, position: PartitionPosition, brokerId: number) {
   if (!connections.brokers.has(brokerId)) return false

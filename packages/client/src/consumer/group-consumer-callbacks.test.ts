@@ -9,7 +9,9 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 type Callback = 'onAssigned' | 'onRevoked' | 'onLost'
 
-/** Returns rebalance callbacks that record their calls in `events`. The callback given by `name` also awaits `leave()`. */
+/**
+ * Returns rebalance callbacks that record their calls in `events`. The callback given by `name` also awaits `leave()`.
+ */
 function leavingIn(
   name: Callback,
   events: string[],

@@ -10,7 +10,9 @@ import type { GroupConsumer } from './group-consumer.ts'
 
 const STATIC = { groupInstanceId: 'i', autoCommit: { everyMs: 1e9 }, processingTimeoutMs: 1e9 }
 
-/** A coordinator that identifies members by instance id (KIP-345), and does not rebalance when the group leader rejoins. */
+/**
+ * A coordinator that identifies members by instance id (KIP-345), and does not rebalance when the group leader rejoins.
+ */
 async function staticFixture() {
   const it = await classicFixture()
   let processes = 0

@@ -1,9 +1,9 @@
 /**
- * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in group/group-member.ts,
- * and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
+ * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in
+ * group/group-member.ts, and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed. Only a
- * commit counts once the application has been signaled to stop: see `accepts` in group/delivery.ts.
+ * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is
+ * committed. Only a commit counts once the application has been signaled to stop: see `accepts` in group/delivery.ts.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -49,14 +49,20 @@ import { RecordIterator } from './record-iterator.ts'
 const BATCH_RECORDS_MAX = 500
 /** The target processing time of a batch, as a fraction of `processingTimeoutMs`. */
 const BATCH_TIME_SHARE = 0.01
-/** `forEach` merges small batches while their records take no longer than this, in ms, because a delivery costs more than a quick record. */
+/**
+ * `forEach` merges small batches while their records take no longer than this, in ms, because a delivery costs more
+ * than a quick record.
+ */
 const QUICK_RECORDS_MS = 20
 const SESSION_ADVICE =
   "with the consumer protocol, the group's consumer.session.timeout.ms applies. To use the option, set protocol: 'classic'"
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-/** With concurrency by key, small batches are merged up to this many records, so that more records can be handled concurrently. */
+/**
+ * With concurrency by key, small batches are merged up to this many records, so that more records can be handled
+ * concurrently.
+ */
 const KEYED_BATCH_RECORDS = 500
 
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
@@ -65,16 +71,19 @@ export class GroupConsumer {
   /** The options for rejoining after a fatal member error. */
   #joining: GroupMemberOptions
   #member: GroupMember
-  /** Serializes `subscribe` calls, so that a later call does not overwrite the end offsets that an earlier call has looked up. */
+  /**
+   * Serializes `subscribe` calls, so that a later call does not overwrite the end offsets that an earlier call has
+   * looked up.
+   */
   #subscribing: Promise<void> = Promise.resolve()
   #hasLeft = false
   readonly #batchSize: BatchSize
 
   /**
-   * Finds the coordinator and starts joining the group. `from: 'end'` means the end offsets at this moment, so a group's only member misses
-   * no record sent after this resolves. If a partition has no committed offset and moves to another member, that member starts at the end
-   * offset that it recorded when it joined. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if the
-   * brokers are unreachable.
+   * Finds the coordinator and starts joining the group. `from: 'end'` means the end offsets at this moment, so a
+   * group's only member misses no record sent after this resolves. If a partition has no committed offset and moves to
+   * another member, that member starts at the end offset that it recorded when it joined. Partitions are assigned
+   * later; `ready` waits for them. Rejects with ProtocolError, or if the brokers are unreachable.
    */
   static async join(
     client: Client,
@@ -130,10 +139,11 @@ export class GroupConsumer {
   }
 
   /**
-   * Whether the member's session is known to be alive. It is false before the member has joined, and from one session timeout after its
-   * last successful heartbeat until the next one. Other members may then own its partitions, so no record is delivered. A long loop body
-   * can check this; a handler has `context.signal`. Once the application has seen it be false, the records in progress are delivered again,
-   * unless the application commits them, so it may leave them unfinished.
+   * Whether the member's session is known to be alive. It is false before the member has joined, and from one session
+   * timeout after its last successful heartbeat until the next one. Other members may then own its partitions, so no
+   * record is delivered. A long loop body can check this; a handler has `context.signal`. Once the application has seen
+   * it be false, the records in progress are delivered again, unless the application commits them, so it may leave them
+   * unfinished.
    */
   get isAssignmentCurrent(): boolean {
     const { session, deliveries } = this.#member
@@ -143,7 +153,10 @@ export class GroupConsumer {
     return false
   }
 
-  /** Sends a heartbeat if one is due, and waits for its response. For a handler that blocks the event loop several times. @internal */
+  /**
+   * Sends a heartbeat if one is due, and waits for its response. For a handler that blocks the event loop several
+   * times. @internal
+   */
   async heartbeat(): Promise<void> {
     await this.#member.share.renew()
   }
@@ -159,9 +172,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Resolves when the member is assigned partitions and has a position in each. Also resolves after 15 seconds in the group without an
-   * assignment, because a group can have more members than partitions. Rejects with the error that was fatal to the member, with
-   * DisposedError, or with the signal's reason. Within a handler or callback, it resolves at once, because the group may be waiting for it.
+   * Resolves when the member is assigned partitions and has a position in each. Also resolves after 15 seconds in the
+   * group without an assignment, because a group can have more members than partitions. Rejects with the error that was
+   * fatal to the member, with DisposedError, or with the signal's reason. Within a handler or callback, it resolves at
+   * once, because the group may be waiting for it.
    */
   async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
     warnOfUnknown(this.#client, 'GroupConsumer.ready', { options, known: SIGNAL })
@@ -170,23 +184,25 @@ export class GroupConsumer {
   }
 
   /**
-   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned, unless the
-   * handler was signaled to stop: see `HandlerContext.signal`. If the handler throws, the call rejects with that error, and the record is
-   * redelivered: to the next read on this consumer, after the other partitions, or to the partition's next owner. Other errors are the same
-   * as for `batches`. The signal is checked between records. Resolves when the consumer has left because of `leave` or `kafka.close`.
+   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has
+   * returned, unless the handler was signaled to stop: see `HandlerContext.signal`. If the handler throws, the call
+   * rejects with that error, and the record is redelivered: to the next read on this consumer, after the other
+   * partitions, or to the partition's next owner. Other errors are the same as for `batches`. The signal is checked
+   * between records. Resolves when the consumer has left because of `leave` or `kafka.close`.
    *
-   * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The only permanent errors
-   * are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
+   * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The
+   * only permanent errors are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
    *
-   * If a handler exceeds `processingTimeoutMs`, the member leaves the group. The call rejects with ProcessingTimeoutError when the handler
-   * has finished.
+   * If a handler exceeds `processingTimeoutMs`, the member leaves the group. The call rejects with
+   * ProcessingTimeoutError when the handler has finished.
    *
-   * With `concurrency`, handlers run concurrently for different partitions, and in order within a partition. If a handler throws, the call
-   * rejects once the other handlers have finished. With `concurrency: { keys }`, only records with the same key are handled in order.
-   * Offsets are committed up to the first unprocessed record, so the next owner may receive some later records again.
+   * With `concurrency`, handlers run concurrently for different partitions, and in order within a partition. If a
+   * handler throws, the call rejects once the other handlers have finished. With `concurrency: { keys }`, only records
+   * with the same key are handled in order. Offsets are committed up to the first unprocessed record, so the next owner
+   * may receive some later records again.
    *
-   * With `attempts`, a record whose handler has thrown is retried after a backoff. With `deadLetters`, it goes to another topic after the
-   * last attempt. Only errors caused by the record count as attempts: see `Blame`.
+   * With `attempts`, a record whose handler has thrown is retried after a backoff. With `deadLetters`, it goes to
+   * another topic after the last attempt. Only errors caused by the record count as attempts: see `Blame`.
    */
   async forEach(
     handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
@@ -214,9 +230,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Like `forEach`, but with whole batches, as producers sent them. Small buffered batches are joined, up to 500 records or 1 MiB, as long
-   * as the application processes them quickly, and those above `batchRecordsMax` are split. If the handler throws, all uncommitted records
-   * of the batch are redelivered. With `deadLetters`, a batch is halved after its last attempt, until only single records fail.
+   * Like `forEach`, but with whole batches, as producers sent them. Small buffered batches are joined, up to 500
+   * records or 1 MiB, as long as the application processes them quickly, and those above `batchRecordsMax` are split.
+   * If the handler throws, all uncommitted records of the batch are redelivered. With `deadLetters`, a batch is halved
+   * after its last attempt, until only single records fail.
    */
   async forEachBatch(
     handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
@@ -236,10 +253,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Yields batches, in order within each partition, across rebalances. Rejects with a non-retriable error (the member has then left the
-   * group, and the next call rejoins), with ProcessingTimeoutError, or with the signal's reason. Ends after `leave` or `kafka.close`; a
-   * later loop rejects with DisposedError. If the loop body throws, the batch is treated as processed when the application resumes reading,
-   * whereas `forEachBatch` would redeliver it.
+   * Yields batches, in order within each partition, across rebalances. Rejects with a non-retriable error (the member
+   * has then left the group, and the next call rejoins), with ProcessingTimeoutError, or with the signal's reason. Ends
+   * after `leave` or `kafka.close`; a later loop rejects with DisposedError. If the loop body throws, the batch is
+   * treated as processed when the application resumes reading, whereas `forEachBatch` would redeliver it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     warnOfUnknown(this.#client, 'GroupConsumer.batches', { options, known: SIGNAL })
@@ -247,8 +264,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch. If the loop body throws, the record is
-   * treated as processed when the application resumes reading, whereas `forEach` would redeliver it.
+   * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch. If the loop body
+   * throws, the record is treated as processed when the application resumes reading, whereas `forEach` would redeliver
+   * it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     warnOfUnknown(this.#client, 'GroupConsumer.records', { options, known: SIGNAL })
@@ -257,8 +275,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Replaces the subscription. The member stays in its group, and keeps consuming the partitions that it retains. Rejects with RangeError
-   * if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On failure the subscription is unchanged.
+   * Replaces the subscription. The member stays in its group, and keeps consuming the partitions that it retains.
+   * Rejects with RangeError if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On
+   * failure the subscription is unchanged.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
     warnOfUnknown(this.#client, 'GroupConsumer.subscribe', { options: arguments[1], known: NO_OPTIONS })
@@ -279,11 +298,12 @@ export class GroupConsumer {
   }
 
   /**
-   * Suspends delivery from these partitions until `resume`. A running handler finishes its record or batch. A partition that is revoked and
-   * reassigned is no longer paused, as in Kafka. Throws RangeError if a partition is not assigned to the member.
+   * Suspends delivery from these partitions until `resume`. A running handler finishes its record or batch. A partition
+   * that is revoked and reassigned is no longer paused, as in Kafka. Throws RangeError if a partition is not assigned
+   * to the member.
    *
-   * Without `partitions`, the whole consumer is paused, including partitions that are assigned later. While everything is paused, the
-   * processing timeout is suspended: a handler may call this, wait for a database, and call `resume`.
+   * Without `partitions`, the whole consumer is paused, including partitions that are assigned later. While everything
+   * is paused, the processing timeout is suspended: a handler may call this, wait for a database, and call `resume`.
    */
   pause(partitions?: readonly GroupPartition[]): void {
     this.#member.partitions.pause(partitions === undefined ? null : this.#owned(partitions, 'pause'))
@@ -296,13 +316,14 @@ export class GroupConsumer {
   }
 
   /**
-   * Moves the position of these partitions, or of all assigned partitions. The new position is committed as usual. When called in a
-   * handler, the current record or batch is neither treated as processed nor redelivered. May be called in `onAssigned`. Without
-   * `partitions`, a member with no assignment first waits for an assignment, like `ready`. Rejects with RangeError for an unassigned
-   * partition or a negative offset, and with the error that was fatal to the member.
+   * Moves the position of these partitions, or of all assigned partitions. The new position is committed as usual. When
+   * called in a handler, the current record or batch is neither treated as processed nor redelivered. May be called in
+   * `onAssigned`. Without `partitions`, a member with no assignment first waits for an assignment, like `ready`.
+   * Rejects with RangeError for an unassigned partition or a negative offset, and with the error that was fatal to the
+   * member.
    *
-   * In a consumer that has caught up, the next record waits for the pending fetch, up to `fetchWaitMs`. The seek is discarded if the topic
-   * turns out to have been recreated.
+   * In a consumer that has caught up, the next record waits for the pending fetch, up to `fetchWaitMs`. The seek is
+   * discarded if the topic turns out to have been recreated.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
@@ -315,17 +336,19 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits these offsets, or those of all processed records. Processed records include the record or batch that a loop has received. A
-   * running handler's record is included only if that handler is the caller, and never with `concurrency: { keys }`; `context.commit()`
-   * includes it explicitly. Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the
-   * member. Rejects with RangeError for a negative offset.
+   * Commits these offsets, or those of all processed records. Processed records include the record or batch that a loop
+   * has received. A running handler's record is included only if that handler is the caller, and never with
+   * `concurrency: { keys }`; `context.commit()` includes it explicitly. Rejects with ProtocolError, where
+   * UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member. Rejects with RangeError for a
+   * negative offset.
    *
-   * A revoked partition is included until `onRevoked` has returned. If that callback discards buffered output, it must do so after its last
-   * `await`, or a timer could commit past that output. In `onRevoked`, the record of a handler that has called `leave` is included, so call
-   * `leave` only after processing it.
+   * A revoked partition is included until `onRevoked` has returned. If that callback discards buffered output, it must
+   * do so after its last `await`, or a timer could commit past that output. In `onRevoked`, the record of a handler
+   * that has called `leave` is included, so call `leave` only after processing it.
    *
-   * An explicit offset of a revoked partition is committed, as in Java, and can move the new owner's offset back. A changed offset of a
-   * lost partition makes the call reject, after it has committed the others. So drop such offsets in `onRevoked` and `onLost`.
+   * An explicit offset of a revoked partition is committed, as in Java, and can move the new owner's offset back. A
+   * changed offset of a lost partition makes the call reject, after it has committed the others. So drop such offsets
+   * in `onRevoked` and `onLost`.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     warnOfUnknown(this.#client, 'GroupConsumer.commit', { options: arguments[1], known: NO_OPTIONS })
@@ -339,11 +362,11 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler of `forEach` or
-   * `forEachBatch`, so that no other member also receives the record in progress. If that wait times out, the handler's partition is
-   * reported as lost, not as revoked. Each step has a timeout of 5 seconds, and that wait `drainTimeoutMs` more.
-   * Idempotent. Within one of the consumer's callbacks, the call
-   * returns immediately, and the consumer leaves after the callback. Within a handler, the call does not wait for that handler.
+   * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler
+   * of `forEach` or `forEachBatch`, so that no other member also receives the record in progress. If that wait times
+   * out, the handler's partition is reported as lost, not as revoked. Each step has a timeout of 5 seconds, and that
+   * wait `drainTimeoutMs` more. Idempotent. Within one of the consumer's callbacks, the call returns immediately, and
+   * the consumer leaves after the callback. Within a handler, the call does not wait for that handler.
    */
   async leave(): Promise<void> {
     warnOfUnknown(this.#client, 'GroupConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
@@ -372,7 +395,10 @@ export class GroupConsumer {
     this.#member.subscribe(topics)
   }
 
-  /** Returns the current member. If the previous member failed with a fatal error, a new member joins, as on the next `poll` in Kafka. */
+  /**
+   * Returns the current member. If the previous member failed with a fatal error, a new member joins, as on the next
+   * `poll` in Kafka.
+   */
   async #present(): Promise<GroupMember> {
     const last = this.#member
     if (!last.isReplaceable || last.deliveries.areRead || this.#hasLeft) return last
@@ -444,7 +470,8 @@ export class GroupConsumer {
     try {
       await workers.run(signal)
     } catch (error) {
-      // An application that calls again at once must not keep the event loop from receiving the other partitions' records.
+      // An application that calls again at once must not keep the event loop from receiving the other partitions'
+      // records.
       await member.share.next()
       await this.#endReading(error, { wasClosed })
     } finally {
@@ -452,7 +479,10 @@ export class GroupConsumer {
     }
   }
 
-  /** Wraps the loop to track each iteration's async context. This is expensive, so it is done only if `onRevoked` may run a transaction. */
+  /**
+   * Wraps the loop to track each iteration's async context. This is expensive, so it is done only if `onRevoked` may
+   * run a transaction.
+   */
   #loop<Item extends ConsumerRecord | FetchedBatch>(
     items: AsyncGenerator<Item, void, void>,
   ): AsyncGenerator<Item, void, void> {
@@ -508,7 +538,10 @@ export class GroupConsumer {
   }
 }
 
-/** Returns how many records of one partition are handled concurrently, or null if only different partitions are handled concurrently. */
+/**
+ * Returns how many records of one partition are handled concurrently, or null if only different partitions are handled
+ * concurrently.
+ */
 function keysOf({ concurrency }: ForEachOptions): number | null {
   return typeof concurrency === 'object' && concurrency !== null ? checkedCount(concurrency.keys) : null
 }
@@ -519,10 +552,10 @@ function checkedCount(count: number): number {
 }
 
 /**
- * Determines the record limit for merging small buffered batches into one. Applications that send records one at a time produce
- * single-record batches, and a consumer that runs a transaction or a database call per batch would fall behind. So batches are joined, up
- * to a limit that grows while the application keeps up. A slow application receives batches individually, because it must request the next
- * batch within `processingTimeoutMs`.
+ * Determines the record limit for merging small buffered batches into one. Applications that send records one at a time
+ * produce single-record batches, and a consumer that runs a transaction or a database call per batch would fall behind.
+ * So batches are joined, up to a limit that grows while the application keeps up. A slow application receives batches
+ * individually, because it must request the next batch within `processingTimeoutMs`.
  */
 class BatchSize {
   readonly #quickMs: number

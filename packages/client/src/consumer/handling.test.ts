@@ -1,6 +1,6 @@
 /**
- * A randomized test of concurrent handlers that fail or are slow while the group rebalances. `HANDLING_SEED` replays one seed, and
- * `HANDLING_SEEDS` sets the number of seeds.
+ * A randomized test of concurrent handlers that fail or are slow while the group rebalances. `HANDLING_SEED` replays
+ * one seed, and `HANDLING_SEEDS` sets the number of seeds.
  */
 import { test } from 'node:test'
 import { HandlingModel } from '../testing/handling-model.ts'

@@ -45,7 +45,10 @@ async function readAll(partitions: number): Promise<void> {
   for (let i = 0; i < 2 * partitions; i++) await settled(time, batches.next())
 }
 
-/** Resolves with the number of array elements that `work` copies. Counts them by patching the array iterator, which spread syntax uses. */
+/**
+ * Resolves with the number of array elements that `work` copies. Counts them by patching the array iterator, which
+ * spread syntax uses.
+ */
 async function countCopied(work: () => Promise<void>): Promise<number> {
   const prototype: { [Symbol.iterator]: () => Iterator<unknown> } = Array.prototype
   const { [Symbol.iterator]: iterator } = prototype

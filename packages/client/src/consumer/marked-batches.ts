@@ -1,8 +1,10 @@
 /**
- * Reads raw batches from offset ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
+ * Reads raw batches from offset ranges of partitions, and reports for each batch whether its transaction was aborted or
+ * is still open.
  *
- * Up to the last stable offset, the broker lists the aborted transactions. Beyond it, only the transaction markers show the outcome, and a
- * marker follows the records of its transaction. That part of the log is therefore read twice, the first time to collect the markers.
+ * Up to the last stable offset, the broker lists the aborted transactions. Beyond it, only the transaction markers show
+ * the outcome, and a marker follows the records of its transaction. That part of the log is therefore read twice, the
+ * first time to collect the markers.
  */
 import { getOrInsert } from '@ottla/base'
 import {
@@ -39,8 +41,8 @@ export interface MarkedOptions extends Pick<FetchOptions, 'rack'> {
 }
 
 /**
- * Yields batches in order within each partition. Rejects like AssignedConsumer. Beyond the current end of a partition, waits for records
- * and for their transactions to complete.
+ * Yields batches in order within each partition. Rejects like AssignedConsumer. Beyond the current end of a partition,
+ * waits for records and for their transactions to complete.
  */
 export async function* markedBatches(
   client: Client,
@@ -55,7 +57,8 @@ export async function* markedBatches(
   for (;;) {
     const stable = await endsOf(left, 'read_committed')
     const decided = left.map((range, i) => ({ ...range, until: Math.min(range.until, stable[i]!) })).filter(hasAny)
-    // More transactions may end while these ranges are read, so the loop repeats until no range of completed transactions is left.
+    // More transactions may end while these ranges are read, so the loop repeats until no range of completed
+    // transactions is left.
     if (decided.length === 0) break
     yield* decidedBatches(client, decided, options)
     left = left.map((range, i) => ({ ...range, from: Math.max(range.from, stable[i]!) })).filter(hasAny)
@@ -110,11 +113,14 @@ interface End {
 }
 
 /**
- * The transaction markers in a range of the log. Memory use grows with the number of alternations between commit and abort, not with the
- * number of transactions.
+ * The transaction markers in a range of the log. Memory use grows with the number of alternations between commit and
+ * abort, not with the number of transactions.
  */
 class TransactionEnds {
-  /** The markers of each partition and producer, in offset order. Of consecutive markers with the same outcome, only the last is kept. */
+  /**
+   * The markers of each partition and producer, in offset order. Of consecutive markers with the same outcome, only the
+   * last is kept.
+   */
   readonly #ends = new Map<string, End[]>()
 
   add(control: FetchedBatch): void {

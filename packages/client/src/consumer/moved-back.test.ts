@@ -1,4 +1,6 @@
-/** Tests a log that ends before the committed offset, because an unclean election or a cluster restore has lost records. */
+/**
+ * Tests a log that ends before the committed offset, because an unclean election or a cluster restore has lost records.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode, type RequestOf } from '@ottla/protocol'

@@ -23,7 +23,8 @@ function record(offset: number): Buffer {
 }
 
 /**
- * The leader redirects consumers in rack `b` to broker 2, whose log the test controls. Broker 1 serves the fetches that broker 2 rejects.
+ * The leader redirects consumers in rack `b` to broker 2, whose log the test controls. Broker 1 serves the fetches that
+ * broker 2 rejects.
  */
 async function fixture() {
   const cluster = await fakeCluster()

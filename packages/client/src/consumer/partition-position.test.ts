@@ -169,7 +169,10 @@ test('a step has 256 batches, and a corrupt batch fails the response only if no 
 const take = (position: PartitionPosition, records: Buffer | null) =>
   [...position.take({ records, abortedTransactions: null, ...MARKS }).take(10)].flat()
 
-/** Each change applies to a position that has fetched offsets 10 and 11. The outcome is the fields that differ afterwards. */
+/**
+ * Each change applies to a position that has fetched offsets 10 and 11. The outcome is the fields that differ
+ * afterwards.
+ */
 const CHANGES: readonly (readonly [string, (position: PartitionPosition) => unknown, object])[] = [
   ['a response without records changes no offset', (position) => take(position, null), { responseCount: 2 }],
   [

@@ -1,6 +1,7 @@
 /**
- * Tracks a consumer's fetch position in one partition, and selects the batches of a fetch response to deliver: complete batches from the
- * requested offset on, excluding control batches and, for read_committed, aborted records. This module uses no network or timers.
+ * Tracks a consumer's fetch position in one partition, and selects the batches of a fetch response to deliver: complete
+ * batches from the requested offset on, excluding control batches and, for read_committed, aborted records. This module
+ * uses no network or timers.
  */
 import { assert } from '@ottla/base'
 import { ZERO_UUID } from '@ottla/protocol'
@@ -25,7 +26,10 @@ export interface AbortedTransaction {
   readonly firstOffset: number
 }
 
-/** Selects which batches are delivered in addition to regular records. The fields match the fetcher options of the same name. */
+/**
+ * Selects which batches are delivered in addition to regular records. The fields match the fetcher options of the same
+ * name.
+ */
 interface ShownBatches {
   readonly marksAborted?: boolean
   readonly showsControl?: boolean
@@ -49,15 +53,15 @@ export class PartitionPosition {
   /** The exclusive end offset, or Infinity for an unbounded read. */
   readonly untilOffset: number
   /**
-   * The id of the topic to which `offset` refers. It is the zero uuid before the first successful fetch, and if the brokers have no topic
-   * ids.
+   * The id of the topic to which `offset` refers. It is the zero uuid before the first successful fetch, and if the
+   * brokers have no topic ids.
    */
   topicId: string = ZERO_UUID
   /** The next offset to fetch. */
   offset: number
   /**
-   * The leader epoch of the last fetched record, or −1 if no record has been fetched. It is sent to a new leader in the next request
-   * (KIP-320).
+   * The leader epoch of the last fetched record, or −1 if no record has been fetched. It is sent to a new leader in the
+   * next request (KIP-320).
    */
   lastEpoch = -1
   /** The epoch of the leader that sent the newest record. */
@@ -140,7 +144,10 @@ export class PartitionPosition {
     this.#nearest = { brokerId, untilMs }
   }
 
-  /** Switches back to the leader, which may select a replica again. Returns false if the consumer was already reading from the leader. */
+  /**
+   * Switches back to the leader, which may select a replica again. Returns false if the consumer was already reading
+   * from the leader.
+   */
   readFromLeader(): boolean {
     const wasElsewhere = this.#nearest !== null
     this.#nearest = null
@@ -148,11 +155,13 @@ export class PartitionPosition {
   }
 
   /**
-   * Processes the response to a fetch at the current offset, and advances the position past the response, or up to the first corrupt batch.
-   * Throws CorruptBatchError only if the batch at the current offset is corrupt, so earlier batches are delivered first. With
-   * `marksAborted`, aborted records are also delivered, and with `showsControl`, so are control batches.
+   * Processes the response to a fetch at the current offset, and advances the position past the response, or up to the
+   * first corrupt batch. Throws CorruptBatchError only if the batch at the current offset is corrupt, so earlier
+   * batches are delivered first. With `marksAborted`, aborted records are also delivered, and with `showsControl`, so
+   * are control batches.
    *
-   * Yields at intervals, so that a response with tens of thousands of small batches can be processed over several event loop turns.
+   * Yields at intervals, so that a response with tens of thousands of small batches can be processed over several event
+   * loop turns.
    */
   *take(part: FetchedPart, shown: ShownBatches = {}): Generator<FetchedBatch[], void, void> {
     this.highWatermark = part.highWatermark
@@ -166,7 +175,8 @@ export class PartitionPosition {
     let [at, next] = [0, nextBatchAt(part.records, 0)]
     for (let count = 1; next > 0 && !this.isFinished; count++) {
       const bytes = part.records.subarray(at, next)
-      // The batch with the requested offset may start before that offset. After compaction, it may even end before that offset.
+      // The batch with the requested offset may start before that offset. After compaction, it may even end before that
+      // offset.
       const isAhead = batchLastOffset(bytes, 0) >= this.offset
       if (isAhead && !checkCrc(bytes, 0)) break
       this.#takeBatch(bytes, aborted, batches)
@@ -213,7 +223,9 @@ type BatchKind = 'visible' | 'aborted' | 'control'
 
 /** Tracks which producers are inside an aborted transaction while the batches are scanned in offset order. */
 class AbortedProducers {
-  /** The aborted transactions in the response. There may be thousands if an application aborts many small transactions. */
+  /**
+   * The aborted transactions in the response. There may be thousands if an application aborts many small transactions.
+   */
   readonly #transactions: readonly AbortedTransaction[]
   /** The number of aborted transactions whose first offset has been reached. */
   #startedCount = 0

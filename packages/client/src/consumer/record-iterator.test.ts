@@ -3,7 +3,10 @@ import { test } from 'node:test'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { RecordIterator, type RecordSource } from './record-iterator.ts'
 
-/** Creates batches with these offsets, where -1 stands for a corrupt record, and tracks which batches have been finished. */
+/**
+ * Creates batches with these offsets, where -1 stands for a corrupt record, and tracks which batches have been
+ * finished.
+ */
 function recordsOf(batches: readonly (readonly number[])[], waitsAt: readonly number[] = []) {
   const ended: number[] = []
   async function* sources(): AsyncGenerator<RecordSource, void, void> {

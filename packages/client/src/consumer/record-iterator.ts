@@ -1,9 +1,9 @@
 /**
- * The iterator behind `for await` over single records. A step of an async generator costs more than consuming a small record, so only
- * batches come from a generator, and each record within a batch costs a single promise.
+ * The iterator behind `for await` over single records. A step of an async generator costs more than consuming a small
+ * record, so only batches come from a generator, and each record within a batch costs a single promise.
  *
- * It behaves like the async generator that it replaces: calls are serialized, an error ends it, and a loop that exits early ends the
- * underlying batch generator.
+ * It behaves like the async generator that it replaces: calls are serialized, an error ends it, and a loop that exits
+ * early ends the underlying batch generator.
  */
 import type { ConsumerRecord } from './fetched-batch.ts'
 
@@ -19,7 +19,9 @@ type Step = IteratorResult<ConsumerRecord, void>
 
 export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void> {
   readonly #sources: AsyncGenerator<RecordSource, void, void>
-  /** Yields to the event loop between records when necessary. Returns null if the application may continue immediately. */
+  /**
+   * Yields to the event loop between records when necessary. Returns null if the application may continue immediately.
+   */
   readonly #yieldIfDue: () => Promise<void> | null
   #source: RecordSource | null = null
   /** The most recent call that could not complete synchronously. Later calls wait for it. */

@@ -19,7 +19,9 @@ const END = 10
 /** The time needed to refresh the metadata and confirm it with other brokers. */
 const REFRESH_MS = 5000
 
-/** `reportedIds` holds the topic id that each broker reports. The last listed broker is the leader, and has ten records. */
+/**
+ * `reportedIds` holds the topic id that each broker reports. The last listed broker is the leader, and has ten records.
+ */
 async function fixture(listed: readonly number[] = [1, 2, 3], offset = 0) {
   const { time, network, broker, open } = await fakeCluster()
   const others = [await FakeBroker.start(network.join('b2'), 9092), await FakeBroker.start(network.join('b3'), 9092)]

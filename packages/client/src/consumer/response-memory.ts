@@ -1,20 +1,26 @@
 /**
- * Pools the buffers of fetch responses. Records that are read one at a time are copies, so a buffer can be reused once all its batches have
- * been read in that way. Allocating fresh memory takes longer than decoding the records, because the OS zeroes each page. It also makes V8
- * run a full garbage collection every 60 MB (see packages/base/src/free-buffer.ts).
+ * Pools the buffers of fetch responses. Records that are read one at a time are copies, so a buffer can be reused once
+ * all its batches have been read in that way. Allocating fresh memory takes longer than decoding the records, because
+ * the OS zeroes each page. It also makes V8 run a full garbage collection every 60 MB (see
+ * packages/base/src/free-buffer.ts).
  *
- * A response buffer is left to the garbage collector if the application may hold a view of it, or if some of its batches were dropped.
+ * A response buffer is left to the garbage collector if the application may hold a view of it, or if some of its
+ * batches were dropped.
  */
 import { allocateForReads, freeBuffer, readMemoryIn } from '@ottla/base'
 import type { FetchedBatch } from './fetched-batch.ts'
 
 /**
- * The minimum size of a pooled response. Smaller responses are cheap, and may share their memory with other Buffers (`Buffer.poolSize`).
+ * The minimum size of a pooled response. Smaller responses are cheap, and may share their memory with other Buffers
+ * (`Buffer.poolSize`).
  */
 const OWN_BYTES_MIN = 256 * 1024
 /** The pool keeps enough spare buffers for the next two responses. */
 const SPARES_MAX = 2
-/** The number of buffer size classes per power of two. Size classes let responses of slightly different sizes reuse a buffer. */
+/**
+ * The number of buffer size classes per power of two. Size classes let responses of slightly different sizes reuse a
+ * buffer.
+ */
 const SIZES_FOR_EACH_DOUBLING = 2
 
 export class ResponseMemory {
@@ -29,8 +35,8 @@ export class ResponseMemory {
       const index = this.#spares.findIndex(({ length }) => length >= bytes && length <= 2 * bytes)
       if (index >= 0) return this.#spares.splice(index, 1)[0]!
     }
-    // No spare buffer fits, so the response size has changed and the spares are freed. A small response means that the reader has caught
-    // up.
+    // No spare buffer fits, so the response size has changed and the spares are freed. A small response means that the
+    // reader has caught up.
     this.freeSpares()
     return bytes >= OWN_BYTES_MIN ? allocateForReads(sizeFor(bytes)) : Buffer.allocUnsafe(bytes)
   }
@@ -56,7 +62,9 @@ export class ResponseMemory {
     }
   }
 
-  /** Excludes the batch's buffer from reuse, because the application receives the batch itself and may keep views of it. */
+  /**
+   * Excludes the batch's buffer from reuse, because the application receives the batch itself and may keep views of it.
+   */
   keep({ parts }: FetchedBatch): void {
     for (const { buffer } of parts) this.#uses.delete(buffer)
   }
@@ -79,7 +87,10 @@ export class ResponseMemory {
   }
 }
 
-/** Rounds up to a size class. This wastes little, because the OS allocates physical memory only for pages that are written. */
+/**
+ * Rounds up to a size class. This wastes little, because the OS allocates physical memory only for pages that are
+ * written.
+ */
 function sizeFor(bytes: number): number {
   const step = 2 ** Math.floor(Math.log2(bytes)) / SIZES_FOR_EACH_DOUBLING
   return Math.ceil(bytes / step) * step

@@ -1,4 +1,6 @@
-/** Tests that a member delivers records only while its session is known to be alive, against a broker in simulated time. */
+/**
+ * Tests that a member delivers records only while its session is known to be alive, against a broker in simulated time.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aborted } from '@ottla/base'

@@ -1,4 +1,7 @@
-/** Tests a share consumer against rejected requests, lost sessions and broker failures. See also tests/e2e/share-consumer.test.ts. */
+/**
+ * Tests a share consumer against rejected requests, lost sessions and broker failures. See also
+ * tests/e2e/share-consumer.test.ts.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'

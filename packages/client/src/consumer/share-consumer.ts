@@ -1,6 +1,6 @@
 /**
- * The share consumer's public API (KIP-932): queue semantics, in which each record goes to one member. The membership is in
- * share/share-membership.ts, and the requests to the brokers in share/share-session.ts.
+ * The share consumer's public API (KIP-932): queue semantics, in which each record goes to one member. The membership
+ * is in share/share-membership.ts, and the requests to the brokers in share/share-session.ts.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -27,11 +27,13 @@ export interface ShareConsumerOptions {
   readonly group: string
   /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. */
   readonly topics: readonly string[]
-  /** Lets the broker create missing topics when the consumer joins, if the broker's settings allow that. Default: false. */
+  /**
+   * Lets the broker create missing topics when the consumer joins, if the broker's settings allow that. Default: false.
+   */
   readonly autoCreateTopics?: boolean
   /**
-   * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as many records as its
-   * handlers can start immediately, or within 20 ms if the handlers are fast.
+   * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as
+   * many records as its handlers can start immediately, or within 20 ms if the handlers are fast.
    */
   readonly recordsMax?: number
 }
@@ -42,8 +44,9 @@ export interface ShareForEachOptions {
   /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
   /**
-   * Returns the backoff in ms before a record whose handler has thrown is released, given its `deliveryCount`. Default: 500 ms, doubling
-   * with each delivery up to 30 s. The consumer holds the lock meanwhile, and the handler is free for other records.
+   * Returns the backoff in ms before a record whose handler has thrown is released, given its `deliveryCount`. Default:
+   * 500 ms, doubling with each delivery up to 30 s. The consumer holds the lock meanwhile, and the handler is free for
+   * other records.
    */
   readonly backoffMs?: (deliveryCount: number) => number
 }
@@ -52,8 +55,8 @@ const RECORDS_MAX = 100
 /** The timeout for pending requests to finish, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
 /**
- * How long to wait for the start offsets, in ms. Apache Kafka assigns partitions to a new group only in the second heartbeat response,
- * after 5 seconds.
+ * How long to wait for the start offsets, in ms. Apache Kafka assigns partitions to a new group only in the second
+ * heartbeat response, after 5 seconds.
  */
 const START_MS_MAX = 15_000
 const START_CHECK_MS_MAX = 200
@@ -67,8 +70,9 @@ const BACKOFF_MS_MAX = 30_000
 /**
  * A member of a share group. Several members may work on the records of one partition.
  *
- * Only deliveries to a handler are counted, except that a killed or disconnected member uses one delivery of each record that it holds.
- * With Apache Kafka, the consumer never prefetches, and the start offsets of a new group take about 5 seconds and are not confirmed.
+ * Only deliveries to a handler are counted, except that a killed or disconnected member uses one delivery of each
+ * record that it holds. With Apache Kafka, the consumer never prefetches, and the start offsets of a new group take
+ * about 5 seconds and are not confirmed.
  */
 export class ShareConsumer {
   /** @internal A worker calls `next` itself, directly before the application's handler. */
@@ -90,7 +94,10 @@ export class ShareConsumer {
   >()
   /** The number of times that each delivery was retried after an error that the record did not cause. */
   readonly #retries = new WeakMap<Delivery, number>()
-  /** The topics for which `topic-denied` has been emitted. A topic is removed when the consumer receives records from it. */
+  /**
+   * The topics for which `topic-denied` has been emitted. A topic is removed when the consumer receives records from
+   * it.
+   */
   readonly #denied = new Set<string>()
   #assigned: readonly SharedPartition[] = []
   /** The partitions that the member reads, grouped by leader. */
@@ -116,8 +123,9 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error counts as a delivery attempt
-   * only if it is caused by the record. The topics are in the order of their priority. `backoffMs` gets the record as a second argument.
+   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error counts
+   * as a delivery attempt only if it is caused by the record. The topics are in the order of their priority.
+   * `backoffMs` gets the record as a second argument.
    */
   static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
     return new ShareConsumer(client, options, { isWorker: true })
@@ -151,8 +159,8 @@ export class ShareConsumer {
   }
 
   /**
-   * The partitions that the group has assigned to this member. Once the member has any assignment, it reads all partitions of its topics,
-   * so that no record has to wait for a busy member.
+   * The partitions that the group has assigned to this member. Once the member has any assignment, it reads all
+   * partitions of its topics, so that no record has to wait for a busy member.
    */
   get assignment(): readonly { readonly topic: string; readonly partition: number }[] {
     return this.#assigned.map(({ topic, partition }) => ({ topic, partition }))
@@ -168,8 +176,8 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Resolves when the group has start offsets, when the member has failed or left, or after START_MS_MAX. The application must
-   * not read records before then.
+   * @internal Resolves when the group has start offsets, when the member has failed or left, or after START_MS_MAX. The
+   * application must not read records before then.
    */
   async started(): Promise<void> {
     const timers = this.#client.activeTime
@@ -183,14 +191,15 @@ export class ShareConsumer {
   }
 
   /**
-   * Calls the handler for each record, and accepts the record when the handler returns. If the handler throws, the event `record-released`
-   * reports the error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. The
-   * consumer renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts. The record of
-   * a handler that has accessed this signal is then released, even if the handler returns.
+   * Calls the handler for each record, and accepts the record when the handler returns. If the handler throws, the
+   * event `record-released` reports the error, and the record is released after `backoffMs`. A handler may also call
+   * `accept`, `release` or `reject` itself. The consumer renews the lock for as long as the handler runs. If the lock
+   * is lost anyway, `record.signal` aborts. The record of a handler that has accessed this signal is then released,
+   * even if the handler returns.
    *
-   * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
-   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that the consumer is not
-   * authorized to read.
+   * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError.
+   * Rejects with the signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied`
+   * reports a topic that the consumer is not authorized to read.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -219,8 +228,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Yields records one at a time. The application must accept, release or reject each record before its lock expires. Terminates in the
-   * same way as `forEach`.
+   * Yields records one at a time. The application must accept, release or reject each record before its lock expires.
+   * Terminates in the same way as `forEach`.
    */
   records({
     signal = new AbortController().signal,
@@ -246,8 +255,9 @@ export class ShareConsumer {
   }
 
   /**
-   * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if some arrived after
-   * their locks were lost, or with another error if a broker's response is lost. The group may then redeliver these records.
+   * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if
+   * some arrived after their locks were lost, or with another error if a broker's response is lost. The group may then
+   * redeliver these records.
    */
   async commit(): Promise<void> {
     warnOfUnknown(this.#client, 'ShareConsumer.commit', { options: arguments[0], known: NO_OPTIONS })
@@ -259,8 +269,9 @@ export class ShareConsumer {
   }
 
   /**
-   * Commits the acknowledgements, releases the other records, and leaves the group. Takes a few seconds at most. Idempotent. Let `forEach`
-   * finish first, or the records that handlers are still processing are redelivered to other members.
+   * Commits the acknowledgements, releases the other records, and leaves the group. Takes a few seconds at most.
+   * Idempotent. Let `forEach` finish first, or the records that handlers are still processing are redelivered to other
+   * members.
    */
   async leave(): Promise<void> {
     warnOfUnknown(this.#client, 'ShareConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
@@ -297,8 +308,8 @@ export class ShareConsumer {
   async #tryToStart(signal: AbortSignal): Promise<boolean> {
     if (!this.#membership.hasJoined) return false
     if (this.#assigned.length === 0) return !this.#membership.hasTopics
-    // The metadata is refreshed first, because partitions that are missing from the cache would get their start offsets only with a later
-    // fetch.
+    // The metadata is refreshed first, because partitions that are missing from the cache would get their start offsets
+    // only with a later fetch.
     const [refreshed] = await Promise.allSettled([this.#client.metadata.refresh({ signal })])
     if (refreshed.status === 'rejected') return false
     this.#reconcileSessions()
@@ -444,8 +455,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Returns the backoff in ms, or 0 if the record will not be redelivered or cannot be held by this consumer. An error thrown by
-   * `backoffMs` rejects the pending reads.
+   * Returns the backoff in ms, or 0 if the record will not be redelivered or cannot be held by this consumer. An error
+   * thrown by `backoffMs` rejects the pending reads.
    */
   #pauseMsOf(
     delivery: Delivery,
@@ -463,7 +474,10 @@ export class ShareConsumer {
     }
   }
 
-  /** Ends a backoff. A retried delivery goes to an idle handler, or is released to its broker without increasing the delivery count. */
+  /**
+   * Ends a backoff. A retried delivery goes to an idle handler, or is released to its broker without increasing the
+   * delivery count.
+   */
   #endBackoff(delivery: Delivery): void {
     const { timer, isRepeated } = this.#backingOff.get(delivery)!
     timer.cancel()

@@ -1,5 +1,6 @@
 /**
- * Tests `sendOffsets(consumer)` while the member's state changes: during a rebalance, between two attempts, and after the member has left.
+ * Tests `sendOffsets(consumer)` while the member's state changes: during a rebalance, between two attempts, and after
+ * the member has left.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

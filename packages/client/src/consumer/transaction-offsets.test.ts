@@ -170,8 +170,8 @@ test('consumer protocol: a transaction commits even if the new member epoch arri
 })
 
 /**
- * Partition 0 has a record. Partition 1 has only a transaction marker, so it has an offset to commit although none of its records was
- * processed.
+ * Partition 0 has a record. Partition 1 has only a transaction marker, so it has an offset to commit although none of
+ * its records was processed.
  */
 function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>, 'broker' | 'time'>): void {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0, baseOffset: 0 }

@@ -1,4 +1,6 @@
-/** Handles a partition that cannot be read at its position: retries later, resets the offset, or fails the partition. */
+/**
+ * Handles a partition that cannot be read at its position: retries later, resets the offset, or fails the partition.
+ */
 import { asError, assert } from '@ottla/base'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
@@ -47,14 +49,14 @@ export class UnreadPartitions {
   }
 
   /**
-   * Handles log truncation, in which the new leader lacks records that this consumer has read (KIP-320). The leader returns the last epoch
-   * that it has in common with the consumer. The fetch position retains that epoch, so that the next leader can detect a further
-   * truncation.
+   * Handles log truncation, in which the new leader lacks records that this consumer has read (KIP-320). The leader
+   * returns the last epoch that it has in common with the consumer. The fetch position retains that epoch, so that the
+   * next leader can detect a further truncation.
    */
   async truncated(position: PartitionPosition, { epoch, endOffset }: { epoch: number; endOffset: number }) {
     if (endOffset >= position.offset) {
-      // No consumed record was truncated. The next request carries the epoch that the leader returned, so the leader will serve
-      // records.
+      // No consumed record was truncated. The next request carries the epoch that the leader returned, so the leader
+      // will serve records.
       position.lastEpoch = epoch
       this.retryLater(position, new ProtocolError('UNKNOWN_LEADER_EPOCH'))
       return
@@ -66,14 +68,16 @@ export class UnreadPartitions {
   }
 
   /**
-   * Handles OFFSET_OUT_OF_RANGE. The leader compares epochs first (KIP-320), so this error means that the fetch offset is below the log
-   * start offset. The replica that then returns the log start offset may have deleted fewer records, so the position is never moved back.
-   * The next request carries no epoch, because on an older broker the error may instead mean that the log ends before the offset.
+   * Handles OFFSET_OUT_OF_RANGE. The leader compares epochs first (KIP-320), so this error means that the fetch offset
+   * is below the log start offset. The replica that then returns the log start offset may have deleted fewer records,
+   * so the position is never moved back. The next request carries no epoch, because on an older broker the error may
+   * instead mean that the log ends before the offset.
    */
   async #onOutOfRange(position: PartitionPosition, reason: string): Promise<void> {
     const { moves } = position
     const offset = await this.offsetByPolicy(position, reason)
-    // A removed partition is not reset, because its position is being committed. The next owner discovers the log start offset itself.
+    // A removed partition is not reset, because its position is being committed. The next owner discovers the log start
+    // offset itself.
     if (offset === null || position.isRemoved || position.moves !== moves) return
     position.offset = position.lastEpoch < 0 ? offset : Math.max(offset, position.offset)
     position.lastEpoch = -1

@@ -1,6 +1,6 @@
 /**
- * Gives options the meaning that they have in kafkajs. JavaScript programs pass strings from the environment, 0 for false, and null. Each
- * option is coerced once, where it enters. As in kafkajs, a default replaces only `undefined`.
+ * Gives options the meaning that they have in kafkajs. JavaScript programs pass strings from the environment, 0 for
+ * false, and null. Each option is coerced once, where it enters. As in kafkajs, a default replaces only `undefined`.
  */
 
 export function flagOf(value: unknown, byDefault: boolean): boolean {

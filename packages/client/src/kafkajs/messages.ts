@@ -1,4 +1,7 @@
-/** Converts between kafkajs messages, which the kafkajs adapter and the NestJS transport use, and the records of the client. */
+/**
+ * Converts between kafkajs messages, which the kafkajs adapter and the NestJS transport use, and the records of the
+ * client.
+ */
 
 import { isBytes } from '@ottla/base'
 import type { NewRecordHeader } from '@ottla/protocol/records'

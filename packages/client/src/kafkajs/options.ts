@@ -1,6 +1,6 @@
 /**
- * Maps the options of kafkajs to those of the client, for the kafkajs adapter and the NestJS transport. Other options are passed through,
- * and the client rejects them if they are unknown.
+ * Maps the options of kafkajs to those of the client, for the kafkajs adapter and the NestJS transport. Other options
+ * are passed through, and the client rejects them if they are unknown.
  */
 
 import type { GroupConsumerOptions } from '../consumer/index.ts'
@@ -32,7 +32,8 @@ const CONSUMER: Names = {
   maxBytes: 'fetchBytesMax',
   maxWaitTimeInMs: 'fetchWaitMs',
   rackId: 'rack',
-  // Ignored, because the broker chooses the assignor in the consumer protocol, and members of a classic group may use kafkajs.
+  // Ignored, because the broker chooses the assignor in the consumer protocol, and members of a classic group may use
+  // kafkajs.
   partitionAssigners: null,
   metadataMaxAge: null,
   maxInFlightRequests: null,
@@ -103,7 +104,10 @@ function coerced(name: string, value: unknown): unknown {
   return NUMERIC.test(name) ? numberOr(value, value) : value
 }
 
-/** Maps the `ssl` option. Unsupported TLS options, including `rejectUnauthorized: false`, are passed on for the client to reject. */
+/**
+ * Maps the `ssl` option. Unsupported TLS options, including `rejectUnauthorized: false`, are passed on for the client
+ * to reject.
+ */
 function sslOptions(ssl: boolean | Given): boolean | object {
   if (typeof ssl === 'boolean') return ssl
   const { rejectUnauthorized, ...rest } = ssl

@@ -3,8 +3,8 @@ import type { RecordBytes } from '@ottla/protocol/records'
 import type { ProducerRecord } from './producer-record.ts'
 
 /**
- * Returns the partition for a record without an explicit partition, or null to use the default partitioner. Called for each such record, so
- * it must be fast.
+ * Returns the partition for a record without an explicit partition, or null to use the default partitioner. Called for
+ * each such record, so it must be fast.
  */
 export type ChoosePartition = (
   record: ProducerRecord,
@@ -36,8 +36,8 @@ export function legacyPartitionForKey(key: RecordBytes, partitionCount: number):
 }
 
 /**
- * Computes the murmur2 hash with the bugs of kafkajs 1, which multiplied floating-point numbers, losing the lowest bits of large products,
- * and read the bytes after the last whole word twice.
+ * Computes the murmur2 hash with the bugs of kafkajs 1, which multiplied floating-point numbers, losing the lowest bits
+ * of large products, and read the bytes after the last whole word twice.
  */
 function legacyHash(key: RecordBytes): number {
   const bytes = typeof key === 'string' ? Buffer.from(key) : key

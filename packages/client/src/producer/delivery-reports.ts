@@ -1,4 +1,6 @@
-/** Reports the result of a send, with one promise per call, regardless of how many records and batches the call spans. */
+/**
+ * Reports the result of a send, with one promise per call, regardless of how many records and batches the call spans.
+ */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Delivery, Separable, Stored } from './producer-batch.ts'
 
@@ -34,7 +36,10 @@ export interface Report<T> extends Delivery {
 
 type Observer = (outcome: { readonly stored: RecordMetadata | null } | { readonly error: unknown }) => void
 
-/** A completion callback that receives the first error of a send, or null. If a callback is given, the returned promise can be ignored. */
+/**
+ * A completion callback that receives the first error of a send, or null. If a callback is given, the returned promise
+ * can be ignored.
+ */
 export type OnSettled = (error: Error | null) => void
 
 /** Reports on one record, or on the first of several that stay in one batch. */

@@ -36,14 +36,18 @@ async function fixture() {
     return respond({ errorCode: errorCode(error), baseOffset })
   })
   const client = await cluster.open()
-  /** One batch is in flight to the first broker when the client discovers the new leader, and two more batches are ready to be sent. */
+  /**
+   * One batch is in flight to the first broker when the client discovers the new leader, and two more batches are ready
+   * to be sent.
+   */
   const overtake = async () => {
     const producer = new Producer(client, { lingerMs: 1 })
     await settled(time, producer.send('t', { value: 'before' }), 1)
     const sends = [producer.send('t', { value: 'a' })]
     await time.run(1)
     leaderId = 2
-    // This metadata request queues behind the pending produce on the old leader, and must time out before another broker is tried.
+    // This metadata request queues behind the pending produce on the old leader, and must time out before another
+    // broker is tried.
     await settled(time, client.metadata.refresh(), NOTICED_MS)
     for (const value of ['b', 'c']) {
       sends.push(producer.send('t', { value }))

@@ -1,7 +1,7 @@
 /**
- * Schedules a producer's metadata refreshes for missing or changed leaders. The backoff after each refresh grows the longer a partition
- * stays leaderless. A new leader is thus found quickly after a fast election, and a thousand producers do not flood a cluster during a long
- * outage.
+ * Schedules a producer's metadata refreshes for missing or changed leaders. The backoff after each refresh grows the
+ * longer a partition stays leaderless. A new leader is thus found quickly after a fast election, and a thousand
+ * producers do not flood a cluster during a long outage.
  */
 import type { Client } from '../client.ts'
 import { jittered } from '../retry.ts'
@@ -48,8 +48,8 @@ export class LeaderRefresh {
   }
 
   /**
-   * Starts the backoff. The timer keeps the process alive while records are unsent, because there is no other active handle if no broker is
-   * reachable.
+   * Starts the backoff. The timer keeps the process alive while records are unsent, because there is no other active
+   * handle if no broker is reachable.
    */
   #rest(delayMs: number): void {
     const { client, signal, onRested } = this.#options

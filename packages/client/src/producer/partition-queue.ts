@@ -1,22 +1,23 @@
 /**
- * Orders one partition's batches: open (being filled), closed (not sent), pending (has a sequence, not acknowledged). It is a state machine
- * without network or timers: the sender polls it for batches, and reports the results.
+ * Orders one partition's batches: open (being filled), closed (not sent), pending (has a sequence, not acknowledged).
+ * It is a state machine without network or timers: the sender polls it for batches, and reports the results.
  *
- * Order is preserved with several batches in flight, because a broker accepts an idempotent producer's batches only in sequence order. If
- * one batch fails, the broker rejects the later ones as out of order, and all are retried, oldest first. While a batch awaits a retry, no
- * new batch gets a sequence. A broker caches the last five batches, so it deduplicates a batch whose response was lost. Therefore at most
- * five batches may be in flight, counting those that were stored after the oldest one was sent.
+ * Order is preserved with several batches in flight, because a broker accepts an idempotent producer's batches only in
+ * sequence order. If one batch fails, the broker rejects the later ones as out of order, and all are retried, oldest
+ * first. While a batch awaits a retry, no new batch gets a sequence. A broker caches the last five batches, so it
+ * deduplicates a batch whose response was lost. Therefore at most five batches may be in flight, counting those that
+ * were stored after the oldest one was sent.
  *
- * All in-flight batches go to the same broker. A new leader without state for the producer accepts any sequence, so it could store a later
- * batch before an earlier one that the old leader has yet to reject.
+ * All in-flight batches go to the same broker. A new leader without state for the producer accepts any sequence, so it
+ * could store a later batch before an earlier one that the old leader has yet to reject.
  *
- * If the sequence numbers of the broker and the producer diverge, because the broker has lost records or the producer has failed a batch,
- * the epoch is bumped for this partition and the pending batches restart at sequence 0 (KIP-360, KIP-588). Brokers track epochs per
- * producer and partition, so other partitions are not affected.
+ * If the sequence numbers of the broker and the producer diverge, because the broker has lost records or the producer
+ * has failed a batch, the epoch is bumped for this partition and the pending batches restart at sequence 0 (KIP-360,
+ * KIP-588). Brokers track epochs per producer and partition, so other partitions are not affected.
  *
- * A broker rejects a whole batch for one invalid record. The calls that its response names are then taken out or, if it names none, the
- * batch is halved until the call at fault is alone. The parts take over the batch's sequence numbers. Only the oldest batch is split or
- * failed for its records, so no later batch is stored in between.
+ * A broker rejects a whole batch for one invalid record. The calls that its response names are then taken out or, if it
+ * names none, the batch is halved until the call at fault is alone. The parts take over the batch's sequence numbers.
+ * Only the oldest batch is split or failed for its records, so no later batch is stored in between.
  */
 import { assert } from '@ottla/base'
 import type { NewRecord } from '@ottla/protocol/records'
@@ -27,15 +28,18 @@ export const PENDING_MAX = 5
 
 const SEQUENCES = 0x8000_0000
 const EPOCH_MAX = 0x7fff
-/** After this long without a batch, the broker may have forgotten the producer (`producer.id.expiration.ms`, by default a day). */
+/**
+ * After this long without a batch, the broker may have forgotten the producer (`producer.id.expiration.ms`, by default
+ * a day).
+ */
 const IDLE_MS_MAX = 60_000
 
 export interface PartitionQueueOptions {
   readonly topic: string
   readonly partition: number
   /**
-   * The maximum number of batches in flight. It is 5 with idempotence, and 1 without, because order can then be preserved only by waiting
-   * for each response.
+   * The maximum number of batches in flight. It is 5 with idempotence, and 1 without, because order can then be
+   * preserved only by waiting for each response.
    */
   readonly pendingMax: number
   readonly idempotent: boolean
@@ -64,7 +68,10 @@ export class PartitionQueue {
   #firstSequence = 0
   /** Whether renumbering also bumps the epoch. This is unnecessary if the producer gets a new producer id anyway. */
   #mustBumpEpoch = false
-  /** Whether the leader has stored a batch with this producer id and epoch, and will therefore reject out-of-order batches. */
+  /**
+   * Whether the leader has stored a batch with this producer id and epoch, and will therefore reject out-of-order
+   * batches.
+   */
   #isKnown = false
   #notBeforeMs = 0
   /** When the latest batch was sent. */
@@ -76,8 +83,8 @@ export class PartitionQueue {
   /** The topic id with which the latest batch was sent. A recreated topic has no producer state. */
   #topicId = ''
   /**
-   * The number of failed attempts for the oldest batch since the last successful send. Failures of later batches result from that failure,
-   * and are not counted.
+   * The number of failed attempts for the oldest batch since the last successful send. Failures of later batches result
+   * from that failure, and are not counted.
    */
   failures = 0
 
@@ -142,8 +149,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Sets a new producer id or epoch. Sequence numbers restart at 0, including those of the pending batches. The epoch may also change when
-   * a transaction begins.
+   * Sets a new producer id or epoch. Sequence numbers restart at 0, including those of the pending batches. The epoch
+   * may also change when a transaction begins.
    */
   adopt(identity: ProducerIdentity): void {
     const isFree = this.#identity === null || this.#pending.length === 0
@@ -157,8 +164,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch to send to this broker now, or null, and marks it as in flight. `topicId` is the current id of the topic. With
-   * `flushing`, an open batch is ready immediately. With `isFull`, the batch does not linger.
+   * Returns the batch to send to this broker now, or null, and marks it as in flight. `topicId` is the current id of
+   * the topic. With `flushing`, an open batch is ready immediately. With `isFull`, the batch does not linger.
    */
   next(nowMs: number, options: NextOptions): ProducerBatch | null {
     const { nodeId, topicId } = options
@@ -169,9 +176,9 @@ export class PartitionQueue {
     }
     if (nowMs - this.#sentMs > IDLE_MS_MAX) this.#isKnown = false
     if (this.#mustRenumber && !this.#renumber()) return null
-    // The first batch is sent alone until it is acknowledged, because a broker without state for the producer would accept the second
-    // batch without the first. After a failure, batches are also sent one at a time, because a full pipeline would probably fail again.
-    // The same holds for the parts of a split batch.
+    // The first batch is sent alone until it is acknowledged, because a broker without state for the producer would
+    // accept the second batch without the first. After a failure, batches are also sent one at a time, because a full
+    // pipeline would probably fail again. The same holds for the parts of a split batch.
     if ((this.failures > 0 || !this.#isKnown || this.#pending[0]?.origin != null) && this.#hasInFlight) return null
     const again = this.#pending.find((batch, index) => index < this.#window && !batch.isInFlight)
     const batch = again ?? this.#take(nowMs, options)
@@ -212,7 +219,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Fails the batch, and reports the error to its callers. Later batches continue with a gap in the sequence, which the broker will report.
+   * Fails the batch, and reports the error to its callers. Later batches continue with a gap in the sequence, which the
+   * broker will report.
    */
   failed(batch: ProducerBatch, error: Error): void {
     this.#remove(batch)
@@ -225,20 +233,25 @@ export class PartitionQueue {
     this.#isKnown = false
   }
 
-  /** Fails the oldest batch, whose records the broker has rejected, and closes the gap that it leaves in the sequence. */
+  /**
+   * Fails the oldest batch, whose records the broker has rejected, and closes the gap that it leaves in the sequence.
+   */
   rejected(batch: ProducerBatch, { error, blamed }: { error: Error; blamed: Blame }): void {
     assert(this.isHead(batch), 'A rejected batch must be the oldest')
     this.#remove(batch)
     batch.fail(error, blamed)
     this.failures = 0
-    // If the batch may be stored, another batch with its sequence could be taken for a duplicate. The broker reports a gap, if there is one.
+    // If the batch may be stored, another batch with its sequence could be taken for a duplicate. The broker reports a
+    // gap, if there is one.
     if (this.#identity === null || batch.hasUnknownAttempt) return
     if (batch.mayBeStored) {
-      // A new epoch would store the other parts again. At this sequence, the broker accepts them only if the whole batch was not stored.
+      // A new epoch would store the other parts again. At this sequence, the broker accepts them only if the whole
+      // batch was not stored.
       const others = this.#pending.filter(({ origin }) => origin === batch.origin)
       this.#place(others, batch.baseSequence)
     } else if (this.#identity.isTransactional) {
-      // The epoch is fixed until the transaction ends. It will be aborted, so a delayed request with an old sequence does no harm.
+      // The epoch is fixed until the transaction ends. It will be aborted, so a delayed request with an old sequence
+      // does no harm.
       this.#mustRenumber = true
       this.#firstSequence = batch.baseSequence
     } else this.loseSequence({ renew: false })
@@ -254,16 +267,16 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether this is the oldest pending batch, and has its final sequence. An out-of-order error for any other batch is only a consequence
-   * of an older batch's failure.
+   * Whether this is the oldest pending batch, and has its final sequence. An out-of-order error for any other batch is
+   * only a consequence of an older batch's failure.
    */
   isHead(batch: ProducerBatch): boolean {
     return this.#pending[0] === batch && !this.#mustRenumber
   }
 
   /**
-   * Handles a sequence number mismatch between the broker and the producer. All pending batches get a new epoch or, with `renew`, a new
-   * producer id.
+   * Handles a sequence number mismatch between the broker and the producer. All pending batches get a new epoch or,
+   * with `renew`, a new producer id.
    */
   loseSequence(options: { renew: boolean }): void {
     this.#mustRenumber = true
@@ -272,7 +285,10 @@ export class PartitionQueue {
     this.#mustBumpEpoch = !isOver
   }
 
-  /** Removes and returns the batches whose delivery timeout started before `sinceMs`. In-flight batches may still be stored. */
+  /**
+   * Removes and returns the batches whose delivery timeout started before `sinceMs`. In-flight batches may still be
+   * stored.
+   */
   expire(sinceMs: number): ProducerBatch[] {
     const expired = [...this.#pending, ...this.#closed].filter((batch) => batch.sinceMs < sinceMs)
     for (const batch of expired) this.#remove(batch)
@@ -311,7 +327,10 @@ export class PartitionQueue {
     return batch
   }
 
-  /** Whether the open batch is ready. Without linger, a record is sent at once, and later records accumulate while it is in flight. */
+  /**
+   * Whether the open batch is ready. Without linger, a record is sent at once, and later records accumulate while it is
+   * in flight.
+   */
   #isDue(open: ProducerBatch, nowMs: number, { flushing, isFull }: NextOptions): boolean {
     const lingerMs = isFull ? 0 : this.#options.lingerMs
     if (flushing) return true
@@ -326,7 +345,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Renumbers the pending batches. Returns false while a batch is in flight, because its response refers to the old sequence.
+   * Renumbers the pending batches. Returns false while a batch is in flight, because its response refers to the old
+   * sequence.
    */
   #renumber(): boolean {
     if (this.#hasInFlight) return false

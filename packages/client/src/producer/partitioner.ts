@@ -1,13 +1,16 @@
 /**
- * The default partitioner. A keyed record is partitioned by the hash of its key, as in other Kafka clients. Records without a key stick to
- * one partition while a batch is open there (KIP-480), so that they fill one batch.
+ * The default partitioner. A keyed record is partitioned by the hash of its key, as in other Kafka clients. Records
+ * without a key stick to one partition while a batch is open there (KIP-480), so that they fill one batch.
  */
 import type { Random } from '@ottla/base'
 import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
 
 export interface PartitionView {
   readonly partitionCount: number
-  /** The topic's metadata. The object is replaced on every change, including leader changes, so it can be compared by identity. */
+  /**
+   * The topic's metadata. The object is replaced on every change, including leader changes, so it can be compared by
+   * identity.
+   */
   readonly metadata: object | undefined
   /** Whether a batch is being filled for the partition. */
   hasOpenBatch(partition: number): boolean
@@ -39,8 +42,8 @@ export class Partitioner {
   }
 
   /**
-   * Whether the sticky partition should be abandoned. This runs for each record, so it checks each metadata snapshot only once. That is
-   * sufficient because the metadata is refreshed after each failure.
+   * Whether the sticky partition should be abandoned. This runs for each record, so it checks each metadata snapshot
+   * only once. That is sufficient because the metadata is refreshed after each failure.
    */
   #isUnavailable(view: PartitionView): boolean {
     if (view.metadata === this.#checkedMetadata) return false
@@ -58,8 +61,8 @@ export class Partitioner {
   }
 
   /**
-   * Chooses at random among the partitions whose leader accepts records; if there are none, among the partitions that have a leader, or
-   * else among all partitions. The previous partition is chosen only if it is the sole candidate.
+   * Chooses at random among the partitions whose leader accepts records; if there are none, among the partitions that
+   * have a leader, or else among all partitions. The previous partition is chosen only if it is the sole candidate.
    */
   #choose(view: PartitionView): void {
     const all = Array.from({ length: view.partitionCount }, (_, partition) => partition)

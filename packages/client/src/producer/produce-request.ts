@@ -39,7 +39,9 @@ const RESPONSE_MARGIN_MS = 1000
 /** The last version that identifies topics by name. Brokers before 2.8 report no topic ids. */
 const BY_NAME_VERSION_MAX = 12
 
-/** With `acks` 0, resolves with null once the request is written to the socket. Rejects like a connection's `request`. */
+/**
+ * With `acks` 0, resolves with null once the request is written to the socket. Rejects like a connection's `request`.
+ */
 export async function sendProduceRequest(
   connection: BrokerConnection,
   group: readonly SentBatch[],

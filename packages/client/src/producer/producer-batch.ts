@@ -1,5 +1,6 @@
 /**
- * One outgoing record batch: its bytes, its sequence, and the callers that await its outcome. partition-queue.ts decides when it is sent.
+ * One outgoing record batch: its bytes, its sequence, and the callers that await its outcome. partition-queue.ts
+ * decides when it is sent.
  */
 import { asError, assert, type Deferred, deferred } from '@ottla/base'
 import { type BatchBuilder, type NewRecord, readRecords } from '@ottla/protocol/records'
@@ -58,7 +59,10 @@ export type Blame = ReadonlyMap<Delivery, Error>
 
 /** Shared by the parts of a split batch. */
 interface Origin {
-  /** True from an attempt of the whole batch with an unknown outcome until a part is stored, which proves that the whole was not. */
+  /**
+   * True from an attempt of the whole batch with an unknown outcome until a part is stored, which proves that the whole
+   * was not.
+   */
   mayBeStored: boolean
 }
 
@@ -88,8 +92,8 @@ export class ProducerBatch {
   hasUnknownAttempt = false
   origin: Origin | null = null
   /**
-   * The number of later batches that were stored while this batch was pending. If there are too many, the broker can no longer deduplicate
-   * this batch.
+   * The number of later batches that were stored while this batch was pending. If there are too many, the broker can no
+   * longer deduplicate this batch.
    */
   storedAfter = 0
   isSettled = false
@@ -165,7 +169,10 @@ export class ProducerBatch {
     })
   }
 
-  /** Closes the batch and compresses its records. Returns whether the batch can be sent now. If not, `onReady` is called later. */
+  /**
+   * Closes the batch and compresses its records. Returns whether the batch can be sent now. If not, `onReady` is called
+   * later.
+   */
   close(): boolean {
     if (this.#state === 'open') this.#compress()
     return this.#state === 'ready'
@@ -190,8 +197,9 @@ export class ProducerBatch {
   }
 
   /**
-   * Moves the records to two new batches, which `begin` creates without a size limit. The first gets the `blamed` calls or, if there are
-   * none, the first half of the calls. Only a batch of one call is cut within it. This batch completes when both parts have completed.
+   * Moves the records to two new batches, which `begin` creates without a size limit. The first gets the `blamed` calls
+   * or, if there are none, the first half of the calls. Only a batch of one call is cut within it. This batch completes
+   * when both parts have completed.
    */
   split(begin: () => ProducerBatch, blamed: Blame): ProducerBatch[] {
     assert(this.isDivisible, 'An atomic call must not be divided')

@@ -1,6 +1,6 @@
 /**
- * Manages the producer id of an idempotent, non-transactional producer (KIP-98). The id is requested on first use, and is shared by all
- * partitions.
+ * Manages the producer id of an idempotent, non-transactional producer (KIP-98). The id is requested on first use, and
+ * is shared by all partitions.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -34,7 +34,10 @@ export class ProducerIds {
     return await this.#pendingRequest
   }
 
-  /** Discards a producer id that can no longer be used. A new id is requested on demand. Does nothing if the id was already replaced. */
+  /**
+   * Discards a producer id that can no longer be used. A new id is requested on demand. Does nothing if the id was
+   * already replaced.
+   */
   discard(identity: ProducerIdentity): void {
     if (this.#current?.producerId === identity.producerId) this.#current = null
   }

@@ -5,7 +5,8 @@ import type { PartitionerOption } from './chosen-partitions.ts'
 
 export interface ProducerOptions {
   /**
-   * The required acknowledgements: `all` in-sync replicas (the default), 1 for the leader alone, or 0 for none. Only `all` is idempotent.
+   * The required acknowledgements: `all` in-sync replicas (the default), 1 for the leader alone, or 0 for none. Only
+   * `all` is idempotent.
    */
   readonly acks?: 'all' | 1 | 0
   /** The compression codec. Default: `none`. */
@@ -21,13 +22,23 @@ export interface ProducerOptions {
   readonly batchBytesMax?: number
   /** The maximum size of a request, in bytes. Default: 1,000,000, slightly below the brokers' limit. */
   readonly requestBytesMax?: number
-  /** The maximum size of a record, in bytes. A record larger than requestBytesMax is sent alone. Default: requestBytesMax. */
+  /**
+   * The maximum size of a record, in bytes. A record larger than requestBytesMax is sent alone. Default:
+   * requestBytesMax.
+   */
   readonly recordBytesMax?: number
-  /** The maximum size of buffered records, including those in flight. Above this limit, send and sendBatch wait. Default: 32 MiB. */
+  /**
+   * The maximum size of buffered records, including those in flight. Above this limit, send and sendBatch wait.
+   * Default: 32 MiB.
+   */
   readonly bufferBytesMax?: number
-  /** The maximum number of calls that wait for buffer space. Further calls fail with OverloadError. Default: 100,000. */
+  /**
+   * The maximum number of calls that wait for buffer space. Further calls fail with OverloadError. Default: 100,000.
+   */
   readonly waitingSendsMax?: number
-  /** The maximum time from a send call until its records are acknowledged, including retries, in ms. Default: 120,000. */
+  /**
+   * The maximum time from a send call until its records are acknowledged, including retries, in ms. Default: 120,000.
+   */
   readonly deliveryTimeoutMs?: number
   /** How long to wait for a batch's acknowledgement before retrying it, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
@@ -36,26 +47,33 @@ export interface ProducerOptions {
   /** Lets the broker create a missing topic, if its settings allow that. Default: true, as in Kafka. */
   readonly autoCreateTopics?: boolean
   /**
-   * Enables transactions. The id must be stable across restarts of the application. A new producer with the same id fences the old one, and
-   * aborts its open transaction.
+   * Enables transactions. The id must be stable across restarts of the application. A new producer with the same id
+   * fences the old one, and aborts its open transaction.
    */
   readonly transactionalId?: string
   /** The time after which the coordinator aborts an open transaction, in ms. Default: 60,000. */
   readonly transactionTimeoutMs?: number
   /**
-   * Chooses the partition of records without an explicit partition: a function, or `kafkajs-legacy` for topics written by kafkajs 1. By
-   * default, keys are hashed as in the Java client, and records without a key are spread evenly.
+   * Chooses the partition of records without an explicit partition: a function, or `kafkajs-legacy` for topics written
+   * by kafkajs 1. By default, keys are hashed as in the Java client, and records without a key are spread evenly.
    */
   readonly partitioner?: PartitionerOption
-  /** Whether the producer sends on behalf of others, so that each record continues the trace in its own headers. @internal */
+  /**
+   * Whether the producer sends on behalf of others, so that each record continues the trace in its own
+   * headers. @internal
+   */
   readonly isRelay?: boolean
-  /** Creates a topic that was deleted while records for it are buffered. It replaces `autoCreateTopics` for this case. @internal */
+  /**
+   * Creates a topic that was deleted while records for it are buffered. It replaces `autoCreateTopics` for this
+   * case. @internal
+   */
   readonly onTopicMissing?: (topic: string) => Promise<unknown>
   /** Receives the log start offset with each acknowledged batch, or −1 if the broker has not reported it. @internal */
   readonly onLogStart?: (partition: { readonly topic: string; readonly partition: number }, offset: number) => void
   /**
-   * Fails a record with DeliveryTimeoutError at its first retriable error, which is the `cause`: a failed connection or request, or a missing
-   * leader. A record is still sent again if only another call's record or a gap in the sequence kept it from being stored. @internal
+   * Fails a record with DeliveryTimeoutError at its first retriable error, which is the `cause`: a failed connection or
+   * request, or a missing leader. A record is still sent again if only another call's record or a gap in the sequence
+   * kept it from being stored. @internal
    */
   readonly isSingleAttempt?: boolean
 }
@@ -88,7 +106,8 @@ export const PRODUCER_DEFAULTS: ProducerSettings = {
 }
 
 /**
- * Compresses one byte, so that a configuration error surfaces before the first send. Throws RangeError for an unknown codec or level.
+ * Compresses one byte, so that a configuration error surfaces before the first send. Throws RangeError for an unknown
+ * codec or level.
  */
 export function checkCompression({ compression, compressionLevel }: ProducerSettings): void {
   if (!CODECS.includes(compression)) {

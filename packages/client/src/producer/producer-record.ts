@@ -1,4 +1,7 @@
-/** Defines the record that an application passes to `send`, with functions to validate it, estimate its size and copy it. */
+/**
+ * Defines the record that an application passes to `send`, with functions to validate it, estimate its size and copy
+ * it.
+ */
 import { isBytes } from '@ottla/base'
 import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records'
 
@@ -8,7 +11,9 @@ export interface ProducerRecord {
   readonly key?: RecordBytes | null
   readonly value: RecordBytes | null
   readonly headers?: readonly NewRecordHeader[]
-  /** The record timestamp as an integer in ms since the Unix epoch, or −1 for no timestamp. Default: the current time. */
+  /**
+   * The record timestamp as an integer in ms since the Unix epoch, or −1 for no timestamp. Default: the current time.
+   */
   readonly timestampMs?: number
 }
 
@@ -40,7 +45,9 @@ export function withHeaderLists(records: readonly NewRecord[]): readonly Produce
   })
 }
 
-/** A Map or a `Headers` object is iterable. It is not accepted, because it would be read as an object without fields. */
+/**
+ * A Map or a `Headers` object is iterable. It is not accepted, because it would be read as an object without fields.
+ */
 function isHeaderObject(headers: unknown): headers is HeaderValues {
   return typeof headers === 'object' && headers !== null && !(Symbol.iterator in headers)
 }
@@ -52,7 +59,10 @@ export function sizeOf(record: ProducerRecord): number {
   return size
 }
 
-/** Copies a record that has to be queued, because the caller may reuse its object, headers and bytes as soon as `send` returns. */
+/**
+ * Copies a record that has to be queued, because the caller may reuse its object, headers and bytes as soon as `send`
+ * returns.
+ */
 export function copyOf(record: ProducerRecord): ProducerRecord {
   // The fields are listed explicitly, because a spread omits the getters of a class.
   const { partition, key, value, headers, timestampMs } = record
@@ -71,8 +81,8 @@ export function ownBytes<Part>(part: Part): Part | Buffer {
 }
 
 /**
- * Checks the types of the key, value and headers at run time. Without this check, a JavaScript application could store "[object Object]" or
- * an empty value.
+ * Checks the types of the key, value and headers at run time. Without this check, a JavaScript application could store
+ * "[object Object]" or an empty value.
  */
 export function checkTypes(topic: string, { key = null, value, headers }: ProducerRecord): void {
   if (headers !== undefined) checkHeaders(topic, headers)
@@ -82,7 +92,9 @@ export function checkTypes(topic: string, { key = null, value, headers }: Produc
   throw new TypeError(`Cannot send ${what} to "${topic}": ${advice}`)
 }
 
-/** Creates the error for a batch argument that is not an array. Without this check, the send promise would never settle. */
+/**
+ * Creates the error for a batch argument that is not an array. Without this check, the send promise would never settle.
+ */
 export function notAnArray(topic: string): TypeError {
   return new TypeError(`Cannot send to "${topic}": sendBatch takes an array of records`)
 }

@@ -16,8 +16,8 @@ type ProduceRequest = RequestOf<typeof Produce>
 type AppendResult = { error: ErrorName; baseOffset: number } | 'hang-up' | null
 
 /**
- * Creates a producer and a fake broker that stores each partition in a log. `intercept` may respond instead of the log, or after the
- * append.
+ * Creates a producer and a fake broker that stores each partition in a log. `intercept` may respond instead of the log,
+ * or after the append.
  */
 async function fixture(options: ProducerOptions & { partitions?: number } = {}) {
   const { partitions = 1, ...producerOptions } = options

@@ -1,6 +1,6 @@
 /**
- * The producer's public API: sends, transactions, and backpressure while the buffer is full. Records are batched by record-accumulator.ts
- * and sent by sender.ts.
+ * The producer's public API: sends, transactions, and backpressure while the buffer is full. Records are batched by
+ * record-accumulator.ts and sent by sender.ts.
  *
  * Records of one topic are accepted in call order, even while the topic's metadata is missing or the buffer is full.
  */
@@ -107,12 +107,18 @@ export class Producer {
     if (this.#transactions !== null) this.#register()
   }
 
-  /** The uncompressed bytes of records that are not yet acknowledged or failed, including calls that wait for buffer space or metadata. */
+  /**
+   * The uncompressed bytes of records that are not yet acknowledged or failed, including calls that wait for buffer
+   * space or metadata.
+   */
   get bufferedBytes(): number {
     return this.#accumulator.bufferedBytes + this.#waitingBytes
   }
 
-  /** Whether the buffer has capacity for more records now. A server can reject work while this is false, or await `writable`. */
+  /**
+   * Whether the buffer has capacity for more records now. A server can reject work while this is false, or await
+   * `writable`.
+   */
   get hasCapacity(): boolean {
     return this.bufferedBytes < this.#options.bufferBytesMax
   }
@@ -123,16 +129,20 @@ export class Producer {
   }
 
   /**
-   * Sends a record, and resolves when it is acknowledged according to `acks`. The record and its bytes may be reused as soon as the call
-   * returns. Rejects with ProtocolError, DeliveryTimeoutError, RecordTooLargeError, OverloadError, DisposedError, or with RangeError for an
-   * invalid partition or timestamp. `options` ends the wait, but not the delivery: the record may still be stored.
+   * Sends a record, and resolves when it is acknowledged according to `acks`. The record and its bytes may be reused as
+   * soon as the call returns. Rejects with ProtocolError, DeliveryTimeoutError, RecordTooLargeError, OverloadError,
+   * DisposedError, or with RangeError for an invalid partition or timestamp. `options` ends the wait, but not the
+   * delivery: the record may still be stored.
    */
   send(topic: string, record: NewRecord, options?: WaitOptions): Promise<RecordMetadata> {
     if (options !== undefined) return this.#within(options, () => this.send(topic, record))
     return this.#deliver(topic, [record], new RecordReport())
   }
 
-  /** Like one `send` for each record, for a caller with so many short records that those calls would dominate its CPU time. @internal */
+  /**
+   * Like one `send` for each record, for a caller with so many short records that those calls would dominate its CPU
+   * time. @internal
+   */
   sendEach(topic: string, records: readonly NewRecord[], outcomes: RecordOutcomes): void {
     const report = new EachRecordReport(records.length, outcomes)
     try {
@@ -169,8 +179,9 @@ export class Producer {
   }
 
   /**
-   * Sends many records with one promise, which resolves when all records are acknowledged. On failure, rejects with the first error once
-   * every record has succeeded or failed. To bound memory use, await each call, or await `writable` between calls.
+   * Sends many records with one promise, which resolves when all records are acknowledged. On failure, rejects with the
+   * first error once every record has succeeded or failed. To bound memory use, await each call, or await `writable`
+   * between calls.
    */
   sendBatch(topic: string, records: readonly NewRecord[], options?: WaitOptions): Promise<BatchResult> {
     if (options !== undefined) return this.#within(options, () => this.sendBatch(topic, records))
@@ -179,24 +190,26 @@ export class Producer {
   }
 
   /**
-   * Sends one or more records in one batch, so that they are stored together or not at all. All of them must name the same `partition`.
-   * Resolves with the position of the first. The batch may exceed `batchBytesMax`; above the topic's limit, the call rejects with
-   * MESSAGE_TOO_LARGE. @internal
+   * Sends one or more records in one batch, so that they are stored together or not at all. All of them must name the
+   * same `partition`. Resolves with the position of the first. The batch may exceed `batchBytesMax`; above the topic's
+   * limit, the call rejects with MESSAGE_TOO_LARGE. @internal
    */
   sendAtomic(topic: string, records: readonly NewRecord[]): Promise<RecordMetadata> {
     return this.#deliver(topic, records, new RecordReport())
   }
 
   /**
-   * Runs the function in a transaction, and commits everything that it sends atomically. The transaction is committed when the function has
-   * returned and all records are stored; the call then resolves with the function's result. The transaction is aborted if the function
-   * throws, or if a record or offset cannot be stored; the call then rejects with that error.
+   * Runs the function in a transaction, and commits everything that it sends atomically. The transaction is committed
+   * when the function has returned and all records are stored; the call then resolves with the function's result. The
+   * transaction is aborted if the function throws, or if a record or offset cannot be stored; the call then rejects
+   * with that error.
    *
-   * A producer runs one transaction at a time, and queues further calls. A nested call rejects with RangeError, because it would deadlock.
+   * A producer runs one transaction at a time, and queues further calls. A nested call rejects with RangeError, because
+   * it would deadlock.
    *
-   * Rejects with ProducerFencedError if another producer has taken over the transactional id. This producer can then no longer be used.
-   * Retriable errors are retried for `deliveryTimeoutMs`. If that timeout expires during the commit, the call rejects with
-   * DeliveryTimeoutError, and the transaction may have been committed.
+   * Rejects with ProducerFencedError if another producer has taken over the transactional id. This producer can then no
+   * longer be used. Retriable errors are retried for `deliveryTimeoutMs`. If that timeout expires during the commit,
+   * the call rejects with DeliveryTimeoutError, and the transaction may have been committed.
    */
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     warnOfUnknown(this.#client, 'Producer.transaction', { options: arguments[1], known: NO_OPTIONS })
@@ -210,7 +223,10 @@ export class Producer {
     this.#accumulator.setCodec(codec)
   }
 
-  /** Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use capacity. */
+  /**
+   * Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use
+   * capacity.
+   */
   async writable(options: { signal?: AbortSignal } = {}): Promise<void> {
     warnOfUnknown(this.#client, 'Producer.writable', { options, known: SIGNAL })
     while (!this.hasCapacity) await this.#accumulator.waitForSpace(options)
@@ -231,8 +247,9 @@ export class Producer {
   }
 
   /**
-   * Stops accepting records, and resolves when all earlier records have been acknowledged or have failed. Records still pending after
-   * `timeoutMs` (default: 10,000) fail with DisposedError. An open transaction is aborted immediately. Idempotent.
+   * Stops accepting records, and resolves when all earlier records have been acknowledged or have failed. Records still
+   * pending after `timeoutMs` (default: 10,000) fail with DisposedError. An open transaction is aborted immediately.
+   * Idempotent.
    */
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
     warnOfUnknown(this.#client, 'Producer.close', { options: arguments[0], known: { timeoutMs: true } })
@@ -246,8 +263,8 @@ export class Producer {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
     this.#client.connections.closeLane(this.#lane)
-    // The abort takes time, because it opens a new connection. Its promise is stored so that `Kafka.close` and a second call can wait for
-    // it.
+    // The abort takes time, because it opens a new connection. Its promise is stored so that `Kafka.close` and a second
+    // call can wait for it.
     this.#leaving ??= this.#transactionProtocol.leave()
     this.#client.parts.add(this)
     await this.#leaving.finally(() => this.#client.parts.delete(this))
@@ -334,7 +351,8 @@ export class Producer {
     const { tracing } = this.#client
     if (tracing === null) return this.#append(name, records, delivery)
     const sends = tracing.startSends(name, { records, isRelayed: this.#options.isRelay === true })
-    // The spans do not subscribe to the promise, because a caller that ignores a failed send must still get an unhandled rejection.
+    // The spans do not subscribe to the promise, because a caller that ignores a failed send must still get an
+    // unhandled rejection.
     delivery.observer = sends.end
     try {
       this.#append(name, sends.records, delivery)
@@ -375,7 +393,10 @@ export class Producer {
     await this.#sender.abandon(error)
   }
 
-  /** Creates a deleted topic again, as the first send to it would have. If that fails, the sender calls again after its backoff. */
+  /**
+   * Creates a deleted topic again, as the first send to it would have. If that fails, the sender calls again after its
+   * backoff.
+   */
   #recreate(topic: string): void {
     const { onTopicMissing, autoCreateTopics } = this.#options
     if (this.#recreating.has(topic) || (onTopicMissing === undefined && !autoCreateTopics)) return
@@ -388,8 +409,9 @@ export class Producer {
   }
 
   /**
-   * The client refers to a producer only while the producer has records or may have a transaction, so a producer that the application
-   * drops is garbage collected. Once the client is disposed, calls fail immediately rather than after deliveryTimeoutMs.
+   * The client refers to a producer only while the producer has records or may have a transaction, so a producer that
+   * the application drops is garbage collected. Once the client is disposed, calls fail immediately rather than after
+   * deliveryTimeoutMs.
    */
   #register(): void {
     if (this.#isRegistered || this.#disposing.signal.aborted) return

@@ -1,6 +1,6 @@
 /**
- * Buffers a producer's pending records: chooses their partitions, batches them, and counts their bytes. Calls whose records cannot be
- * accepted yet wait in waiting-sends.ts; sender.ts sends the batches.
+ * Buffers a producer's pending records: chooses their partitions, batches them, and counts their bytes. Calls whose
+ * records cannot be accepted yet wait in waiting-sends.ts; sender.ts sends the batches.
  */
 import { asError, assert, Notifier } from '@ottla/base'
 import { BATCH_OVERHEAD, BatchBuilder, type Codec, type NewRecord, type RecordBytes } from '@ottla/protocol/records'
@@ -32,7 +32,8 @@ export interface SendCall {
 }
 
 /**
- * The reason why a call's next record cannot be accepted: the buffer is full (`room`), or the topic's metadata may be stale (`metadata`).
+ * The reason why a call's next record cannot be accepted: the buffer is full (`room`), or the topic's metadata may be
+ * stale (`metadata`).
  */
 export type WaitReason = 'room' | 'metadata'
 
@@ -93,7 +94,10 @@ export class RecordAccumulator {
     return this.#bufferedBytes
   }
 
-  /** Whether callers are waiting for buffer space. Batches do not linger in that case, because lingering would block all these callers. */
+  /**
+   * Whether callers are waiting for buffer space. Batches do not linger in that case, because lingering would block all
+   * these callers.
+   */
   get isFull(): boolean {
     return this.#spaceFreed.hasWaiters
   }
@@ -126,7 +130,8 @@ export class RecordAccumulator {
   /** Called when the batch is acknowledged or has failed. */
   settled(batch: ProducerBatch): void {
     this.#release(batch)
-    // Only the builder of an acknowledged batch is reused, because a socket may still reference the bytes of a failed batch.
+    // Only the builder of an acknowledged batch is reused, because a socket may still reference the bytes of a failed
+    // batch.
     const { builder } = batch
     const isUsual = builder.codec === this.#codec && builder.bytesMax === this.#options.batchBytesMax
     if (batch.wasStored && isUsual && this.#spares.length < SPARE_BUILDERS_MAX) {
@@ -176,7 +181,8 @@ export class RecordAccumulator {
     if (openBatch !== null) topic.partitioner.batchFull(partition)
     const createdMs = this.#client.activeTime.monotonicMs()
     const batch = this.#newBatch({ createdMs, sinceMs: call.sinceMs ?? createdMs })
-    // The first record is appended before the batch is queued, so that an encoding error does not leave an empty batch in the queue.
+    // The first record is appended before the batch is queued, so that an encoding error does not leave an empty batch
+    // in the queue.
     batch.append(wire, delivery)
     this.#begin(topic, { queue, batch })
     return true
@@ -223,7 +229,8 @@ export class RecordAccumulator {
   #partitionOf(topic: TopicRecords, record: ProducerRecord, key: RecordBytes | null): number | Error {
     const { partition = null } = record
     if (partition !== null) return partition
-    // A topic that was deleted meanwhile has no partitions. Returning partition 0 makes the caller look up the topic again.
+    // A topic that was deleted meanwhile has no partitions. Returning partition 0 makes the caller look up the topic
+    // again.
     const { partitionCount } = topic.view
     if (partitionCount === 0) return 0
     if (this.#choose !== null) {

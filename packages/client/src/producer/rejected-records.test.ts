@@ -1,4 +1,7 @@
-/** Tests that a broker's rejection of a batch reaches only the calls at fault, and that the others are stored once and in order. */
+/**
+ * Tests that a broker's rejection of a batch reaches only the calls at fault, and that the others are stored once and
+ * in order.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

@@ -1,4 +1,7 @@
-/** Classifies a broker's errors: whether the batch is certainly not stored, and whether some of its records are the cause. */
+/**
+ * Classifies a broker's errors: whether the batch is certainly not stored, and whether some of its records are the
+ * cause.
+ */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { isOneOf } from '../retry.ts'
 import type { PartitionResponse } from './produce-request.ts'

@@ -1,7 +1,7 @@
 /**
- * Two instances of an application use the same transactional id. The first instance begins its next transaction as soon as the previous one
- * has ended or failed. On Apache Kafka, and in this test, the first instance may do so even after the second instance has aborted its
- * transaction (KIP-890).
+ * Two instances of an application use the same transactional id. The first instance begins its next transaction as soon
+ * as the previous one has ended or failed. On Apache Kafka, and in this test, the first instance may do so even after
+ * the second instance has aborted its transaction (KIP-890).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * An idempotent producer pipelines calls to two partitions of two brokers. Leaders move, batches are rejected, responses are lost, some
- * records are invalid, and the brokers forget an idle producer. A broker handles its next request only when the model says so.
+ * An idempotent producer pipelines calls to two partitions of two brokers. Leaders move, batches are rejected,
+ * responses are lost, some records are invalid, and the brokers forget an idle producer. A broker handles its next
+ * request only when the model says so.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -92,7 +93,8 @@ test('each valid record is stored once, in order, at the offset that its call re
         .then(
           ({ offset }) => log.values[offset] === value || violations.push(`${value} is not at ${offset}`),
           (error) => {
-            // A known issue (rejected-records.test.ts): a part of a batch that may be stored fails, because a new epoch could store it twice.
+            // A known issue (rejected-records.test.ts): a part of a batch that may be stored fails, because a new epoch
+            // could store it twice.
             if (doubtful.has(value) && error.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER')
               expected.splice(expected.indexOf(value), 1)
             else if (!isInvalid(value) || error.error !== 'INVALID_RECORD') violations.push(`${value}: ${error}`)

@@ -1,10 +1,10 @@
 /**
- * Sends batches to the brokers. Groups the due batches into one Produce request per leader, with at most five requests in flight per
- * broker, and passes each result to the partition's queue.
+ * Sends batches to the brokers. Groups the due batches into one Produce request per leader, with at most five requests
+ * in flight per broker, and passes each result to the partition's queue.
  *
- * Each send pass checks all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was started, after
- * each response, and when a delay expires. All delays share one timer. They run on the client's active time, so no batch expires because
- * the process was stalled.
+ * Each send pass checks all partitions that have batches. Passes run at the end of an event-loop turn in which a batch
+ * was started, after each response, and when a delay expires. All delays share one timer. They run on the client's
+ * active time, so no batch expires because the process was stalled.
  */
 import { asError, assert, Notifier } from '@ottla/base'
 import { pause, type Timer } from '@ottla/base/time'
@@ -62,7 +62,9 @@ export interface SenderOptions {
 }
 
 export interface SenderTransactions extends ProduceTransactions {
-  /** Whether the partition's batches may be sent now. If not, the implementation calls `schedule` once they may be sent. */
+  /**
+   * Whether the partition's batches may be sent now. If not, the implementation calls `schedule` once they may be sent.
+   */
   admits(queue: PartitionQueue): boolean
 }
 
@@ -71,7 +73,9 @@ const REQUESTS_MAX = 5
 /** The interval between checks for expired batches, in ms. */
 const SWEEP_INTERVAL_MS = 1000
 
-/** The initial backoff if the previous transaction's commit or abort marker has not reached the partition yet, in ms. */
+/**
+ * The initial backoff if the previous transaction's commit or abort marker has not reached the partition yet, in ms.
+ */
 const BUSY_RETRY_MS = 20
 
 interface Target {
@@ -91,7 +95,10 @@ export class Sender {
   readonly #connecting = new Set<number>()
   /** The last connection error, by broker. */
   readonly #unreachable = new Map<number, Error>()
-  /** Since when the metadata has lacked a queue's topic or partition, in monotonic ms, and its last report within `topicTimeoutMs`. */
+  /**
+   * Since when the metadata has lacked a queue's topic or partition, in monotonic ms, and its last report within
+   * `topicTimeoutMs`.
+   */
   readonly #missing = new WeakMap<PartitionQueue, { readonly sinceMs: number; readonly report: unknown }>()
   readonly #disposing = new AbortController()
   #isScheduled = false
@@ -133,7 +140,10 @@ export class Sender {
     })
   }
 
-  /** Fails all pending batches. Resolves when no request is in flight, so that none of these batches can reach a broker later. */
+  /**
+   * Fails all pending batches. Resolves when no request is in flight, so that none of these batches can reach a broker
+   * later.
+   */
   async abandon(error: Error): Promise<void> {
     this.#failAll(error)
     const { signal } = this.#disposing
@@ -162,8 +172,8 @@ export class Sender {
   }
 
   /**
-   * Sends at most one batch of each partition, which is the limit for one Produce request. Returns true if there may be more to
-   * send.
+   * Sends at most one batch of each partition, which is the limit for one Produce request. Returns true if there may be
+   * more to send.
    */
   #sendRound(nowMs: number): boolean {
     const groups = new Map<number, SentBatch[]>()
@@ -272,7 +282,8 @@ export class Sender {
       this.#unreachable.delete(nodeId)
       ended()
     }
-    // A failed connection triggers a metadata refresh, because the broker may have a new address or may no longer be the leader.
+    // A failed connection triggers a metadata refresh, because the broker may have a new address or may no longer be
+    // the leader.
     const failed = (error: Error): void => {
       this.#unreachable.set(nodeId, error)
       this.#onUnsendable(error, (queue) => this.#leaderIdOf(queue) === nodeId)
@@ -387,7 +398,8 @@ export class Sender {
   /** Returns the error with which the batch fails, or null if it is retried. */
   #finalError({ queue, batch }: Pick<SentBatch, 'queue' | 'batch'>, error: Error): Error | null {
     if (isSequenceLost(error)) {
-      // A transactional producer gets a new epoch only by ending the transaction. A new epoch could also duplicate a part of a stored batch.
+      // A transactional producer gets a new epoch only by ending the transaction. A new epoch could also duplicate a
+      // part of a stored batch.
       const keepsEpoch = this.#options.transactions !== null || batch.origin?.mayBeStored === true
       return keepsEpoch && (isFenced(error) || queue.isHead(batch)) ? error : null
     }
@@ -395,7 +407,10 @@ export class Sender {
     return this.#options.isSingleAttempt && !isBusy(error) ? singleAttemptError(queue, error) : null
   }
 
-  /** Handles a sequence error. If an older batch has failed, an out-of-order error is only a consequence of that failure. */
+  /**
+   * Handles a sequence error. If an older batch has failed, an out-of-order error is only a consequence of that
+   * failure.
+   */
   #loseSequence(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
     const renew = isFenced(error)
     if (!renew && !queue.isHead(batch)) return
@@ -430,8 +445,9 @@ export class Sender {
   }
 
   /**
-   * Fails the batches of a deleted topic, or of a partition that its successor lacks, after the time that a first send would wait. A broker
-   * must report it again at the end of that time, because the cached report may come from a lagging broker that has since become unreachable.
+   * Fails the batches of a deleted topic, or of a partition that its successor lacks, after the time that a first send
+   * would wait. A broker must report it again at the end of that time, because the cached report may come from a
+   * lagging broker that has since become unreachable.
    */
   #failIfMissing(queue: PartitionQueue, nowMs: number): void {
     const report = this.#client.metadata.topic(queue.topic)
@@ -525,12 +541,17 @@ function isSequenceLost(error: Error): boolean {
   return isFenced(error) || isOneOf(error, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'])
 }
 
-/** Whether the broker has seen a newer epoch of this producer id, in which case the producer needs a new producer id. */
+/**
+ * Whether the broker has seen a newer epoch of this producer id, in which case the producer needs a new producer id.
+ */
 function isFenced(error: Error): boolean {
   return isOneOf(error, ['INVALID_PRODUCER_EPOCH'])
 }
 
-/** Whether the marker of the producer's previous transaction has not reached the partition yet, which takes a few milliseconds. */
+/**
+ * Whether the marker of the producer's previous transaction has not reached the partition yet, which takes a few
+ * milliseconds.
+ */
 function isBusy(error: Error): boolean {
   return isOneOf(error, ['CONCURRENT_TRANSACTIONS'])
 }

@@ -1,13 +1,14 @@
 /**
- * Sends a transactional producer's requests to the coordinators, and tracks its producer id, its epoch, and the partitions and groups of
- * the open transaction. transactions.ts decides when a transaction begins and ends.
+ * Sends a transactional producer's requests to the coordinators, and tracks its producer id, its epoch, and the
+ * partitions and groups of the open transaction. transactions.ts decides when a transaction begins and ends.
  *
- * There are two protocols. If the cluster has finalized `transaction.version` 2 (KIP-890), the first write implicitly adds a partition or
- * group to the transaction, and the EndTxn response contains the epoch for the next transaction. Otherwise, the producer adds each
- * partition and group before the first write, and the epoch stays the same as long as transactions commit.
+ * There are two protocols. If the cluster has finalized `transaction.version` 2 (KIP-890), the first write implicitly
+ * adds a partition or group to the transaction, and the EndTxn response contains the epoch for the next transaction.
+ * Otherwise, the producer adds each partition and group before the first write, and the epoch stays the same as long as
+ * transactions commit.
  *
- * A delayed batch of an aborted transaction must not become part of the next transaction. With version 2, the new epoch fences it. With
- * version 1, the producer requests a new epoch after each abort.
+ * A delayed batch of an aborted transaction must not become part of the next transaction. With version 2, the new epoch
+ * fences it. With version 1, the producer requests a new epoch after each abort.
  */
 import { asError, assert, errorMessageOf } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -44,9 +45,9 @@ export interface TransactionProtocolOptions {
 }
 
 /**
- * The coordinator returns CONCURRENT_TRANSACTIONS until the previous transaction's markers are written, which takes a few milliseconds. The
- * backoff does not grow: if another producer with this transactional id is still active, it begins its next transaction immediately, and
- * this producer must retry before that happens.
+ * The coordinator returns CONCURRENT_TRANSACTIONS until the previous transaction's markers are written, which takes a
+ * few milliseconds. The backoff does not grow: if another producer with this transactional id is still active, it
+ * begins its next transaction immediately, and this producer must retry before that happens.
  */
 const BUSY_RETRY_MS = 20
 /** The last API versions for transaction version 1, in which the producer adds partitions and groups explicitly. */
@@ -63,8 +64,8 @@ const COMMIT_OFFSETS_BY_NAME_VERSION_MAX = 5
 /** The first version of TxnOffsetCommit that includes the member id. */
 const MEMBER_VERSION_MIN = 3
 /**
- * The first version of InitProducerId that includes the current producer id and epoch, so that the producer can detect fencing
- * (KIP-360).
+ * The first version of InitProducerId that includes the current producer id and epoch, so that the producer can detect
+ * fencing (KIP-360).
  */
 const KEEP_IDENTITY_VERSION_MIN = 3
 
@@ -73,13 +74,13 @@ const LEAVE_TIMEOUT_MS = 5_000
 
 const FENCED: readonly ErrorName[] = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH']
 /**
- * These errors mean that this producer has no open transaction: the coordinator received no write, the transaction was already committed,
- * or the transactional id has expired (transactional.id.expiration.ms).
+ * These errors mean that this producer has no open transaction: the coordinator received no write, the transaction was
+ * already committed, or the transactional id has expired (transactional.id.expiration.ms).
  */
 const NOTHING_OPEN: readonly ErrorName[] = ['INVALID_TXN_STATE', 'INVALID_PRODUCER_ID_MAPPING']
 /**
- * These error codes do not identify the cause of a failure. With OPERATION_NOT_ATTEMPTED, the actual error is on another partition of the
- * response.
+ * These error codes do not identify the cause of a failure. With OPERATION_NOT_ATTEMPTED, the actual error is on
+ * another partition of the response.
  */
 const WITHOUT_REASON: readonly ErrorName[] = ['NONE', 'OPERATION_NOT_ATTEMPTED']
 
@@ -97,18 +98,21 @@ export class TransactionProtocol {
   #isVersion2 = false
   /** Whether the coordinator may have an open transaction for this producer. */
   #isStarted = false
-  /** For transaction version 1: the partitions that are already in the transaction, and the partitions that still have to be added. */
+  /**
+   * For transaction version 1: the partitions that are already in the transaction, and the partitions that still have
+   * to be added.
+   */
   readonly #added = new Set<PartitionQueue>()
   readonly #toAdd = new Set<PartitionQueue>()
   /**
-   * Whether the transaction is aborted but the next epoch has not been received. The coordinator may already have bumped the epoch, and
-   * would then treat another abort request as coming from a fenced producer.
+   * Whether the transaction is aborted but the next epoch has not been received. The coordinator may already have
+   * bumped the epoch, and would then treat another abort request as coming from a fenced producer.
    */
   #isAborted = false
   #isAdding = false
   /**
-   * Cancels requests that add partitions or offsets. If such a request arrived after the transaction had ended, it would open a new
-   * transaction.
+   * Cancels requests that add partitions or offsets. If such a request arrived after the transaction had ended, it
+   * would open a new transaction.
    */
   #adding = new AbortController()
   #fenced: ProducerFencedError | null = null
@@ -130,7 +134,10 @@ export class TransactionProtocol {
     return this.#isVersion2 ? { versionMin: PRODUCE_VERSION_2_MIN } : { versionMax: PRODUCE_VERSION_1_MAX }
   }
 
-  /** Obtains a producer id and epoch, unless the producer already has a valid id and epoch. Rejects with ProducerFencedError. */
+  /**
+   * Obtains a producer id and epoch, unless the producer already has a valid id and epoch. Rejects with
+   * ProducerFencedError.
+   */
   async begin(): Promise<void> {
     if (this.#fenced !== null) throw new ProducerFencedError(this.#fenced.message, { cause: this.#fenced.cause })
     // The previous transaction is still open, or its outcome is unknown, so it is aborted first.
@@ -145,8 +152,8 @@ export class TransactionProtocol {
   }
 
   /**
-   * Like `begin`, but retries while `isNeeded` returns true and the brokers are unavailable. Never rejects, because the coordinator aborts
-   * the transaction itself after transactionTimeoutMs.
+   * Like `begin`, but retries while `isNeeded` returns true and the brokers are unavailable. Never rejects, because the
+   * coordinator aborts the transaction itself after transactionTimeoutMs.
    */
   async prepare({ isNeeded }: { isNeeded: () => boolean }): Promise<void> {
     const { client, signal, transactionTimeoutMs } = this.#options
@@ -178,8 +185,9 @@ export class TransactionProtocol {
   }
 
   /**
-   * Resolves when the group coordinator has stored the offsets, which take effect when the transaction commits. With `topicsMayGo`, an
-   * unknown topic is reported to the caller. Otherwise the request is retried, because the coordinator may have stale metadata.
+   * Resolves when the group coordinator has stored the offsets, which take effect when the transaction commits. With
+   * `topicsMayGo`, an unknown topic is reported to the caller. Otherwise the request is retried, because the
+   * coordinator may have stale metadata.
    */
   async commitOffsets(group: GroupOffsets, { topicsMayGo = false }: { topicsMayGo?: boolean } = {}): Promise<void> {
     const isVersion2 = this.#isVersion2
@@ -216,8 +224,8 @@ export class TransactionProtocol {
   }
 
   /**
-   * Commits the transaction. Rejects with DeliveryTimeoutError if the outcome is unknown, and with another error if the transaction was not
-   * committed.
+   * Commits the transaction. Rejects with DeliveryTimeoutError if the outcome is unknown, and with another error if the
+   * transaction was not committed.
    */
   async commit(): Promise<void> {
     if (!this.#isStarted) return
@@ -234,9 +242,9 @@ export class TransactionProtocol {
   }
 
   /**
-   * With version 2, a commit is rejected as fenced in two cases: another producer has taken over, or the coordinator has aborted the
-   * transaction after transactionTimeoutMs. An abort request distinguishes the two cases: in the first case, the abort rejects with
-   * ProducerFencedError.
+   * With version 2, a commit is rejected as fenced in two cases: another producer has taken over, or the coordinator
+   * has aborted the transaction after transactionTimeoutMs. An abort request distinguishes the two cases: in the first
+   * case, the abort rejects with ProducerFencedError.
    */
   async #timedOut(): Promise<ProtocolError> {
     await this.abort()
@@ -261,13 +269,16 @@ export class TransactionProtocol {
   }
 
   /**
-   * Makes one attempt to abort the open transaction when the producer is closed, so that consumers need not wait for transactionTimeoutMs.
+   * Makes one attempt to abort the open transaction when the producer is closed, so that consumers need not wait for
+   * transactionTimeoutMs.
    *
-   * EndTxn uses a new connection, because a Produce request may be blocking the producer's own connection. If that Produce arrives after
-   * the abort, it cannot join a later transaction, because the next producer with this transactional id has a newer epoch.
+   * EndTxn uses a new connection, because a Produce request may be blocking the producer's own connection. If that
+   * Produce arrives after the abort, it cannot join a later transaction, because the next producer with this
+   * transactional id has a newer epoch.
    */
   async leave(): Promise<void> {
-    // `#isStarted` stays set. Otherwise a later `commit` would take the aborted transaction for an empty one, and report success.
+    // `#isStarted` stays set. Otherwise a later `commit` would take the aborted transaction for an empty one, and
+    // report success.
     if (!this.#isStarted || this.#fenced !== null) return
     const deadline = new AbortController()
     const giveUp = (): void => deadline.abort(new Error('Timed out aborting the open transaction'))
@@ -290,7 +301,10 @@ export class TransactionProtocol {
     return { transactionalId: this.#options.transactionalId, producerId, producerEpoch }
   }
 
-  /** Sends InitProducerId. If the producer already has an id, the coordinator checks that the producer has not been fenced. */
+  /**
+   * Sends InitProducerId. If the producer already has an id, the coordinator checks that the producer has not been
+   * fenced.
+   */
   async #initProducerId(): Promise<void> {
     const { transactionalId, transactionTimeoutMs } = this.#options
     const known = this.#identity
@@ -374,7 +388,10 @@ export class TransactionProtocol {
     this.#toAdd.clear()
   }
 
-  /** Sends the request to the transaction coordinator, or to the given coordinator, until it succeeds or fails permanently. */
+  /**
+   * Sends the request to the transaction coordinator, or to the given coordinator, until it succeeds or fails
+   * permanently.
+   */
   async #request<A extends AnyApi>(
     what: string,
     call: CoordinatorCall<A> & {

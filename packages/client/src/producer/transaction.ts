@@ -56,8 +56,8 @@ export class Transaction {
   }
 
   /**
-   * Like `send`, for a record that is still being encoded. The transaction waits for it, even after the transaction callback has returned,
-   * and fails if encoding fails. @internal
+   * Like `send`, for a record that is still being encoded. The transaction waits for it, even after the transaction
+   * callback has returned, and fails if encoding fails. @internal
    */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
     if (arguments.length > 2) this.#warnOfOptions(arguments[2])
@@ -168,8 +168,8 @@ export class Transaction {
   }
 
   /**
-   * Records that the commit has failed. An attempt whose response was lost may still have succeeded, regardless of what later attempts
-   * returned, so consumers fetch their committed offsets before they redeliver records. @internal
+   * Records that the commit has failed. An attempt whose response was lost may still have succeeded, regardless of what
+   * later attempts returned, so consumers fetch their committed offsets before they redeliver records. @internal
    */
   markCommitInDoubt(): void {
     for (const pending of this.#committing) pending.markCommitInDoubt()
@@ -231,7 +231,9 @@ function copied(offsets: readonly NewOffset[]): NewOffset[] {
   return offsets.map((offset) => ({ ...offset }))
 }
 
-/** Returns a rejected promise that the application need not handle, because the transaction itself reports the failure. */
+/**
+ * Returns a rejected promise that the application need not handle, because the transaction itself reports the failure.
+ */
 function handledRejection(error: unknown): Promise<never> {
   const rejected = Promise.reject(error)
   rejected.catch(() => {})

@@ -1,6 +1,7 @@
 /**
- * Runs a producer's transactions one at a time, and decides their outcomes. A transaction is committed if its callback has returned and all
- * of its calls have succeeded, and is aborted otherwise. The requests to the coordinators are in transaction-protocol.ts.
+ * Runs a producer's transactions one at a time, and decides their outcomes. A transaction is committed if its callback
+ * has returned and all of its calls have succeeded, and is aborted otherwise. The requests to the coordinators are in
+ * transaction-protocol.ts.
  */
 
 import { asError } from '@ottla/base'
@@ -63,9 +64,9 @@ export class Transactions {
   }
 
   /**
-   * Ends a transaction that this producer or its predecessor left open. This happens immediately, not with the next transaction, because
-   * the open transaction blocks offset fetches, which a consumer in this application may be waiting for. A persistent error is reported by
-   * the next transaction.
+   * Ends a transaction that this producer or its predecessor left open. This happens immediately, not with the next
+   * transaction, because the open transaction blocks offset fetches, which a consumer in this application may be
+   * waiting for. A persistent error is reported by the next transaction.
    */
   async #prepare(): Promise<void> {
     await this.#options.protocol.prepare({ isNeeded: () => this.#waitingCount === 0 })
@@ -107,7 +108,10 @@ export class Transactions {
     }
   }
 
-  /** Aborts the transaction and returns the error to throw: the fencing error if fencing caused the failure, otherwise `error`. */
+  /**
+   * Aborts the transaction and returns the error to throw: the fencing error if fencing caused the failure, otherwise
+   * `error`.
+   */
   async #abort(transaction: Transaction, error: unknown): Promise<unknown> {
     const { protocol, records } = this.#options
     const { failure } = transaction
@@ -115,7 +119,8 @@ export class Transactions {
       await records.abandon(asError(error))
       await protocol.abort()
     } catch (abortError) {
-      // Any other abort error is ignored, because the transaction is aborted when the next one begins, or after transactionTimeoutMs.
+      // Any other abort error is ignored, because the transaction is aborted when the next one begins, or after
+      // transactionTimeoutMs.
       const isFenced = failure !== null && abortError instanceof ProducerFencedError
       if (isFenced) return new ProducerFencedError(abortError.message, { cause: failure })
     }

@@ -9,7 +9,10 @@ import { FakeBroker, FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID }
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 
-/** Creates a topic `t` whose partition count the test controls. Each partition has a log, even if the metadata does not list it yet. */
+/**
+ * Creates a topic `t` whose partition count the test controls. Each partition has a log, even if the metadata does not
+ * list it yet.
+ */
 async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const logs = [new FakeLog(), new FakeLog()]

@@ -1,6 +1,6 @@
 /**
- * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or the buffer is full. Their
- * records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
+ * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or the
+ * buffer is full. Their records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
  */
 import { asError, BoundedQueue } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
@@ -98,7 +98,10 @@ export class WaitingSends {
     }
   }
 
-  /** Waits up to `topicTimeoutMs` for a missing topic. If the brokers are unreachable, retries as long as calls are queued. */
+  /**
+   * Waits up to `topicTimeoutMs` for a missing topic. If the brokers are unreachable, retries as long as calls are
+   * queued.
+   */
   async #findTopic({ again }: { again: boolean }): Promise<void> {
     const { topic, client, settings, signal } = this.#options
     const { topicTimeoutMs: timeoutMs, autoCreateTopics: autoCreate } = settings

@@ -1,12 +1,14 @@
 /**
- * A compare-and-set for any number of processes, built from one partition and transactions. Job ids and schedules use it to add a job once.
+ * A compare-and-set for any number of processes, built from one partition and transactions. Job ids and schedules use
+ * it to add a job once.
  *
  * Invariant: a claim is decided with the knowledge of every committed claim that precedes it in the log.
  *
- * A process appends its claim in a transaction, and reads the log with `read_committed` up to that claim. The last stable offset reaches
- * the claim only when all earlier transactions have ended. If the claim is still valid then, the process writes its jobs in the same
- * transaction and commits; otherwise it aborts. A process waits only for earlier claims, so there is no deadlock and no leader. The claim
- * of a killed process delays later claims until the coordinator aborts it.
+ * A process appends its claim in a transaction, and reads the log with `read_committed` up to that claim. The last
+ * stable offset reaches the claim only when all earlier transactions have ended. If the claim is still valid then, the
+ * process writes its jobs in the same transaction and commits; otherwise it aborts. A process waits only for earlier
+ * claims, so there is no deadlock and no leader. The claim of a killed process delays later claims until the
+ * coordinator aborts it.
  */
 import { randomUuid } from '@ottla/base'
 import { withinLimits } from '../abort.ts'
@@ -54,7 +56,10 @@ export class ClaimLog<State> {
     return this.#view.verifiedTail()
   }
 
-  /** Returns the result of `write`, or null if the claim was invalid. After a rejection, the claim may have been committed. */
+  /**
+   * Returns the result of `write`, or null if the claim was invalid. After a rejection, the claim may have been
+   * committed.
+   */
   async commit<Result>(tail: Tail<State>, { records, isValid, write }: Claim<State, Result>): Promise<Result | null> {
     const producer = this.#openProducer()
     try {
@@ -94,7 +99,8 @@ export class ClaimLog<State> {
       },
     )
     if (reached === offset) return
-    // A reader cannot pass an open transaction. Either the transaction has timed out, or the tail belongs to a deleted topic.
+    // A reader cannot pass an open transaction. Either the transaction has timed out, or the tail belongs to a deleted
+    // topic.
     const error = new RequestTimeoutError(`Cannot find the claim of this process in "${this.#topic}"`)
     tail.end(error)
     throw error
@@ -116,7 +122,9 @@ export class ClaimLog<State> {
   }
 }
 
-/** Whether another attempt may succeed. The next attempt sets up a deleted topic again, and replaces a fenced producer. */
+/**
+ * Whether another attempt may succeed. The next attempt sets up a deleted topic again, and replaces a fenced producer.
+ */
 export function isTemporary(error: unknown): boolean {
   const isTimedOut = error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError
   return isTimedOut || isRetriable(error) || blameOf(error) === 'transient'

@@ -1,6 +1,7 @@
 /**
- * Builds the dead letter of a job: its key, value and headers, and the `__dlq.errors.…` headers that brokers also write (KIP-1191). In a
- * dead letter written by a worker, `message` is the handler's error message, and `exception` and `stacktrace` are added.
+ * Builds the dead letter of a job: its key, value and headers, and the `__dlq.errors.…` headers that brokers also write
+ * (KIP-1191). In a dead letter written by a worker, `message` is the handler's error message, and `exception` and
+ * `stacktrace` are added.
  */
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { described, errorText } from '../consumer/group/dead-letters.ts'

@@ -10,16 +10,22 @@ import { Coordinator } from '../coordinator.ts'
 import { listOffsets } from '../offsets.ts'
 import { groupSettings, topicOf } from './queue-setup.ts'
 
-/** The jobs of a queue by state. The brokers are queried one after another, so the counts of a busy queue are approximate. */
+/**
+ * The jobs of a queue by state. The brokers are queried one after another, so the counts of a busy queue are
+ * approximate.
+ */
 export interface JobCounts {
   /**
-   * Unfinished jobs that are neither active nor known to be delayed. Includes transaction markers and aborted jobs until a worker has
-   * read past them.
+   * Unfinished jobs that are neither active nor known to be delayed. Includes transaction markers and aborted jobs
+   * until a worker has read past them.
    */
   readonly waiting: number
   /** Jobs held by a worker: running, waiting for the rate limit, or in a short backoff after a failed attempt. */
   readonly active: number
-  /** Jobs that are not due yet, counted only up to the offset that the workers have reached. Null while no worker is connected. */
+  /**
+   * Jobs that are not due yet, counted only up to the offset that the workers have reached. Null while no worker is
+   * connected.
+   */
   readonly delayed: number | null
   /** The number of dead-lettered jobs, or null if the group has no dead-letter topic. */
   readonly dead: number | null
@@ -32,8 +38,8 @@ export interface OffsetRange extends GroupPartition {
 }
 
 /**
- * Rejects with ProtocolError if there is neither a share group with offsets nor a topic of this name. `hasGroups: false` avoids the lookup of
- * a coordinator, which would create the offsets topic.
+ * Rejects with ProtocolError if there is neither a share group with offsets nor a topic of this name.
+ * `hasGroups: false` avoids the lookup of a coordinator, which would create the offsets topic.
  */
 export async function countJobs(
   client: Client,
@@ -71,14 +77,18 @@ export async function countUnfinished(
 }
 
 /**
- * Returns the topics for which the group has offsets, or the queue's own topic if the group has no offsets because no worker has run yet.
+ * Returns the topics for which the group has offsets, or the queue's own topic if the group has no offsets because no
+ * worker has run yet.
  */
 export function topicsOf(queue: string, offsets: readonly GroupPartition[] | null): string[] {
   const topics = [...new Set(offsets?.map(({ topic }) => topic))]
   return topics.length === 0 ? [queue] : topics
 }
 
-/** The consumer group whose offsets record which dead letters were requeued. Also the transactional id used to requeue them. */
+/**
+ * The consumer group whose offsets record which dead letters were requeued. Also the transactional id used to requeue
+ * them.
+ */
 export function retryGroupOf(queue: string): string {
   return `${queue}.retry-dead`
 }

@@ -1,8 +1,10 @@
 /**
- * Adds jobs that have an id. Guarantee: of all calls of `add` with one id within the window, in any number of processes, one adds a job.
+ * Adds jobs that have an id. Guarantee: of all calls of `add` with one id within the window, in any number of
+ * processes, one adds a job.
  *
- * The topic `NAME.ids` is a claim log (claim-log.ts). A record's key is the id, its timestamp is the time of the call, and its value is a
- * random token, which is also the key of the job's result. Concurrent calls of a process share one transaction.
+ * The topic `NAME.ids` is a claim log (claim-log.ts). A record's key is the id, its timestamp is the time of the call,
+ * and its value is a random token, which is also the key of the job's result. Concurrent calls of a process share one
+ * transaction.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { DAY_MS, pause } from '@ottla/base/time'
@@ -37,7 +39,9 @@ export interface IdOutcome {
 
 interface Call extends IdentifiedJob {
   readonly outcome: Deferred<IdOutcome>
-  /** Whether the job gets a transaction of its own, because the broker has rejected a record of a shared transaction. */
+  /**
+   * Whether the job gets a transaction of its own, because the broker has rejected a record of a shared transaction.
+   */
   isAlone: boolean
 }
 

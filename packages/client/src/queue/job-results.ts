@@ -1,9 +1,10 @@
 /**
- * Stores and awaits the progress and the results of jobs. Guarantee: a job's result is stored before the job is finished, so a caller gets
- * either the result or the error of the dead letter, whichever process ran the job.
+ * Stores and awaits the progress and the results of jobs. Guarantee: a job's result is stored before the job is
+ * finished, so a caller gets either the result or the error of the dead letter, whichever process ran the job.
  *
- * A record of the topic `NAME.results` has the job's result key as its key. Its header `ottla-state` is `progress`, with a JSON value, or
- * `completed`, with a value in the queue's result format. Its header `ottla-job` describes the job for people.
+ * A record of the topic `NAME.results` has the job's result key as its key. Its header `ottla-state` is `progress`,
+ * with a JSON value, or `completed`, with a value in the queue's result format. Its header `ottla-job` describes the
+ * job for people.
  */
 import { getOrInsert, Notifier, shortened } from '@ottla/base'
 import { unlessAborted } from '../abort.ts'

@@ -16,9 +16,9 @@ export interface Job<Value> {
   /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
   readonly attempt: number
   /**
-   * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then stop. If a
-   * handler has accessed this signal and ends after it has aborted, by returning or by throwing, the job is not finished and has no result.
-   * After `kafka.close`, the attempt is not counted.
+   * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then
+   * stop. If a handler has accessed this signal and ends after it has aborted, by returning or by throwing, the job is
+   * not finished and has no result. After `kafka.close`, the attempt is not counted.
    */
   readonly signal: AbortSignal
 }
@@ -32,8 +32,8 @@ export interface ActiveJob<Value> extends Job<Value> {
   /** If a schedule has added the job, the time of its slot in ms since the Unix epoch. Otherwise null. */
   readonly slotMs: number | null
   /**
-   * Reports progress, as any JSON value, and resolves when it is stored. It need not be awaited. Throws TypeError if the queue has no
-   * `result` format.
+   * Reports progress, as any JSON value, and resolves when it is stored. It need not be awaited. Throws TypeError if
+   * the queue has no `result` format.
    */
   readonly progress: (progress: unknown) => Promise<void>
 }

@@ -1,9 +1,9 @@
 /**
- * Pauses and resumes the workers of a queue. Guarantee: a worker that can reach the brokers starts no job once it has read the pause, and a
- * new worker reads it before its first job.
+ * Pauses and resumes the workers of a queue. Guarantee: a worker that can reach the brokers starts no job once it has
+ * read the pause, and a new worker reads it before its first job.
  *
- * The last record with the key `paused` in the compacted topic `NAME.control` is `true` or `false`. The first pause creates the topic, so
- * a worker looks the topic up regularly until it exists, and follows it from then on.
+ * The last record with the key `paused` in the compacted topic `NAME.control` is `true` or `false`. The first pause
+ * creates the topic, so a worker looks the topic up regularly until it exists, and follows it from then on.
  */
 import { aborted } from '@ottla/base'
 import { pause } from '@ottla/base/time'

@@ -1,6 +1,7 @@
 /**
- * Holds what the queues of one `Kafka` share: the client, one producer, the knowledge that a topic has been set up, and the readers of
- * their topics. A `Queue` object therefore holds nothing that must be closed, and a web route may create one for each request.
+ * Holds what the queues of one `Kafka` share: the client, one producer, the knowledge that a topic has been set up, and
+ * the readers of their topics. A `Queue` object therefore holds nothing that must be closed, and a web route may create
+ * one for each request.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
@@ -29,7 +30,10 @@ interface Setup {
   topicId: string | null
 }
 
-/** Long enough for a failover, and shorter than the minute after which proxies usually end the web request that adds the job. */
+/**
+ * Long enough for a failover, and shorter than the minute after which proxies usually end the web request that adds the
+ * job.
+ */
 const DELIVERY_TIMEOUT_MS = 45_000
 /** How long a topic that was just created may take to appear in a broker's metadata. */
 const NEW_TOPIC_MS_MAX = 5_000
@@ -94,7 +98,9 @@ export class QueueConnection {
     return this.#closed.signal
   }
 
-  /** Calls `setUp`, unless it has succeeded for the topic that now has this name, as far as the client's metadata shows. */
+  /**
+   * Calls `setUp`, unless it has succeeded for the topic that now has this name, as far as the client's metadata shows.
+   */
   ensure<Settings>(topic: string, setUp: () => Promise<Settings>): Promise<Settings> {
     const known = this.#setups.get(topic)
     if (known !== undefined && this.#isCurrent(topic, known)) return known.outcome as Promise<Settings>

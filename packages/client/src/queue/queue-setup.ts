@@ -1,6 +1,6 @@
 /**
- * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates any missing resources, and
- * preserves every setting that an operator has configured.
+ * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates any missing
+ * resources, and preserves every setting that an operator has configured.
  */
 import { DAY_MS } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -36,7 +36,10 @@ export type Priority = 'high' | 'normal' | 'low'
 
 /** From the highest to the lowest. */
 export const PRIORITIES: readonly Priority[] = ['high', 'normal', 'low']
-/** The settings of a small topic that keeps the last value of each key. A reader reads all that compaction has not reached yet. */
+/**
+ * The settings of a small topic that keeps the last value of each key. A reader reads all that compaction has not
+ * reached yet.
+ */
 export const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '3600000' }
 
 type Settings = Readonly<Record<string, string>>
@@ -51,12 +54,15 @@ const LEADER_MS_MAX = 2_000
 /** How long to wait for a topic that another client has just created. */
 const NEW_TOPIC_MS_MAX = 2_000
 /**
- * The retention is longer than Kafka's default of a week, because retention also removes unfinished jobs, and a job may well be delayed by
- * a week.
+ * The retention is longer than Kafka's default of a week, because retention also removes unfinished jobs, and a job may
+ * well be delayed by a week.
  */
 const RETENTION_MS = 30 * DAY_MS
 
-/** Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
+/**
+ * Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an
+ * ACL is missing.
+ */
 export async function setUpQueue(
   client: Client,
   { queue: name, ...topic }: Pick<NewTopic, 'name' | 'partitions'> & { readonly queue: string },
@@ -91,8 +97,8 @@ export function ensureOwnTopic(
 }
 
 /**
- * Checks that the queue's topic exists after a step of `setUpQueue` was denied. If the topic does not exist, rejects with the authorization
- * error and the list of required ACLs.
+ * Checks that the queue's topic exists after a step of `setUpQueue` was denied. If the topic does not exist, rejects
+ * with the authorization error and the list of required ACLs.
  */
 export async function requireTopic(client: Client, name: string, denial: ProtocolError): Promise<void> {
   try {
@@ -110,12 +116,13 @@ export async function requireTopic(client: Client, name: string, denial: Protoco
 }
 
 /**
- * Resolves when a worker may join. If the topic is older than the group's settings, a partition leader may not have applied the settings
- * yet. That leader would start the group at the end of the partition, and skip the existing jobs.
+ * Resolves when a worker may join. If the topic is older than the group's settings, a partition leader may not have
+ * applied the settings yet. That leader would start the group at the end of the partition, and skip the existing jobs.
  */
 export async function awaitLeaders(client: Client, name: string): Promise<void> {
   const offsets = await listShareOffsets(new Coordinator(client, name), {})
-  // If the group has offsets, an earlier worker has already waited, so an unavailable broker need not delay this worker.
+  // If the group has offsets, an earlier worker has already waited, so an unavailable broker need not delay this
+  // worker.
   if (offsets !== null && offsets.length > 0) return
   const { metadata } = client
   const group = { type: 'group', name } as const
@@ -133,7 +140,10 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
   await retryRequest(client, check, { timeoutMs: ADMIN_TIMEOUT_MS })
 }
 
-/** Sets up the queue and joins its group, for a caller that fetches the jobs itself. Resolves when the group has start offsets. */
+/**
+ * Sets up the queue and joins its group, for a caller that fetches the jobs itself. Resolves when the group has start
+ * offsets.
+ */
 export async function joinQueue(client: Client, name: string): Promise<ShareConsumer> {
   await setUpQueue(client, { queue: name, name })
   await awaitLeaders(client, name)
@@ -151,7 +161,10 @@ export async function groupSettings(client: Client, name: string, options: Admin
   }
 }
 
-/** Raises the delivery count limit. Returns false if the count exceeds `group.share.max.delivery.count.limit`, or an ACL is missing. */
+/**
+ * Raises the delivery count limit. Returns false if the count exceeds `group.share.max.delivery.count.limit`, or an ACL
+ * is missing.
+ */
 export async function allowDeliveries(client: Client, name: string, count: number): Promise<boolean> {
   try {
     await set(client, { type: 'group', name }, { [DELIVERIES_MAX]: String(count) })
@@ -162,7 +175,10 @@ export async function allowDeliveries(client: Client, name: string, count: numbe
   }
 }
 
-/** Whether the brokers take a job back without counting its delivery. Ottla's do since 0.2.0, which also added the API below. */
+/**
+ * Whether the brokers take a job back without counting its delivery. Ottla's do since 0.2.0, which also added the API
+ * below.
+ */
 export async function canHandBack(client: Client): Promise<boolean> {
   const connection = await retryRequest(client, () => client.connections.any(), { timeoutMs: ADMIN_TIMEOUT_MS })
   try {

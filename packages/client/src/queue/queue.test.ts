@@ -1,4 +1,6 @@
-/** Tests a queue against a broker with lagging metadata. For tests with a real broker, see tests/e2e/job-queue.test.ts. */
+/**
+ * Tests a queue against a broker with lagging metadata. For tests with a real broker, see tests/e2e/job-queue.test.ts.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'

@@ -1,10 +1,13 @@
 /**
- * Limits how many attempts all workers of a queue start. Guarantee: at most `max` attempts are admitted in each window of `perMs`.
+ * Limits how many attempts all workers of a queue start. Guarantee: at most `max` attempts are admitted in each window
+ * of `perMs`.
  *
- * Before an attempt, a worker appends an empty record, a ticket, to the topic `NAME.tickets`. The broker gives it an offset and a
- * timestamp. The timestamp determines the window, and the first `max` offsets of a window are admitted. Workers share no other state.
+ * Before an attempt, a worker appends an empty record, a ticket, to the topic `NAME.tickets`. The broker gives it an
+ * offset and a timestamp. The timestamp determines the window, and the first `max` offsets of a window are admitted.
+ * Workers share no other state.
  *
- * A worker may draw a ticket before it has chosen the job. Such a ticket expires with its window, so that idle workers cannot save up.
+ * A worker may draw a ticket before it has chosen the job. Such a ticket expires with its window, so that idle workers
+ * cannot save up.
  */
 import { DAY_MS } from '@ottla/base/time'
 import { unlessAborted } from '../abort.ts'
@@ -16,11 +19,17 @@ import { ensureOwnTopic } from './queue-setup.ts'
 export interface RateLimit {
   /** The number of attempts that all workers together may start in one window. */
   readonly max: number
-  /** The length of a window, in ms, at most a day. The windows begin at its multiples since the Unix epoch, by the broker's clock. */
+  /**
+   * The length of a window, in ms, at most a day. The windows begin at its multiples since the Unix epoch, by the
+   * broker's clock.
+   */
   readonly perMs: number
 }
 
-/** A reserved ticket lasts at least this long, so that a job can be fetched for it even if the windows are shorter than a request. */
+/**
+ * A reserved ticket lasts at least this long, so that a job can be fetched for it even if the windows are shorter than
+ * a request.
+ */
 const RESERVED_MS_MIN = 100
 const CONFIGS = {
   'message.timestamp.type': 'LogAppendTime',

@@ -1,8 +1,8 @@
 /**
- * Moves dead letters back to their topics. One transaction adds the jobs and commits the dead-letter topic's offsets, so each job is
- * requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after each commit, because they would be
- * requeued again when the offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove the offsets of a
- * later call.
+ * Moves dead letters back to their topics. One transaction adds the jobs and commits the dead-letter topic's offsets,
+ * so each job is requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after
+ * each commit, because they would be requeued again when the offsets expire. The offsets are never deleted:
+ * DeleteGroups is not fenced, and could remove the offsets of a later call.
  */
 import { abortOf } from '../abort.ts'
 import { deleteRecords } from '../admin/records.ts'
@@ -30,7 +30,9 @@ export interface RetryDeadOptions {
 /** The result of `queue.retryDead`. */
 export interface RetriedJobs {
   readonly retried: number
-  /** Dead letters that were not requeued, because they have no value or their source topic does not belong to the queue. */
+  /**
+   * Dead letters that were not requeued, because they have no value or their source topic does not belong to the queue.
+   */
   readonly kept: number
 }
 
@@ -88,8 +90,8 @@ class DeadJobMover {
   readonly #topics: readonly string[]
   readonly #transactional: Producer
   /**
-   * A non-transactional producer, because a transaction would leave a marker in the dead-letter topic that would be counted as a dead
-   * letter.
+   * A non-transactional producer, because a transaction would leave a marker in the dead-letter topic that would be
+   * counted as a dead letter.
    */
   readonly #plain: Producer
 

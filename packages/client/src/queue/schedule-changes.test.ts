@@ -1,4 +1,7 @@
-/** Changes a schedule at random times, with overlapping deployments, rollbacks and downtime, and compares its jobs with a model of cron. */
+/**
+ * Changes a schedule at random times, with overlapping deployments, rollbacks and downtime, and compares its jobs with
+ * a model of cron.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -8,7 +11,10 @@ import type { Kafka } from '../kafka.ts'
 import { type Application, runApplication, START_MS } from '../testing/queue-fixture.ts'
 import { type SlotOptions, slotsOf } from './slots.ts'
 
-/** All times are seconds since START_MS, which is a whole hour. Slots are whole seconds, and deployments happen between them. */
+/**
+ * All times are seconds since START_MS, which is a whole hour. Slots are whole seconds, and deployments happen between
+ * them.
+ */
 const TIMINGS: readonly (readonly [SlotOptions, (second: number) => boolean])[] = [
   [{ cron: '*/10 * * * * *' }, (second) => second % 10 === 0],
   [{ cron: '7,30 * * * * *' }, (second) => [7, 30].includes(second % 60)],

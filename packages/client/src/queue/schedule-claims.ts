@@ -1,15 +1,19 @@
 /**
- * The stored progress of a schedule, and the decision what a process writes next. schedule.ts carries the decisions out.
+ * The stored progress of a schedule, and the decision what a process writes next. schedule.ts carries the decisions
+ * out.
  *
- * Invariant: a slot gets a job only from the definition that owns the schedule, and only if it is after the time of the last claim.
+ * Invariant: a slot gets a job only from the definition that owns the schedule, and only if it is after the time of the
+ * last claim.
  *
- * A record of `NAME.schedules` has the schedule's name as its key. Its value is the time up to which slots have their jobs, in ms since
- * the Unix epoch, then a space, and then the other fields of `ScheduleClaim` as JSON. Release 0.3.0 reads and writes only the time.
+ * A record of `NAME.schedules` has the schedule's name as its key. Its value is the time up to which slots have their
+ * jobs, in ms since the Unix epoch, then a space, and then the other fields of `ScheduleClaim` as JSON. Release 0.3.0
+ * reads and writes only the time.
  *
- * A call of `schedule` with another definition becomes the owner, with a higher rank. The processes of the replaced definition stand by,
- * because the new one may be rolled back without restarting them. Now and then they name themselves as the contender. A process of the
- * owner answers with a claim without a contender. If none does, the contender becomes the owner, but keeps its rank. It therefore yields
- * as soon as the newer definition is back, and two definitions never alternate.
+ * A call of `schedule` with another definition becomes the owner, with a higher rank. The processes of the replaced
+ * definition stand by, because the new one may be rolled back without restarting them. Now and then they name
+ * themselves as the contender. A process of the owner answers with a claim without a contender. If none does, the
+ * contender becomes the owner, but keeps its rank. It therefore yields as soon as the newer definition is back, and two
+ * definitions never alternate.
  */
 import { isLegacyTimeOf } from '../legacy/schedule-time.ts'
 import { dueSlots, type NextSlot } from './slots.ts'
@@ -23,7 +27,10 @@ export interface Definition {
 
 export interface ScheduleClaim {
   readonly untilMs: number
-  /** The timing (see `timingOf`) that decides which slots after `untilMs` were missed. Null after a claim of release 0.3.0. */
+  /**
+   * The timing (see `timingOf`) that decides which slots after `untilMs` were missed. Null after a claim of release
+   * 0.3.0.
+   */
   readonly timing: string | null
   readonly owner: Definition | null
   readonly contender: (Definition & { readonly timing: string }) | null
@@ -104,8 +111,8 @@ function standBy(local: LocalSchedule & Definition, { last, nowMs, quietMs }: Co
 }
 
 /**
- * Returns the due slots. After a change of the timing, a slot from before the start counts only if both timings have it. If more slots are
- * due than one claim takes, `rest` says where, and under which timing, the next claim continues.
+ * Returns the due slots. After a change of the timing, a slot from before the start counts only if both timings have
+ * it. If more slots are due than one claim takes, `rest` says where, and under which timing, the next claim continues.
  */
 function owedSlots(local: LocalSchedule, { last, lastNext, nowMs }: Continued) {
   const { timing, next, catchUpMs, startedMs } = local
@@ -128,7 +135,10 @@ export function encodeClaim({ untilMs, timing, owner, contender }: ScheduleClaim
   return `${untilMs} ${JSON.stringify({ timing, owner, contender })}`
 }
 
-/** A tombstone, or a value that is not a time, makes it a new schedule. A time alone leaves the owner and the contender as they were. */
+/**
+ * A tombstone, or a value that is not a time, makes it a new schedule. A time alone leaves the owner and the contender
+ * as they were.
+ */
 export function decodeClaim(value: Buffer | null, before: ScheduleClaim | undefined): ScheduleClaim | undefined {
   const text = String(value)
   const untilMs = Number.parseInt(text, 10)

@@ -1,9 +1,10 @@
 /**
- * Adds the jobs of a queue's schedules. Guarantee: each slot gets one job, however many processes run the schedule and however often they
- * restart, unless the slot is missed (see `dueSlots`).
+ * Adds the jobs of a queue's schedules. Guarantee: each slot gets one job, however many processes run the schedule and
+ * however often they restart, unless the slot is missed (see `dueSlots`).
  *
- * The compacted topic `NAME.schedules` is a claim log (claim-log.ts). A process moves a schedule's time forward in the transaction that
- * adds the jobs, and the schedules that are due together share a transaction. schedule-claims.ts decides what each of them writes.
+ * The compacted topic `NAME.schedules` is a claim log (claim-log.ts). A process moves a schedule's time forward in the
+ * transaction that adds the jobs, and the schedules that are due together share a transaction. schedule-claims.ts
+ * decides what each of them writes.
  */
 import { createHash } from 'node:crypto'
 import { channel } from 'node:diagnostics_channel'
@@ -23,11 +24,14 @@ import { type ClockFollower, TEST_CLOCK_CHANNEL } from './test-clock-channel.ts'
 import type { Tail } from './topic-view.ts'
 
 export interface ScheduleOptions extends SlotOptions {
-  /** Identifies the schedule in its queue. A later call with the same name replaces the job and the options, in all processes. */
+  /**
+   * Identifies the schedule in its queue. A later call with the same name replaces the job and the options, in all
+   * processes.
+   */
   readonly name: string
   /**
-   * How late a slot may still get its job, in ms, for example after all processes were stopped. The newest slot gets its job however late
-   * it is. Default: 300,000. With 0, only the newest slot is made up; with Infinity, all are.
+   * How late a slot may still get its job, in ms, for example after all processes were stopped. The newest slot gets
+   * its job however late it is. Default: 300,000. With 0, only the newest slot is made up; with Infinity, all are.
    */
   readonly catchUpMs?: number
   /** The priority of the jobs, as for `add`. */
@@ -41,8 +45,8 @@ export interface Schedule {
   /** The time of the next slot, in ms since the Unix epoch. Infinity if there is none. */
   readonly nextMs: number
   /**
-   * Stops adding jobs in this process, unless a later call has replaced this schedule. Other processes continue. `kafka.close` stops all
-   * schedules.
+   * Stops adding jobs in this process, unless a later call has replaced this schedule. Other processes continue.
+   * `kafka.close` stops all schedules.
    */
   stop(): Promise<void>
 }
@@ -142,7 +146,10 @@ class Scheduler {
   readonly #roundEnded = new Notifier()
   #round: Promise<void> = Promise.resolve()
   #isRunning = false
-  /** The monotonic time of the last temporary failure. The owner of a schedule may have been unable to answer until then. */
+  /**
+   * The monotonic time of the last temporary failure. The owner of a schedule may have been unable to answer until
+   * then.
+   */
   #failedMs = Number.NEGATIVE_INFINITY
   #skippedMs = 0
 
@@ -322,7 +329,9 @@ class Scheduler {
     entry.started.resolve()
   }
 
-  /** A start is rejected, and the failure of a running schedule is reported, if the error is permanent or has lasted. */
+  /**
+   * A start is rejected, and the failure of a running schedule is reported, if the error is permanent or has lasted.
+   */
   #fail(entries: readonly Entry[], error: unknown): void {
     const { client, producerOptions } = this.#connection
     const nowMs = this.#monotonicMs

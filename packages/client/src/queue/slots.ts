@@ -6,7 +6,9 @@ export interface SlotOptions {
   readonly cron?: string
   /** The IANA time zone of `cron`, such as `Europe/Berlin`. Default: UTC. */
   readonly timeZone?: string
-  /** An interval in ms, at least 100. The slots are its multiples since the Unix epoch. Cannot be combined with `cron`. */
+  /**
+   * An interval in ms, at least 100. The slots are its multiples since the Unix epoch. Cannot be combined with `cron`.
+   */
   readonly everyMs?: number
 }
 
@@ -33,14 +35,20 @@ export function timingOf({ cron, timeZone, everyMs }: SlotOptions): string {
   return cron === undefined ? String(everyMs) : `${timeZone ?? 'UTC'} ${cron}`
 }
 
-/** Returns the slots of a stored timing. A timing that this process cannot read, such as one in an unknown time zone, has none. */
+/**
+ * Returns the slots of a stored timing. A timing that this process cannot read, such as one in an unknown time zone,
+ * has none.
+ */
 export async function slotsOfTiming(timing: string): Promise<NextSlot> {
   const [first, ...fields] = timing.split(' ')
   const options = fields.length === 0 ? { everyMs: Number(first) } : { timeZone: first!, cron: fields.join(' ') }
   return await slotsOf(options).catch(() => () => Number.POSITIVE_INFINITY)
 }
 
-/** Returns the next slots after `lastMs` that are due. A slot that is more than `catchUpMs` late is skipped, unless it is the newest. */
+/**
+ * Returns the next slots after `lastMs` that are due. A slot that is more than `catchUpMs` late is skipped, unless it
+ * is the newest.
+ */
 export function dueSlots(next: NextSlot, times: { lastMs: number; nowMs: number; catchUpMs: number }): number[] {
   const { lastMs, nowMs, catchUpMs } = times
   const slots: number[] = []

@@ -1,6 +1,7 @@
 /**
- * Lets schedules follow the clock of a test cluster in the same process. The application creates its client from an address alone, so the
- * two meet on a `node:diagnostics_channel`. Without a test cluster, the channel has no subscriber.
+ * Lets schedules follow the clock of a test cluster in the same process. The application creates its client from an
+ * address alone, so the two meet on a `node:diagnostics_channel`. Without a test cluster, the channel has no
+ * subscriber.
  */
 
 export const TEST_CLOCK_CHANNEL = 'ottla:test-clock'

@@ -1,6 +1,6 @@
 /**
- * Follows one of a queue's own topics, and folds its records into a state in memory. The state ends with its topic: after any failure,
- * including the deletion of the topic, the next use starts with an empty state.
+ * Follows one of a queue's own topics, and folds its records into a state in memory. The state ends with its topic:
+ * after any failure, including the deletion of the topic, the next use starts with an empty state.
  */
 import { Notifier } from '@ottla/base'
 import { describeTopics } from '../admin/topics.ts'
@@ -152,7 +152,10 @@ export class Tail<State> {
 const KEYS_MAX = 2_000_000
 const PRUNE_INTERVAL_MS = 1_000
 
-/** The state of a view that matters only for a time: a value for each key, which is forgotten `windowMs` after its timestamp. */
+/**
+ * The state of a view that matters only for a time: a value for each key, which is forgotten `windowMs` after its
+ * timestamp.
+ */
 export class RecentValues<Value extends { readonly timestampMs: number }> {
   readonly #options: { readonly client: Client; readonly topic: string; readonly windowMs: number }
   readonly #values = new Map<string, Value>()

@@ -7,18 +7,30 @@ import { checkRateLimit, type RateLimit } from './rate-limit.ts'
 export interface WorkOptions {
   /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
-  /** The maximum number of attempts before the job is dead-lettered, or Infinity. Default: the group's `share.delivery.count.limit` (5). */
+  /**
+   * The maximum number of attempts before the job is dead-lettered, or Infinity. Default: the group's
+   * `share.delivery.count.limit` (5).
+   */
   readonly attempts?: number
   /**
-   * The initial and maximum retry backoff, in ms, up to 12 days. It doubles with each attempt, with 20 % jitter. Default: 1,000 to 60,000.
-   * Other jobs run meanwhile.
+   * The initial and maximum retry backoff, in ms, up to 12 days. It doubles with each attempt, with 20 % jitter.
+   * Default: 1,000 to 60,000. Other jobs run meanwhile.
    */
   readonly backoff?: Backoff
-  /** After this time in ms, `job.signal` aborts and the attempt fails, even if the handler continues. Default: no timeout. */
+  /**
+   * After this time in ms, `job.signal` aborts and the attempt fails, even if the handler continues. Default: no
+   * timeout.
+   */
   readonly timeoutMs?: number
-  /** Limits the attempts that all workers of the queue start together. Give each worker the same limit. Default: no limit. */
+  /**
+   * Limits the attempts that all workers of the queue start together. Give each worker the same limit. Default: no
+   * limit.
+   */
   readonly rateLimit?: RateLimit
-  /** Drains the worker. It takes no more jobs, and `work` rejects with the signal's reason once the running handlers have finished. */
+  /**
+   * Drains the worker. It takes no more jobs, and `work` rejects with the signal's reason once the running handlers
+   * have finished.
+   */
   readonly signal?: AbortSignal
 }
 

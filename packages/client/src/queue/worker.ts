@@ -1,10 +1,11 @@
 /**
- * Implements one call of `Queue.work`: attempts, retries, dead letters and stopping. A ShareConsumer handles locks, short backoffs and
- * concurrency.
+ * Implements one call of `Queue.work`: attempts, retries, dead letters and stopping. A ShareConsumer handles locks,
+ * short backoffs and concurrency.
  *
- * A record is accepted only after the job's result, its dead letter or its retry is stored. If the worker cannot store a dead letter, it
- * rejects the record, and the broker writes a dead letter that lacks the error details. If it cannot store a retry, it keeps the record.
- * Once a handler has returned, only the storing of its result is retried. If that fails permanently, the job is dead.
+ * A record is accepted only after the job's result, its dead letter or its retry is stored. If the worker cannot store
+ * a dead letter, it rejects the record, and the broker writes a dead letter that lacks the error details. If it cannot
+ * store a retry, it keeps the record. Once a handler has returned, only the storing of its result is retried. If that
+ * fails permanently, the job is dead.
  */
 import { isError } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -41,7 +42,9 @@ export interface WorkerParts<Value> {
   readonly prepare: (topic: string) => Promise<{ readonly retentionMs: number }>
   readonly pausing: PauseWatch
   readonly limiter: RateLimiter | null
-  /** Whether a handler slot waits for the rate limit without a job, and then takes the job with the highest priority. */
+  /**
+   * Whether a handler slot waits for the rate limit without a job, and then takes the job with the highest priority.
+   */
   readonly choosesLate: boolean
   readonly decode: (record: ShareRecord) => Decoding<Value> | Promise<Decoding<Value>>
   /** Null if the queue stores no results. */
@@ -57,7 +60,10 @@ const RECORDS_MAX = 500
 const CLOSE_MS_MAX = 20_000
 /** The longest backoff for which the worker keeps the job's lock. It exceeds the default backoff with its jitter. */
 const HELD_MS_MAX = 90_000
-/** How long a stopping worker tries to store results, and the jobs that are in backoff. The rest of its leaving must fit in 2 s. */
+/**
+ * How long a stopping worker tries to store results, and the jobs that are in backoff. The rest of its leaving must fit
+ * in 2 s.
+ */
 const STORE_MS_MAX = 1_000
 /** How long the worker retries to store a result, for example while the schema registry is unavailable. */
 const RESULT_MS_MAX = 300_000
@@ -97,7 +103,8 @@ export class Worker<Value> {
     this.#handler = client.tracing?.handler(queue, handler) ?? handler
     this.#stopping = AbortSignal.any([this.#closing.signal, this.#failing.signal, ...(signal ? [signal] : [])])
     this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics, recordsMax: RECORDS_MAX })
-    // The consumer is removed from `client.parts`, because `kafka.close` must not make it leave the group while handlers are running.
+    // The consumer is removed from `client.parts`, because `kafka.close` must not make it leave the group while
+    // handlers are running.
     client.parts.delete(this.#consumer)
     client.parts.add(this)
     this.ended = this.#run()
@@ -168,8 +175,8 @@ export class Worker<Value> {
   }
 
   /**
-   * Runs one job. If this rejects, the job runs again after its backoff, and the failure counts as an attempt only if the job caused the
-   * error.
+   * Runs one job. If this rejects, the job runs again after its backoff, and the failure counts as an attempt only if
+   * the job caused the error.
    */
   async #handle(record: ShareRecord): Promise<void> {
     let isLast = attemptOf(record) >= this.#options.attempts
@@ -200,7 +207,8 @@ export class Worker<Value> {
     try {
       if (!this.#parts.choosesLate) await limiter.admit(this.#stopping)
       else if (!(await limiter.tryToAdmit(this.#stopping))) {
-        // A job of a higher priority may arrive during the wait. The slot stays occupied, so it fetches again only when it has a ticket.
+        // A job of a higher priority may arrive during the wait. The slot stays occupied, so it fetches again only when
+        // it has a ticket.
         record.handBack()
         await limiter.reserve(this.#stopping)
         return false
@@ -370,7 +378,8 @@ function resultError(cause: unknown): UnrecoverableError {
 }
 
 /**
- * Whether decoding failed because the schema is unknown. That may be temporary, because a registry replica may not have a new schema yet.
+ * Whether decoding failed because the schema is unknown. That may be temporary, because a registry replica may not have
+ * a new schema yet.
  */
 function isSchemaUnknown({ cause }: DecodingError): boolean {
   return isError(cause) && cause.cause instanceof SchemaRegistryError && cause.cause.code === 'unknown'

@@ -14,8 +14,8 @@ const WITHHELD =
   'A SCRAM password is sent to the registry only over TLS or to the local machine: enable TLS, or configure separate registry credentials'
 
 /**
- * Returns the address of the built-in registry. Each broker serves it at `/registry` on its listeners, with the same TLS settings and
- * users.
+ * Returns the address of the built-in registry. Each broker serves it at `/registry` on its listeners, with the same
+ * TLS settings and users.
  */
 export function builtInAddress({ brokers, tls, sasl }: BrokerAccess): RegistryAddress {
   const addressOf = (some: BrokerAccess['brokers']): RegistryAddress => {

@@ -1,6 +1,6 @@
 /**
- * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
- * address after another until one responds, and is not retried.
+ * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request
+ * is sent to one address after another until one responds, and is not retried.
  */
 import { checkNodeVersion, errorMessageOf, isObject } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
@@ -108,8 +108,8 @@ export class RegistryConnection {
 }
 
 /**
- * Encodes a subject as a URL path segment. Throws SchemaRegistryError for a name that cannot be encoded, because the URL would address
- * another resource.
+ * Encodes a subject as a URL path segment. Throws SchemaRegistryError for a name that cannot be encoded, because the
+ * URL would address another resource.
  */
 export function subjectSegment(subject: string): string {
   if (/^\.{0,2}$/.test(subject) || !subject.isWellFormed())
@@ -147,8 +147,8 @@ function parseReply({ status, body }: HttpReply, { loginAdvice }: RegistryAddres
   const reason = typeof given === 'string' ? `: ${given}` : ''
   const advice = status === 401 && loginAdvice !== undefined ? `. ${loginAdvice}` : ''
   const text = `The registry responded with ${status}${reason}${advice}`
-  // A server that is not a registry responds with a plain 404. A registry always includes an error code, even for an invalid id or
-  // an unsupported GUID lookup.
+  // A server that is not a registry responds with a plain 404. A registry always includes an error code, even for an
+  // invalid id or an unsupported GUID lookup.
   const response = { status, errorCode: Number.isInteger(errorCode) ? (errorCode as number) : null }
   const isUnknown = status === 404 && response.errorCode !== null
   if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown', response)

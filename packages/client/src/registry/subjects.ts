@@ -1,4 +1,6 @@
-/** The requests with which the command line and the console read and change the subjects and settings of any registry. */
+/**
+ * The requests with which the command line and the console read and change the subjects and settings of any registry.
+ */
 import { SchemaRegistryError } from '../errors.ts'
 import type { SchemaReference } from './registered-schema.ts'
 import { type RegistryConnection, subjectSegment } from './registry-connection.ts'
@@ -44,8 +46,8 @@ export async function effectiveSetting(
 }
 
 /**
- * Lets a subject inherit its compatibility again. Every registry can delete a config, but that would also remove its other settings, such as
- * an alias. A null removes only one.
+ * Lets a subject inherit its compatibility again. Every registry can delete a config, but that would also remove its
+ * other settings, such as an alias. A null removes only one.
  */
 export async function resetCompatibility(registry: Registry, subject: string | null): Promise<void> {
   const path = settingPath('config', subject)
@@ -58,8 +60,8 @@ export async function resetCompatibility(registry: Registry, subject: string | n
 }
 
 /**
- * Deletes one version of a subject, or all if `version` is null, and resolves with the deleted versions. The registry must not retry the
- * request, because deleting `latest` twice would remove two versions.
+ * Deletes one version of a subject, or all if `version` is null, and resolves with the deleted versions. The registry
+ * must not retry the request, because deleting `latest` twice would remove two versions.
  */
 export async function deleteVersions(
   registry: Pick<Registry, 'requestJson'>,
@@ -105,7 +107,9 @@ export async function registerSchema(
   return { version: Number(version), id: Number(id) }
 }
 
-/** Old registries support only Avro and recognize neither optional field, so these are sent only when they are needed. */
+/**
+ * Old registries support only Avro and recognize neither optional field, so these are sent only when they are needed.
+ */
 function bodyOf({ type, text, references }: Submission): object {
   return { schema: text, ...(type !== 'AVRO' && { schemaType: type }), ...(references.length > 0 && { references }) }
 }

@@ -1,6 +1,6 @@
 /**
- * A test model of a partition across unclean leader elections, record deletion and topic recreation. It serves fetches like Apache Kafka.
- * Each record has a unique value.
+ * A test model of a partition across unclean leader elections, record deletion and topic recreation. It serves fetches
+ * like Apache Kafka. Each record has a unique value.
  */
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'

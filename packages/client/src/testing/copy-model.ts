@@ -1,6 +1,7 @@
 /**
- * A test model of an application that consumes the topic `source` in a group under random faults. It either copies the records to the topic
- * `t` in transactions, or stores them in memory and commits periodically. The model tracks every record and its outcome.
+ * A test model of an application that consumes the topic `source` in a group under random faults. It either copies the
+ * records to the topic `t` in transactions, or stores them in memory and commits periodically. The model tracks every
+ * record and its outcome.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -43,11 +44,17 @@ export class CopyModel {
   readonly #fixture: GroupFixture
   readonly #served: ReturnType<typeof serveTransactions>
   readonly #log = new ChangingLog()
-  /** The values that the application has processed outside a transaction, and the values that other members have processed. */
+  /**
+   * The values that the application has processed outside a transaction, and the values that other members have
+   * processed.
+   */
   readonly #remembered: string[] = []
   #memberEpoch = 1
   #isCalm = false
-  /** True from when the application receives records until it has processed them, including the time between two attempts. */
+  /**
+   * True from when the application receives records until it has processed them, including the time between two
+   * attempts.
+   */
   #isHandling = false
   #program: Program | null = null
 
@@ -80,7 +87,10 @@ export class CopyModel {
     script.after = (api) => (this.#chance(12) ? this.#hangUp(`after ${api}`) : null)
   }
 
-  /** Runs the application with fault injection, and then without it until all records are processed. Throws if an invariant is violated. */
+  /**
+   * Runs the application with fault injection, and then without it until all records are processed. Throws if an
+   * invariant is violated.
+   */
   async run(): Promise<void> {
     this.#log.append(5)
     await this.#start()
@@ -138,8 +148,8 @@ export class CopyModel {
   }
 
   /**
-   * Recreates the topic. Open transactions must end first, because they identify the topic by name rather than by id, so the coordinator
-   * could store an offset of the old topic for the recreated topic.
+   * Recreates the topic. Open transactions must end first, because they identify the topic by name rather than by id,
+   * so the coordinator could store an offset of the old topic for the recreated topic.
    */
   async #createAgain(): Promise<void> {
     if (this.#processing === 'transactions') await this.#until(() => this.#missing.length === 0 && !this.#isHandling)

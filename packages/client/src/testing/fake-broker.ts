@@ -1,7 +1,7 @@
 /**
- * A scripted broker for tests, on an in-memory network. The test provides a handler for each API, which returns a response, null for no
- * response, or 'hang-up' to close the connection. The broker uses the protocol package for decoding and encoding, and records the requests.
- * FakeLog behaves like a partition from a producer's point of view.
+ * A scripted broker for tests, on an in-memory network. The test provides a handler for each API, which returns a
+ * response, null for no response, or 'hang-up' to close the connection. The broker uses the protocol package for
+ * decoding and encoding, and records the requests. FakeLog behaves like a partition from a producer's point of view.
  */
 
 import { seededRandom } from '@ottla/base'
@@ -64,7 +64,9 @@ export class FakeBroker {
     return broker
   }
 
-  /** Sets the handler of an API. The first call also advertises the API, with the given version range or all versions. */
+  /**
+   * Sets the handler of an API. The first call also advertises the API, with the given version range or all versions.
+   */
   on<A extends AnyApi>(
     api: A,
     respond: (request: RequestOf<A>, version: number) => FakeResponse<A> | Promise<FakeResponse<A>>,
@@ -125,7 +127,9 @@ export class FakeBroker {
   }
 }
 
-/** A cluster of one broker on `broker:9092`, which leads all partitions of the topic `t`. See `FakeTime` for `isAlone`. */
+/**
+ * A cluster of one broker on `broker:9092`, which leads all partitions of the topic `t`. See `FakeTime` for `isAlone`.
+ */
 export async function fakeCluster(options: { partitions?: number; isAlone?: boolean } = {}) {
   const time = new FakeTime(options)
   const network = new MemoryNetwork({ timers: time })
@@ -163,7 +167,9 @@ export async function settled<T>(time: FakeTime, promise: Promise<T>, forMs = 0)
   return await time.until(promise, { withinMs: 0 })
 }
 
-/** A fake partition log that validates sequence numbers and detects duplicates, as Kafka does for idempotent producers. */
+/**
+ * A fake partition log that validates sequence numbers and detects duplicates, as Kafka does for idempotent producers.
+ */
 export class FakeLog {
   readonly values: string[] = []
   readonly #known: { first: number; last: number; offset: number }[] = []

@@ -1,5 +1,6 @@
 /**
- * An in-memory schema registry for tests, with Confluent's responses. It does not check compatibility; the test specifies what is rejected.
+ * An in-memory schema registry for tests, with Confluent's responses. It does not check compatibility; the test
+ * specifies what is rejected.
  */
 import { createHash } from 'node:crypto'
 import type { HttpClient } from '@ottla/base/http'

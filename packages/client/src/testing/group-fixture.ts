@@ -1,6 +1,6 @@
 /**
- * A fixture for tests of group consumers: a broker that leads three partitions with six records each, and a group coordinator that the test
- * scripts. It records the requests and the application's callbacks in order.
+ * A fixture for tests of group consumers: a broker that leads three partitions with six records each, and a group
+ * coordinator that the test scripts. It records the requests and the application's callbacks in order.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * A test model of an application whose handlers run concurrently, fail and stall, while it pauses partitions and its group rebalances. It
- * tracks which record must come next in each partition, and checks each delivery and each commit.
+ * A test model of an application whose handlers run concurrently, fail and stall, while it pauses partitions and its
+ * group rebalances. It tracks which record must come next in each partition, and checks each delivery and each commit.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -227,8 +227,8 @@ export class HandlingModel {
   }
 
   /**
-   * Handles a record, and checks that all earlier records with the same key are processed. Records with other keys may be handled
-   * concurrently.
+   * Handles a record, and checks that all earlier records with the same key are processed. Records with other keys may
+   * be handled concurrently.
    */
   async #handleByKey(consumer: GroupConsumer, { partition, offset, key }: ConsumerRecord): Promise<void> {
     const stay = this.#ownershipPeriods.get(partition)
@@ -400,7 +400,8 @@ export class HandlingModel {
   }
 
   /**
-   * Advances the fake time until the condition holds. The steps are large because the application does a lot of work in each millisecond.
+   * Advances the fake time until the condition holds. The steps are large because the application does a lot of work in
+   * each millisecond.
    */
   async #until(isSo: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += 100) {

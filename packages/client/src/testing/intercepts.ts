@@ -1,4 +1,7 @@
-/** Intercepts the requests of all clients in the process until the test ends, to plant a fault or a concurrent change at an exact step. */
+/**
+ * Intercepts the requests of all clients in the process until the test ends, to plant a fault or a concurrent change at
+ * an exact step.
+ */
 import type { TestContext } from 'node:test'
 import { type AnyApi, type ErrorName, errorCode, type RequestOf, type ResponseOf } from '@ottla/protocol'
 import { BrokerConnection } from '../connection.ts'

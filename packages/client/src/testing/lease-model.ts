@@ -1,7 +1,7 @@
 /**
- * A model of applications that leave their work to the next owner when their session may have expired, in each way that the manual
- * suggests. Members, the network and the broker stall, and an operator requests replays. The invariant: every committed record has been
- * handled, since the last replay if there was one.
+ * A model of applications that leave their work to the next owner when their session may have expired, in each way that
+ * the manual suggests. Members, the network and the broker stall, and an operator requests replays. The invariant:
+ * every committed record has been handled, since the last replay if there was one.
  */
 import assert from 'node:assert/strict'
 import { deferred, type Random, seededRandom } from '@ottla/base'
@@ -184,7 +184,10 @@ export class LeaseModel {
     })()
   }
 
-  /** Resolves when the fault is over. Most last about as long as the session, where the member and the coordinator may disagree. */
+  /**
+   * Resolves when the fault is over. Most last about as long as the session, where the member and the coordinator may
+   * disagree.
+   */
   async #injectFault(admin: Admin): Promise<void> {
     const { time, network, stallBroker } = this.#application
     const random = this.#random

@@ -1,6 +1,7 @@
 /**
- * A model of the share group's table in docs/reference/consumer-cases.md, like endings-model.ts. Every record must be handled, and a handled
- * record may come again only if its signal was accessed and has aborted, or if its member has lost the lock or left.
+ * A model of the share group's table in docs/reference/consumer-cases.md, like endings-model.ts. Every record must be
+ * handled, and a handled record may come again only if its signal was accessed and has aborted, or if its member has
+ * lost the lock or left.
  */
 import assert from 'node:assert/strict'
 import { deferred, type Random, seededRandom } from '@ottla/base'

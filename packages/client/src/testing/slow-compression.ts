@@ -1,4 +1,7 @@
-/** Compression for tests and the simulator. It takes a random amount of fake time, so that batches become ready out of order. */
+/**
+ * Compression for tests and the simulator. It takes a random amount of fake time, so that batches become ready out of
+ * order.
+ */
 import type { Random } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { compressInPieces } from '@ottla/protocol/records'

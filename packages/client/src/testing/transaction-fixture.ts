@@ -1,7 +1,7 @@
 /**
- * A broker for transaction tests, which leads all partitions of `t`, and coordinates one transactional id and all groups. Epochs, EndTxn
- * responses, and the rejection of partitions outside the transaction follow Apache Kafka's coordinator. The log keeps each record and
- * whether it was committed.
+ * A broker for transaction tests, which leads all partitions of `t`, and coordinates one transactional id and all
+ * groups. Epochs, EndTxn responses, and the rejection of partitions outside the transaction follow Apache Kafka's
+ * coordinator. The log keeps each record and whether it was committed.
  */
 
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -166,7 +166,10 @@ class FakeTransactionalId {
 
 export type TransactionCluster = Awaited<ReturnType<typeof fakeCluster>>
 
-/** Makes the cluster's broker serve transactions. `script` can override a response, before or after the coordinator acts. */
+/**
+ * Makes the cluster's broker serve transactions. `script` can override a response, before or after the coordinator
+ * acts.
+ */
 export function serveTransactions({ broker }: TransactionCluster, version: 1 | 2) {
   broker.features.set('transaction.version', version)
   const id = new FakeTransactionalId()

@@ -1,4 +1,7 @@
-/** Derives the settings that Bitnami's image of Kafka derives from its own variables: addresses, SASL users and certificates. */
+/**
+ * Derives the settings that Bitnami's image of Kafka derives from its own variables: addresses, SASL users and
+ * certificates.
+ */
 import { isScram } from '@ottla/protocol/sasl'
 import type { Draft } from './draft.ts'
 

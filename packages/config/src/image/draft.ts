@@ -62,7 +62,9 @@ export class Draft {
     else if (own !== value && from !== '' && this.variable(from)) this.warnings.push(`${from} is overridden by ${key}`)
   }
 
-  /** Returns a variable that is not empty, or the contents of the file that NAME_FILE names, as for Docker's secrets. */
+  /**
+   * Returns a variable that is not empty, or the contents of the file that NAME_FILE names, as for Docker's secrets.
+   */
   variable(name: string): string | undefined {
     const { environment } = this.sources
     this.used.add(name).add(`${name}_FILE`)

@@ -1,7 +1,7 @@
 /**
- * The settings of the container image, which also follows the conventions of Confluent's and Bitnami's images: KAFKA_CFG_X_Y, Bitnami's
- * users and certificates, and a JAAS file. A security variable that is not understood prevents the start. deploy/run chooses the data
- * directory and the default listener.
+ * The settings of the container image, which also follows the conventions of Confluent's and Bitnami's images:
+ * KAFKA_CFG_X_Y, Bitnami's users and certificates, and a JAAS file. A security variable that is not understood prevents
+ * the start. deploy/run chooses the data directory and the default listener.
  */
 import { jaasFileOf, parseJaas, parseJaasFile } from '@ottla/base'
 import { type EnvironmentSettings, isOfService, settingsFromEnvironment } from '../environment.ts'
@@ -13,7 +13,10 @@ import { Draft, type ImageSources } from './draft.ts'
 export type ImageSettings = EnvironmentSettings & Pick<Draft, 'scramUsers' | 'problems' | 'warnings'>
 
 const BITNAMI_PREFIX = 'KAFKA_CFG_'
-/** Bitnami's defaults apply only with one of these, because services of other images often have a stray KAFKA_CFG_ variable. */
+/**
+ * Bitnami's defaults apply only with one of these, because services of other images often have a stray KAFKA_CFG_
+ * variable.
+ */
 const OF_BITNAMI_SERVICE = /^KAFKA_CFG_((ADVERTISED_)?LISTENERS|PROCESS_ROLES|ZOOKEEPER_CONNECT)$/
 const OF_SECURITY =
   /^KAFKA_(CFG_)?((ENABLE_)?(SSL|TLS|SASL|ACLS?|AUTH[A-Z]*)|SECURITY|JAAS|KERBEROS|OAUTH|SUPER|ALLOW_EVERYONE|CONSOLE|LISTENERS?|INTER_BROKER|PRINCIPAL|DELEGATION|CERTIFICATE|(KEY|TRUST)STORE|(CLIENT|BROKER)_(USER|PASS)[A-Z]*)(_|$)/i
@@ -105,8 +108,8 @@ function addVariables(
 }
 
 /**
- * Whether a limit would take effect, and keep everything that the settings in force keep. No cleanup policy does, because compaction
- * deletes records too. Local retention only chooses where records are.
+ * Whether a limit would take effect, and keep everything that the settings in force keep. No cleanup policy does,
+ * because compaction deletes records too. Local retention only chooses where records are.
  */
 function retainsAsLong(key: string, text: string, inForce: ImageSources['ofFiles']): boolean {
   const definition = BROKER_KEYS.get(key)

@@ -1,4 +1,7 @@
-/** The form that asks a broker whether a principal may do something, and by which rule. The question is part of the page's URL. */
+/**
+ * The form that asks a broker whether a principal may do something, and by which rule. The question is part of the
+ * page's URL.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AccessAnswer, Decision } from '../api.ts'

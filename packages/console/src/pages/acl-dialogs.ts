@@ -1,4 +1,7 @@
-/** The dialogs that add and remove ACLs. A change can be confirmed only once its preview, with the server's warnings, is shown. */
+/**
+ * The dialogs that add and remove ACLs. A change can be confirmed only once its preview, with the server's warnings, is
+ * shown.
+ */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AclChange, AclEntry, AclPlan } from '../api.ts'

@@ -1,4 +1,7 @@
-/** Converts the form for new ACLs to a rule, and changes of ACLs to commands. The server validates a rule and expands it. */
+/**
+ * Converts the form for new ACLs to a rule, and changes of ACLs to commands. The server validates a rule and expands
+ * it.
+ */
 import type { AclChange, AclEntry, AclRule } from '../api.ts'
 import { ottlaCommand } from './format.ts'
 

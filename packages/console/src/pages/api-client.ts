@@ -1,4 +1,6 @@
-/** Fetches JSON from the server. Record values remain strings, because converting them to numbers could lose precision. */
+/**
+ * Fetches JSON from the server. Record values remain strings, because converting them to numbers could lose precision.
+ */
 import type { ApiError, RecordLine, SearchCursor } from '../api.ts'
 import { type ApiRequest, fetchApi, signInAgain } from './browser.ts'
 import { apiPath } from './console-context.ts'
@@ -18,7 +20,10 @@ export class HttpError extends Error {
     this.code = code
   }
 
-  /** Whether the session has ended. Another tab may renew it, so a page keeps its data, and thereby its dialogs, and tries again. */
+  /**
+   * Whether the session has ended. Another tab may renew it, so a page keeps its data, and thereby its dialogs, and
+   * tries again.
+   */
   get needsSignIn(): boolean {
     return this.code === SIGN_IN_REQUIRED
   }

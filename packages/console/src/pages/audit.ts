@@ -1,4 +1,7 @@
-/** The Audit page, which searches the audit trail. It says so wherever the trail is incomplete. The filter is part of the page's URL. */
+/**
+ * The Audit page, which searches the audit trail. It says so wherever the trail is incomplete. The filter is part of
+ * the page's URL.
+ */
 import { h, type JSX } from 'preact'
 import type { AuditEntry, AuditPage as Found, RecordRow } from '../api.ts'
 import { useParameter } from './access-parts.ts'

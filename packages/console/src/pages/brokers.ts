@@ -67,7 +67,10 @@ export function BrokersPage(): JSX.Element {
   )
 }
 
-/** Returns each host followed by its brokers. Brokers without a known host come first, so that they do not appear to belong to one. */
+/**
+ * Returns each host followed by its brokers. Brokers without a known host come first, so that they do not appear to
+ * belong to one.
+ */
 function rowsOf(cluster: ClusterOverview, t: Texts): Row[] {
   const missing = missingBrokers(cluster).map((id) => ({ ...UNKNOWN, id, problem: t.brokerMissing }))
   const brokers = [...cluster.brokers, ...missing].toSorted((a, b) => a.id - b.id)

@@ -18,14 +18,14 @@ export function after(ms: number, action: () => void): () => void {
 }
 
 /**
- * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and consumes the digits that the user types
- * for the hour.
+ * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and consumes the digits
+ * that the user types for the hour.
  */
 export const LAST_INPUT_TIME = '9999-12-31T23:59:59'
 
 /**
- * Parses the value of a datetime-local input. Returns null if it is empty, invalid or before 1970, because the year is 0002, 0020 and 0202
- * while the user types 2026.
+ * Parses the value of a datetime-local input. Returns null if it is empty, invalid or before 1970, because the year is
+ * 0002, 0020 and 0202 while the user types 2026.
  */
 export function timeOfInput(text: string, isUtc: boolean): number | null {
   const ms = Date.parse(isUtc ? `${text}Z` : text)
@@ -49,10 +49,16 @@ export async function fetchApi(path: string, { method = 'GET', body, signal }: A
   })
 }
 
-/** A younger page does not leave to sign in, so that a session that the API rejects cannot cause a quick loop of redirects. */
+/**
+ * A younger page does not leave to sign in, so that a session that the API rejects cannot cause a quick loop of
+ * redirects.
+ */
 const PAGE_AGE_MS_MIN = 10_000
 
-/** Renews an expired session at the identity provider, and returns to this page. Waits while that would discard the input of a dialog. */
+/**
+ * Renews an expired session at the identity provider, and returns to this page. Waits while that would discard the
+ * input of a dialog.
+ */
 export function signInAgain(): void {
   const isBusy = document.querySelector('dialog[open]') !== null || 'leaving' in document.documentElement.dataset
   if (isBusy || document.hidden || performance.now() < PAGE_AGE_MS_MIN) return
@@ -62,7 +68,10 @@ export function signInAgain(): void {
   leaveFor(new URL(`oidc/sign-in?${new URLSearchParams({ next })}`, document.baseURI))
 }
 
-/** Ends the session, forgets what this tab has stored, and leaves the console. Resolves with false if the server has not ended it. */
+/**
+ * Ends the session, forgets what this tab has stored, and leaves the console. Resolves with false if the server has not
+ * ended it.
+ */
 export async function signOut(): Promise<boolean> {
   document.documentElement.dataset['leaving'] = ''
   const response = await fetch(new URL('oidc/sign-out', document.baseURI), { method: 'POST' }).catch(() => null)
@@ -86,7 +95,8 @@ function leaveFor(url: URL | string): void {
 }
 
 /**
- * Copies text to the clipboard. Falls back to a copy command, because the Clipboard API is available only over TLS or on localhost.
+ * Copies text to the clipboard. Falls back to a copy command, because the Clipboard API is available only over TLS or
+ * on localhost.
  */
 export async function copyText(text: string): Promise<void> {
   if ('clipboard' in navigator) return await navigator.clipboard.writeText(text)
@@ -103,8 +113,8 @@ export async function copyText(text: string): Promise<void> {
 }
 
 /**
- * How long a value is stored. With `tab`, the value is retained only until the tab is closed, because other people may use the browser
- * later and a search may contain a customer's name.
+ * How long a value is stored. With `tab`, the value is retained only until the tab is closed, because other people may
+ * use the browser later and a search may contain a customer's name.
  */
 type StorageScope = 'browser' | 'tab'
 

@@ -1,4 +1,7 @@
-/** The dialog that confirms a change. It shows the equivalent command, and stays open with the error if the server rejects the change. */
+/**
+ * The dialog that confirms a change. It shows the equivalent command, and stays open with the error if the server
+ * rejects the change.
+ */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { HttpError } from './api-client.ts'
@@ -14,9 +17,15 @@ export interface ChangeDialogProps {
   /** Sends the change. Resolves with the notification to show. */
   readonly run: () => Promise<string>
   readonly onClose: () => void
-  /** For a change that cannot be undone: a sentence that says what it destroys, and the name that the user must type to confirm it. */
+  /**
+   * For a change that cannot be undone: a sentence that says what it destroys, and the name that the user must type to
+   * confirm it.
+   */
   readonly destroys?: { readonly what: string; readonly name: string } | undefined
-  /** The result of `useRefusal`, if it depends on the dialog's input. A refusal is shown, and disables the confirmation button. */
+  /**
+   * The result of `useRefusal`, if it depends on the dialog's input. A refusal is shown, and disables the confirmation
+   * button.
+   */
   readonly refusal?: string | null
   /** Whether the confirmation button is enabled. */
   readonly ready?: boolean
@@ -84,7 +93,10 @@ function typeable(name: string): string {
   return name.normalize().replaceAll(/\p{C}/gu, '').replaceAll(/\s+/g, ' ').trim()
 }
 
-/** A button that opens a change dialog. With a refusal it is disabled, but keeps the keyboard focus and explains the refusal when pressed. */
+/**
+ * A button that opens a change dialog. With a refusal it is disabled, but keeps the keyboard focus and explains the
+ * refusal when pressed.
+ */
 export function ChangeButton(props: {
   readonly title: string
   /** The result of `useRefusal`. */

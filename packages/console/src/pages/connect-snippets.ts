@@ -1,10 +1,16 @@
-/** Sample consumers for the "Connect a client" panel, with the TLS and SASL settings of the listener. Secrets are placeholders. */
+/**
+ * Sample consumers for the "Connect a client" panel, with the TLS and SASL settings of the listener. Secrets are
+ * placeholders.
+ */
 import type { ClusterOverview } from '../api.ts'
 
 export type Language = 'shell' | 'java' | 'python' | 'node'
 
 export interface Target extends Pick<ClusterOverview, 'bootstrap' | 'security'> {
-  /** If it is null, the shell sample first produces to a new topic. It never produces to an existing one, which others may be consuming. */
+  /**
+   * If it is null, the shell sample first produces to a new topic. It never produces to an existing one, which others
+   * may be consuming.
+   */
   readonly topic: string | null
 }
 

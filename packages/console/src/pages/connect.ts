@@ -1,4 +1,7 @@
-/** The "Connect a client" panel, which shows the bootstrap address, and sample consumer code in the most popular languages. */
+/**
+ * The "Connect a client" panel, which shows the bootstrap address, and sample consumer code in the most popular
+ * languages.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { type Language, snippetOf, type Target } from './connect-snippets.ts'

@@ -1,5 +1,6 @@
 /**
- * Renders a key, a value or a header as a tree, as text or as bytes. Everything is inserted as text: record content never becomes markup.
+ * Renders a key, a value or a header as a tree, as text or as bytes. Everything is inserted as text: record content
+ * never becomes markup.
  */
 
 import { readJson } from '@ottla/insight/json-text'
@@ -14,8 +15,8 @@ import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'
 type Form = 'tree' | 'text' | 'hex'
 
 /**
- * Long text is rendered in blocks, because the browser needs 20 seconds to wrap a one-megabyte line, but only 0.2 seconds for a line a
- * tenth as long.
+ * Long text is rendered in blocks, because the browser needs 20 seconds to wrap a one-megabyte line, but only 0.2
+ * seconds for a line a tenth as long.
  */
 const BLOCK_LENGTH_MAX = 100_000
 const HEX_BYTES_SHOWN_MAX = 8_192
@@ -25,8 +26,8 @@ export function ContentLine({ content }: { content: Content }): JSX.Element {
   const { t } = useConsole()
   if (content.as === 'null') return h('em', { class: 'tag' }, 'null')
   if (content.bytes === 0) return h('em', { class: 'tag' }, t.empty)
-  // Show the bytes as an integer if that is shorter than the hex form. This holds for most eight-byte numeric keys, but not for other
-  // binary keys.
+  // Show the bytes as an integer if that is shorter than the hex form. This holds for most eight-byte numeric keys, but
+  // not for other binary keys.
   if (content.number !== undefined && content.number.length < content.text.length)
     return h('span', null, content.number, h('span', { class: 'dim' }, ` = 0x${content.text}`))
   if (content.as === 'hex') return h('span', null, h('em', { class: 'tag' }, 'hex'), content.text)
@@ -101,7 +102,10 @@ function kindName({ as, bytes }: Content, empty: string): string {
   return { json: 'JSON', text: '', hex: '', avro: 'Avro', protobuf: 'Protobuf', 'message-pack': 'MessagePack' }[as]
 }
 
-/** Returns the available display formats. The raw bytes can be derived only from text that was not decoded from another format. */
+/**
+ * Returns the available display formats. The raw bytes can be derived only from text that was not decoded from another
+ * format.
+ */
 function formsOf({ as, bytes, masked, original }: Content, isTree: boolean): Form[] {
   if (as === 'null' || bytes === 0) return []
   if (as === 'hex') return ['hex']

@@ -6,8 +6,9 @@ import { useConsole } from './console-context.ts'
 
 const RESPONSES_MAX = 200
 /**
- * A request that fails with this status is never retried automatically, because each retry makes the browser prompt for a password, and a
- * page may stay open after the password has changed. An expired session is the exception, because it causes no prompt.
+ * A request that fails with this status is never retried automatically, because each retry makes the browser prompt for
+ * a password, and a page may stay open after the password has changed. An expired session is the exception, because it
+ * causes no prompt.
  */
 const UNAUTHORIZED = 401
 const GONE: readonly number[] = [UNAUTHORIZED, 403, 404]
@@ -22,7 +23,10 @@ const AGAIN_MS = 5_000
 const NAMES_MAX = 100
 
 export interface Loaded<T> {
-  /** The last response. It is retained while later requests fail, unless the resource no longer exists or access is denied. */
+  /**
+   * The last response. It is retained while later requests fail, unless the resource no longer exists or access is
+   * denied.
+   */
   readonly data: T | null
   readonly failure: HttpError | null
   /** The time at which the last response arrived, or null before the first response. */
@@ -37,7 +41,9 @@ interface LoadResult<T> {
   readonly atMs: number | null
 }
 
-/** Loads the path and polls it every `everyMs`. A null path loads nothing, and with `everyMs` 0 the data is loaded once. */
+/**
+ * Loads the path and polls it every `everyMs`. A null path loads nothing, and with `everyMs` 0 the data is loaded once.
+ */
 export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
   const { responses } = useConsole()
   const [result, setResult] = useState<LoadResult<T>>({ path: null, data: null, failure: null, atMs: null })
@@ -93,7 +99,9 @@ interface TimeoutOptions {
   readonly onSlowResponse: () => void
 }
 
-/** Fetches with a timeout, because a stalled broker keeps its connections open and the browser would wait indefinitely. */
+/**
+ * Fetches with a timeout, because a stalled broker keeps its connections open and the browser would wait indefinitely.
+ */
 async function fetchWithTimeout<T>(path: string, { signal, onSlowResponse }: TimeoutOptions): Promise<T> {
   const deadline = new AbortController()
   const cancels = [after(SLOW_RESPONSE_MS, onSlowResponse), after(REQUEST_MS_MAX, () => deadline.abort())]
@@ -114,7 +122,8 @@ function keep(responses: Map<string, unknown>, path: string, data: unknown): voi
 }
 
 /**
- * Runs the action after the delay. If the page is hidden, defers the action until it is visible, so that hidden pages send no requests.
+ * Runs the action after the delay. If the page is hidden, defers the action until it is visible, so that hidden pages
+ * send no requests.
  */
 export function whenVisible(ms: number, action: () => void): () => void {
   const shown = (): void => {
@@ -167,8 +176,8 @@ interface Named {
 }
 
 /**
- * Polls the expensive columns of a list for the visible rows. Returns the known values by name, and the function that sets the visible
- * rows.
+ * Polls the expensive columns of a list for the visible rows. Returns the known values by name, and the function that
+ * sets the visible rows.
  */
 export function useStats<T extends Named>(path: string): [ReadonlyMap<string, T>, (rows: readonly Named[]) => void] {
   const [stats, setStats] = useState<ReadonlyMap<string, T>>(new Map())

@@ -1,4 +1,7 @@
-/** The dialog that deletes the old records of a topic to free disk space. The server computes a plan, which the user previews first. */
+/**
+ * The dialog that deletes the old records of a topic to free disk space. The server computes a plan, which the user
+ * previews first.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { DeletionPlan } from '../api.ts'

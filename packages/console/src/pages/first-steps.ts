@@ -13,7 +13,10 @@ import { SendRecordDialog } from './send-record.ts'
 
 const STATS_EVERY_MS = 2_000
 
-/** Whether to show the getting-started steps. They stay visible after the first topic is created, until a record has been seen. */
+/**
+ * Whether to show the getting-started steps. They stay visible after the first topic is created, until a record has
+ * been seen.
+ */
 export function isFirstVisit(topics: number): boolean {
   return topics === 0 || remembered('steps') === 'begun'
 }

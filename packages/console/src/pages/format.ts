@@ -82,7 +82,10 @@ export class Format {
     return new Intl.RelativeTimeFormat(this.#language, { numeric: 'auto' }).format(-Math.floor(passed / length), unit)
   }
 
-  /** Formats a time as `2026-12-24 18:30:00.123` in the page's time zone. In Kafka, a negative time means that there is no timestamp. */
+  /**
+   * Formats a time as `2026-12-24 18:30:00.123` in the page's time zone. In Kafka, a negative time means that there is
+   * no timestamp.
+   */
   time(ms: number | null | undefined): string {
     if (ms == null || ms < 0) return NOTHING
     const parts = new Map(this.#times.formatToParts(ms).map(({ type, value }) => [type, value]))
@@ -106,7 +109,10 @@ export class Format {
   }
 }
 
-/** Control characters that a terminal would interpret in a pasted command. They can occur in group ids, which clients choose. */
+/**
+ * Control characters that a terminal would interpret in a pasted command. They can occur in group ids, which clients
+ * choose.
+ */
 const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 
 /** Quotes an argument for a shell. */
@@ -120,8 +126,8 @@ export function shellQuote(text: string): string {
 }
 
 /**
- * Builds an `ottla` command line, and quotes each argument. `action` is for example `topic delete`. `name` is its operand, such as a topic,
- * or null if it has none. A name that looks like an option is placed after `--`.
+ * Builds an `ottla` command line, and quotes each argument. `action` is for example `topic delete`. `name` is its
+ * operand, such as a topic, or null if it has none. A name that looks like an option is placed after `--`.
  */
 export function ottlaCommand(action: string, name: string | null, options: readonly string[] = []): string {
   const words = name === null ? options : name.startsWith('-') ? [...options, '--', name] : [name, ...options]

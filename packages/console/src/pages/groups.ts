@@ -168,7 +168,10 @@ export function VerdictText({ verdict }: { verdict: Verdict | null }): JSX.Eleme
   return h(Status, { level: LEVELS[verdict] }, t.verdicts[verdict])
 }
 
-/** Without the history of its commits, a group has no verdict once a record has waited for a minute. That much is still known. */
+/**
+ * Without the history of its commits, a group has no verdict once a record has waited for a minute. That much is still
+ * known.
+ */
 export function isLate({ verdict, lagSeconds }: GroupSummary): boolean {
   return verdict === null && (lagSeconds ?? 0) >= LATE_SECONDS
 }
@@ -185,7 +188,10 @@ function LastHour({ name }: { name: string }): JSX.Element {
   return h(Spark, { values: totals })
 }
 
-/** Returns the total lag of the known partitions at each point in time. It is null instead of 0 if some partition is unknown. */
+/**
+ * Returns the total lag of the known partitions at each point in time. It is null instead of 0 if some partition is
+ * unknown.
+ */
 export function totalLag({ timesMs, partitions }: LagHistory): (number | null)[] {
   return timesMs.map((_, index) => {
     const known = partitions.map(({ lag }) => lag[index] ?? null).filter((lag) => lag !== null)

@@ -1,4 +1,7 @@
-/** Shows the latest progress and results of a queue's jobs. They are the newest records of a topic, so the usual ACLs and masks apply. */
+/**
+ * Shows the latest progress and results of a queue's jobs. They are the newest records of a topic, so the usual ACLs
+ * and masks apply.
+ */
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'

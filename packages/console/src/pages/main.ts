@@ -2,7 +2,8 @@
 import { h, render } from 'preact'
 import { App } from './app.ts'
 
-// Make the base URL absolute, because the page's URL will change without reloads, and relative URLs must not change with it.
+// Make the base URL absolute, because the page's URL will change without reloads, and relative URLs must not change
+// with it.
 document.querySelector('base')!.href = document.baseURI
 const root = document.getElementById('app')!
 root.replaceChildren()

@@ -1,4 +1,6 @@
-/** Resets the committed offsets of a group. The server computes the plan, which is previewed before anything changes. */
+/**
+ * Resets the committed offsets of a group. The server computes the plan, which is previewed before anything changes.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Group, OffsetMove, OffsetPlan } from '../api.ts'

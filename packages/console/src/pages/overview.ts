@@ -1,6 +1,6 @@
 /**
- * The Overview page, which shows the health of the cluster with remedies for its problems, the traffic, and the groups with the highest
- * lag.
+ * The Overview page, which shows the health of the cluster with remedies for its problems, the traffic, and the groups
+ * with the highest lag.
  */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
@@ -52,7 +52,8 @@ export function OverviewPage(): JSX.Element {
   const groups = failure !== null ? null : isMember && data !== null ? withUnjudged(data) : data
   const count = cluster?.applicationTopics ?? null
   const isFirst = count !== null && !isMember && isFirstVisit(count)
-  // Fetch the topic names only for small clusters. They are needed only for an example, and thousands of names would cost a megabyte.
+  // Fetch the topic names only for small clusters. They are needed only for an example, and thousands of names would
+  // cost a megabyte.
   const fetchesTopics = isFirst || isMember || (count !== null && count <= TOPICS_FETCHED_MAX)
   const listed = useData<readonly TopicSummary[]>(fetchesTopics ? 'topics' : null, isFirst ? TOPICS_EVERY_MS : 0).data
   const topics = listed?.filter((topic) => !isInternal(topic))
@@ -68,7 +69,8 @@ export function OverviewPage(): JSX.Element {
   return h(
     'div',
     { class: 'page overview' },
-    // Hide the health panel while the data is stale. The page layout already shows how long the broker has been unresponsive.
+    // Hide the health panel while the data is stale. The page layout already shows how long the broker has been
+    // unresponsive.
     isOld
       ? null
       : h(Health, { problems, isPartial: cluster.partial === true, groups: failure === null ? groups : failure }),
@@ -159,7 +161,10 @@ function Problems({ problems }: { problems: readonly (Problem | GroupProblem)[] 
   )
 }
 
-/** Returns a note if some groups are lagging or have not been checked yet, and null if all groups are confirmed to be keeping up. */
+/**
+ * Returns a note if some groups are lagging or have not been checked yet, and null if all groups are confirmed to be
+ * keeping up.
+ */
 function lagNoteOf(groups: HealthProps['groups'], t: Texts): string | null {
   if (groups === null) return t.checkingGroups
   if (groups instanceof HttpError) return t.groupsSilent

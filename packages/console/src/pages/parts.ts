@@ -111,14 +111,19 @@ export function failureText(
   return text.includes(code) ? text : `${text} (${code})`
 }
 
-/** The placeholder that a page shows instead of a list that has not loaded. `failure` is null until the first response. */
+/**
+ * The placeholder that a page shows instead of a list that has not loaded. `failure` is null until the first response.
+ */
 export function Waiting({ failure, retry }: { failure: HttpError | null; retry: () => void }): JSX.Element {
   const { t } = useConsole()
   if (failure !== null) return h(Failure, { failure, retry })
   return h('p', { class: 'waiting', role: 'status' }, t.loading)
 }
 
-/** A page that cannot show anything before the state of the cluster has arrived. If that fails, the frame shows the reason. */
+/**
+ * A page that cannot show anything before the state of the cluster has arrived. If that fails, the frame shows the
+ * reason.
+ */
 export function LoadingPage({ title }: { title: string }): JSX.Element {
   const { isOld } = useConsole()
   const waiting = isOld ? null : h(Waiting, { failure: null, retry: () => {} })
@@ -213,15 +218,16 @@ export function Dialog(props: {
     // A modal dialog excludes all outside elements from the tab order.
     element.current?.showModal()
     element.current?.querySelector<HTMLElement>('form :is(input:not([type="radio"]), select, textarea)')?.focus()
-    // The browser returns the focus only if the dialog is closed before it is removed. The opener may be gone, for example with its row.
+    // The browser returns the focus only if the dialog is closed before it is removed. The opener may be gone, for
+    // example with its row.
     return () =>
       void after(0, () => {
         if (document.activeElement === document.body) opener?.focus()
         if (document.activeElement === document.body) document.getElementById('content')?.focus({ preventScroll: true })
       })
   }, [])
-  // Chromium delays the close event until the next frame, when the user may have opened another dialog. So the page acts on the cancel
-  // event. It needs the close event only where a browser skips that one.
+  // Chromium delays the close event until the next frame, when the user may have opened another dialog. So the page
+  // acts on the cancel event. It needs the close event only where a browser skips that one.
   const close = (): void => {
     if (element.current === null) return
     element.current.close()
@@ -267,7 +273,9 @@ export function inputOf(event: Event): string {
   return (event.currentTarget as HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement).value
 }
 
-/** A small menu below a button. It closes on Escape, on a click of one of its buttons, and on any interaction elsewhere. */
+/**
+ * A small menu below a button. It closes on Escape, on a click of one of its buttons, and on any interaction elsewhere.
+ */
 export function Popup({
   title,
   icon,

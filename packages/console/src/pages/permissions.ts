@@ -1,6 +1,6 @@
 /**
- * Determines whether a change may be offered, and whether a part of a page may be loaded. The brokers still authorize both, so a permission
- * that is unknown prevents neither.
+ * Determines whether a change may be offered, and whether a part of a page may be loaded. The brokers still authorize
+ * both, so a permission that is unknown prevents neither.
  */
 import { type ComponentChildren, h } from 'preact'
 import type { Permission } from '../api.ts'
@@ -23,8 +23,8 @@ const PERMISSIONS_EVERY_MS = 30_000
 const NEEDS_MAX = 20
 
 /**
- * Returns the reason why the user cannot make a change that needs all of these permissions, or null if none is known. A need with an empty
- * name, as in a form that is not filled in yet, is ignored.
+ * Returns the reason why the user cannot make a change that needs all of these permissions, or null if none is known. A
+ * need with an empty name, as in a form that is not filled in yet, is ignored.
  */
 export function useRefusal(...needs: readonly Need[]): string | null {
   const { t, cluster } = useConsole()
@@ -44,7 +44,10 @@ export function useIsHidden(part: 'brokers' | 'settings' | 'commits' | 'audit'):
   return useConsole().cluster?.hidden?.includes(part) === true
 }
 
-/** Renders its children only if they may load their data, because a request that is denied would be an attempt in the audit trail. */
+/**
+ * Renders its children only if they may load their data, because a request that is denied would be an attempt in the
+ * audit trail.
+ */
 export function Permitted(props: {
   readonly need: Need
   /** Whether to show nothing instead of naming the missing permission. */

@@ -180,7 +180,10 @@ async function save(change: QuotaChange, { onDone, t }: { onDone: () => void; t:
   return t.done
 }
 
-/** Returns null for an empty field, and NaN unless the text is a positive number. A byte rate may have a unit, and is an integer. */
+/**
+ * Returns null for an empty field, and NaN unless the text is a positive number. A byte rate may have a unit, and is an
+ * integer.
+ */
 function limitOf({ unit }: Limit, text: string): number | null {
   if (text.trim() === '') return null
   const value = Number(

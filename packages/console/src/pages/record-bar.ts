@@ -1,6 +1,6 @@
 /**
- * The toolbar above the records, with controls for start position, partition, search, live view and download. On a phone it opens as a
- * sheet.
+ * The toolbar above the records, with controls for start position, partition, search, live view and download. On a
+ * phone it opens as a sheet.
  */
 import { h, type JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
@@ -164,7 +164,10 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
   )
 }
 
-/** Returns props for an input that shows `given` until the user edits it. The edited text is preserved across re-renders. */
+/**
+ * Returns props for an input that shows `given` until the user edits it. The edited text is preserved across
+ * re-renders.
+ */
 function useTyped(given: string): { value: string; onInput: (event: Event) => void } {
   const [value, setValue] = useState(given)
   useLayoutEffect(() => setValue(given), [given])

@@ -98,7 +98,9 @@ export function RecordDetail({ topic, position, row, onClose, onSent, addColumn 
   )
 }
 
-/** Whether the full record can be fetched from the server: the row may be truncated, but is committed and not masked. */
+/**
+ * Whether the full record can be fetched from the server: the row may be truncated, but is committed and not masked.
+ */
 function isWholeElsewhere({ key, value, transaction }: RecordRow): boolean {
   return transaction === undefined && key.masked !== true && value.masked !== true
 }

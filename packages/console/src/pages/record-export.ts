@@ -1,7 +1,9 @@
 /** Exports search results as files: JSON Lines, which `ottla produce --json` reads, and CSV. */
 import type { Content, RecordRow } from '../api.ts'
 
-/** Formats a record as `ottla consume --json` does. The value remains a string, so that numbers do not lose precision. */
+/**
+ * Formats a record as `ottla consume --json` does. The value remains a string, so that numbers do not lose precision.
+ */
 export function jsonLine(topic: string, row: RecordRow): string {
   const { partition, offset, timestampMs: timestamp } = row
   const headers = row.headers.map(({ name, value }) => ({ key: name, value: jsonContent(value) }))
@@ -41,12 +43,14 @@ function cellOf(content: Content): string {
 /**
  * Formats a CSV cell. An empty string becomes `""`, and null is an empty cell.
  *
- * A spreadsheet would evaluate text that begins like a formula, even with the full-width characters of Chinese keyboards, so such text gets
- * a leading apostrophe. The same applies to a formula inside the text that follows a semicolon, which is the cell separator in much of
- * Europe, even after spaces and quotation marks, which those spreadsheets strip.
+ * A spreadsheet would evaluate text that begins like a formula, even with the full-width characters of Chinese
+ * keyboards, so such text gets a leading apostrophe. The same applies to a formula inside the text that follows a
+ * semicolon, which is the cell separator in much of Europe, even after spaces and quotation marks, which those
+ * spreadsheets strip.
  */
 export function csvCell(text: string): string {
-  // Match the formula character before the lookbehind, which would be slow on fixed-length records padded with thousands of spaces.
+  // Match the formula character before the lookbehind, which would be slow on fixed-length records padded with
+  // thousands of spaces.
   const safe = text.replaceAll(/^(?=[\t\r\n])|(?=[=+\-@＝＋－＠])(?<=(?:^|[;\t\r\n])[\s"']*)/g, "'")
   return safe === '' || /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe
 }

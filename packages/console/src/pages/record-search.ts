@@ -1,4 +1,6 @@
-/** Runs the record search of a page. It consumes the response lines as they arrive, and can stop and resume the search. */
+/**
+ * Runs the record search of a page. It consumes the response lines as they arrive, and can stop and resume the search.
+ */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts'
 import { fetchLines, fetchRecords, HttpError, noResponseError } from './api-client.ts'
@@ -125,7 +127,10 @@ function withLines(last: SearchState, lines: readonly RecordLine[], before: Sear
   }
 }
 
-/** Appends rows without duplicates. A stopped search resumes from its last progress line, so the records after that line arrive twice. */
+/**
+ * Appends rows without duplicates. A stopped search resumes from its last progress line, so the records after that line
+ * arrive twice.
+ */
 function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before: SearchState): readonly RecordRow[] {
   if (before.end?.reason !== 'stopped') return [...shown, ...rows]
   const known = new Set(shown.map(positionName))
@@ -151,13 +156,16 @@ const LIVE_ROWS_MAX = 1_000
 const DRAW_EVERY_MS = 250
 /** The reconnect delay after the broker has stopped or the connection has closed. */
 const OPEN_AGAIN_MS = 2_000
-/** The live view is closed only after the page has been hidden this long, so that a brief switch to another tab does not close it. */
+/**
+ * The live view is closed only after the page has been hidden this long, so that a brief switch to another tab does not
+ * close it.
+ */
 const HIDDEN_MS_MAX = 3_000
 
 /**
- * Shows records as they arrive. The list is rendered a few times per second, whatever the record rate. A hidden view is closed, because a
- * browser opens at most six connections to a server, and other pages need those connections. The view reopens when it becomes visible or is
- * resumed.
+ * Shows records as they arrive. The list is rendered a few times per second, whatever the record rate. A hidden view is
+ * closed, because a browser opens at most six connections to a server, and other pages need those connections. The view
+ * reopens when it becomes visible or is resumed.
  */
 export function useLiveView(topic: string, query: string | null): LiveView {
   const [drawn, setDrawn] = useState({ rows: [] as readonly RecordRow[], waiting: 0, skipped: 0 })

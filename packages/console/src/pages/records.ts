@@ -1,4 +1,7 @@
-/** The record browser of a topic. It lists the newest records, search results or a live view, next to the selected record's details. */
+/**
+ * The record browser of a topic. It lists the newest records, search results or a live view, next to the selected
+ * record's details.
+ */
 
 import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
@@ -65,7 +68,8 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     if (rows.some((row) => fields.some((path) => cellText(row, path) === UNKNOWN_FIELD))) again()
   }, [fields])
   useEffect(() => {
-    // Reload the list once the live stream is open, so that records produced while the stream was connecting are not missed.
+    // Reload the list once the live stream is open, so that records produced while the stream was connecting are not
+    // missed.
     if (live.isOpen) again()
   }, [live.isOpen, again])
   const shownSent = useRef(sent)
@@ -238,7 +242,10 @@ function useFieldColumns(topic: string): [readonly string[], (fields: readonly s
   return [fields, change]
 }
 
-/** The props of the status line, which shows the scanned and matched record counts, the Stop button, and why the search ended. */
+/**
+ * The props of the status line, which shows the scanned and matched record counts, the Stop button, and why the search
+ * ended.
+ */
 interface SearchStatusProps {
   readonly topic: string
   readonly partitions: number

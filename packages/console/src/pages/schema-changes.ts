@@ -13,7 +13,10 @@ import type { Texts } from './texts-en.ts'
 
 type Level = keyof Texts['levels']
 
-/** The subjects `T-key` and `T-value` have the ACLs of the topic `T`, and any other subject those of a topic with its name. */
+/**
+ * The subjects `T-key` and `T-value` have the ACLs of the topic `T`, and any other subject those of a topic with its
+ * name.
+ */
 export function subjectNeed(operation: Need['operation'], subject: string): Need {
   return { operation, on: 'topic', name: subject.replace(/(?<=.)-(?:key|value)$/, ''), kind: 'schemas' }
 }

@@ -6,9 +6,14 @@ export interface DiffLine {
   readonly text: string
 }
 
-/** This limit bounds the time and memory of a comparison. A larger changed region is shown as entirely removed and added. */
+/**
+ * This limit bounds the time and memory of a comparison. A larger changed region is shown as entirely removed and
+ * added.
+ */
 const CELLS_MAX = 4_000_000
-/** The indentation is capped, because the size of the output would otherwise grow quadratically with the nesting depth. */
+/**
+ * The indentation is capped, because the size of the output would otherwise grow quadratically with the nesting depth.
+ */
 const INDENT_MAX = 40
 const TOKENS = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 
@@ -27,7 +32,10 @@ export function schemaLines({ type, schema }: Pick<SchemaVersion, 'type' | 'sche
   return text.split('\n')
 }
 
-/** Compares two lists of lines. A trailing comma is ignored, because appending a member adds a comma to the preceding line. */
+/**
+ * Compares two lists of lines. A trailing comma is ignored, because appending a member adds a comma to the preceding
+ * line.
+ */
 export function diffLines(before: readonly string[], after: readonly string[]): DiffLine[] {
   const [a, b] = [before, after].map((lines) => lines.map((line) => line.replace(/,$/, ''))) as [string[], string[]]
   let [start, endA, endB] = [0, a.length, b.length]

@@ -1,4 +1,7 @@
-/** The dialog that registers a schema. It can be saved only after the registry has checked exactly this input, and the difference is shown. */
+/**
+ * The dialog that registers a schema. It can be saved only after the registry has checked exactly this input, and the
+ * difference is shown.
+ */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { NewSchema, RegisteredVersion, SchemaCheck, SchemaVersion, SubjectDetail } from '../api.ts'
@@ -113,7 +116,9 @@ function firstDraft(from: EditorProps['from']): Draft {
   return { subject, type, schema: schemaLines(version).join('\n'), references: version.references }
 }
 
-/** The latest version is read after the check, because another user may have registered one since the page was loaded. */
+/**
+ * The latest version is read after the check, because another user may have registered one since the page was loaded.
+ */
 async function reviewOf(draft: Draft): Promise<Review> {
   const { subject, ...body } = draft
   const check = await fetchJson<SchemaCheck>(apiPath('subjects', subject, 'check'), { method: 'POST', body })

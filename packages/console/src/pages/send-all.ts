@@ -1,4 +1,6 @@
-/** Resends the results of a search to a topic, oldest first, for example from a dead-letter topic back to its source. */
+/**
+ * Resends the results of a search to a topic, oldest first, for example from a dead-letter topic back to its source.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { NewRecord, RecordRow, SearchEnd, Topic } from '../api.ts'
@@ -20,7 +22,10 @@ const PAGE_RECORDS = 1_000
 /** The maximum number of truncated records whose full content is fetched concurrently. */
 const LOADED_MAX = 8
 
-/** Returns the source of a dead-letter topic, for example `orders` for `orders.dead-letter`. Returns null for other topics. */
+/**
+ * Returns the source of a dead-letter topic, for example `orders` for `orders.dead-letter`. Returns null for other
+ * topics.
+ */
 export function originOf(topic: string): string | null {
   return /^(.+)[._-](?:dead[._-]?letters?|dlq|dlt|errors?|retry)$/i.exec(topic)?.[1] ?? null
 }
@@ -38,8 +43,8 @@ export function SendAllDialog({ topic, partitions, search, queryString, onClose 
   const { t, format } = useConsole()
   const { rows, end } = search
   const [target, setTarget] = useState(originOf(topic) ?? topic)
-  // If the search is incomplete, the user must choose the scope. The list may contain only the newest records, and sending those first
-  // would reorder the records in the target topic.
+  // If the search is incomplete, the user must choose the scope. The list may contain only the newest records, and
+  // sending those first would reorder the records in the target topic.
   const [scope, setScope] = useState<'shown' | 'all' | null>(end?.cursor == null ? 'shown' : null)
   const [skipsSent, setSkipsSent] = useState(true)
   const [progress, setProgress] = useState({ sent: 0, all: 0 })
@@ -47,7 +52,8 @@ export function SendAllDialog({ topic, partitions, search, queryString, onClose 
   const before = sentBefore(topic, target)
   const run = async (): Promise<string> => {
     const found = scope === 'all' ? await allFound({ topic, queryString, t }) : inOrder(rows, queryString)
-    // Initialize the set with the records that were already resent, because an earlier attempt may have stopped partway.
+    // Initialize the set with the records that were already resent, because an earlier attempt may have stopped
+    // partway.
     const names = new Set(sentBefore(topic, target).names)
     const wanted = found.filter((row) => !skipsSent || !names.has(nameOf(row)))
     const keepsPartition = target === topic || (await partitionsOf(target)) === partitions
@@ -156,8 +162,8 @@ function nameOf({ partition, offset, timestampMs }: RecordRow): string {
 }
 
 /**
- * Returns the records that this browser has already resent from `topic` to `target`, so that the user does not resend them twice by
- * mistake.
+ * Returns the records that this browser has already resent from `topic` to `target`, so that the user does not resend
+ * them twice by mistake.
  */
 function sentBefore(topic: string, target: string): { readonly atMs: number; readonly names: ReadonlySet<string> } {
   const [to, atMs, ...names] = rememberedList(`sent.${topic}`)

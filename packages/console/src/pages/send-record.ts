@@ -1,4 +1,7 @@
-/** The dialog that produces a record to any topic. The record is either new or a copy of an existing record, which the user may edit. */
+/**
+ * The dialog that produces a record to any topic. The record is either new or a copy of an existing record, which the
+ * user may edit.
+ */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Bytes, Content, NewRecord, RecordPlace, RecordRow } from '../api.ts'
@@ -22,7 +25,10 @@ interface Draft {
 
 const NULL: Draft = { form: 'null', text: '' }
 
-/** Whether the record can be resent. The record's exact bytes must be available, and its transaction must not be aborted. */
+/**
+ * Whether the record can be resent. The record's exact bytes must be available, and its transaction must not be
+ * aborted.
+ */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
   const isExact = ({ as, cut, masked, original }: Content): boolean =>
@@ -101,9 +107,9 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
 }
 
 /**
- * Returns the record's original partition, if the topic and key are unchanged. Many clients use a different partitioner than the console,
- * so partitioning by key could send the record to another partition. The record could then overtake older records with that key or, as a
- * tombstone, fail to delete them.
+ * Returns the record's original partition, if the topic and key are unchanged. Many clients use a different partitioner
+ * than the console, so partitioning by key could send the record to another partition. The record could then overtake
+ * older records with that key or, as a tombstone, fail to delete them.
  */
 export function ownPartition(
   { partition, key }: RecordRow,

@@ -1,6 +1,6 @@
 /**
- * Converts settings in milliseconds or bytes to and from human-readable forms, so that users can type `2h` or `10 GiB`, and can see that
- * 604800000 means 7 days.
+ * Converts settings in milliseconds or bytes to and from human-readable forms, so that users can type `2h` or `10 GiB`,
+ * and can see that 604800000 means 7 days.
  */
 import { DAY_MS, type Format } from './format.ts'
 
@@ -23,7 +23,10 @@ const TIMES: Readonly<Record<string, number>> = {
 /** The size units are powers of 1024, consistent with how the pages display sizes. */
 const SIZES: Readonly<Record<string, number>> = { b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 }
 
-/** Returns the value in the setting's unit. Input that is not a duration or size is unchanged, and the server validates it. */
+/**
+ * Returns the value in the setting's unit. Input that is not a duration or size is unchanged, and the server validates
+ * it.
+ */
 export function plainValue(name: string, text: string): string {
   const [, number, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)\s*$/i.exec(text) ?? []
   if (number === undefined) return text
@@ -36,7 +39,10 @@ export function plainValue(name: string, text: string): string {
   return size === undefined ? text : String(Math.round(Number(number) * size))
 }
 
-/** Returns a human-readable form of the value, such as `7 days` for 604800000, or null if the number is already easy to read. */
+/**
+ * Returns a human-readable form of the value, such as `7 days` for 604800000, or null if the number is already easy to
+ * read.
+ */
 export function readableValue(
   name: string,
   value: string | null,

@@ -1,4 +1,7 @@
-/** Lists the settings of a topic or a broker with their defaults, sources and documentation. Non-default settings come first. */
+/**
+ * Lists the settings of a topic or a broker with their defaults, sources and documentation. Non-default settings come
+ * first.
+ */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Setting } from '../api.ts'

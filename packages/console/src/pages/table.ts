@@ -1,6 +1,6 @@
 /**
- * A virtualized table; on a phone each row is a card. Only the visible rows are in the DOM, so 10,000 rows cost no more than 50. All rows
- * have the same height, which the style sheet sets.
+ * A virtualized table; on a phone each row is a card. Only the visible rows are in the DOM, so 10,000 rows cost no more
+ * than 50. All rows have the same height, which the style sheet sets.
  */
 import { type ComponentChildren, h, type JSX, type RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
@@ -15,7 +15,10 @@ export interface Column<Row> {
   readonly hint?: string
   readonly width?: string
   readonly kind?: 'number' | 'code'
-  /** The cell's position in the mobile layout: in the first line, at the end of that line, or below it with a label. Hidden if unset. */
+  /**
+   * The cell's position in the mobile layout: in the first line, at the end of that line, or below it with a label.
+   * Hidden if unset.
+   */
   readonly phone?: 'name' | 'end' | 'fact'
   readonly cell: (row: Row) => ComponentChildren
   /** If set, the column header gets a button that removes the column. */
@@ -53,8 +56,8 @@ interface Sorting {
 const ROW_HEIGHT_GUESS = 36
 const ROWS_FIRST = 60
 /**
- * The number of extra rows above and below the visible ones. The range moves in steps of this size, so that few scroll events cause a
- * render.
+ * The number of extra rows above and below the visible ones. The range moves in steps of this size, so that few scroll
+ * events cause a render.
  */
 const MARGIN_ROWS = 12
 const SCROLL_PAUSE_MS = 120
@@ -148,7 +151,10 @@ function ButtonsTitle(): JSX.Element {
   return h('span', { class: 'hidden' }, useConsole().t.buttonsColumn)
 }
 
-/** Below the full width, the columns shrink with the window. Otherwise the one without a width, which has the name, would vanish. */
+/**
+ * Below the full width, the columns shrink with the window. Otherwise the one without a width, which has the name,
+ * would vanish.
+ */
 function shrinking(width: string): string {
   const rem = Number(/^([\d.]+)rem$/.exec(width)?.[1])
   return rem > BUTTON_REM_MAX ? `min(${width}, ${(100 * rem) / FULL_WIDTH_REM}vw)` : width

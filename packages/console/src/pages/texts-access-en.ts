@@ -1,4 +1,7 @@
-/** The English texts of the forms on the Access page, and of the Audit page. Counts of type string are already formatted. */
+/**
+ * The English texts of the forms on the Access page, and of the Audit page. Counts of type string are already
+ * formatted.
+ */
 import type { AuditEntry } from '../api.ts'
 
 type Table = Readonly<Partial<Record<string, string>>>

@@ -1,7 +1,10 @@
 import type { GroupProblemCode, ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 import { englishAccess } from './texts-access-en.ts'
 
-/** The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already formatted. */
+/**
+ * The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already
+ * formatted.
+ */
 
 function many(count: number, one: string, more: string): string {
   return `${count} ${count === 1 ? one : more}`

@@ -1,4 +1,7 @@
-/** The top bar, which shows the cluster, a search box for topics and groups, the time zone, theme and language selectors, and the user. */
+/**
+ * The top bar, which shows the cluster, a search box for topics and groups, the time zone, theme and language
+ * selectors, and the user.
+ */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { GroupSummary, TopicSummary } from '../api.ts'

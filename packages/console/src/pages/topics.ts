@@ -17,7 +17,10 @@ const TOPICS_EVERY_MS = 10_000
 const MANY_TOPICS = 1_000
 const MANY_TOPICS_EVERY_MS = 60_000
 
-/** The API lists the schema registry's topic by default, because brokers do not mark it as internal and scripts rely on that. */
+/**
+ * The API lists the schema registry's topic by default, because brokers do not mark it as internal and scripts rely on
+ * that.
+ */
 export function isInternal({ name, internal }: TopicSummary): boolean {
   return internal || name === '_schemas'
 }
@@ -108,7 +111,8 @@ export function TopicsPage(): JSX.Element {
 }
 
 /**
- * Sorting by a statistic requires that statistic for all rows, but in large clusters the statistics are loaded only for the visible rows.
+ * Sorting by a statistic requires that statistic for all rows, but in large clusters the statistics are loaded only for
+ * the visible rows.
  */
 function byStat(
   { stats, topics }: Pick<ColumnContext, 'stats' | 'topics'>,

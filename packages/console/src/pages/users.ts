@@ -1,4 +1,7 @@
-/** The list of SCRAM users, with the dialogs that set a password and remove a user. A password appears only in the body of its request. */
+/**
+ * The list of SCRAM users, with the dialogs that set a password and remove a user. A password appears only in the body
+ * of its request.
+ */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { NewCredential, StoredCredential, UserEntry } from '../api.ts'

@@ -1,6 +1,7 @@
 /**
- * Fetches records in full before they are downloaded or resent. A list truncates long values, and may have been loaded before a transaction
- * ended. Only committed records are returned, because a record of an aborted transaction must not reappear as a new record.
+ * Fetches records in full before they are downloaded or resent. A list truncates long values, and may have been loaded
+ * before a transaction ended. Only committed records are returned, because a record of an aborted transaction must not
+ * reappear as a new record.
  */
 import type { RecordRow } from '../api.ts'
 import { fetchJson } from './api-client.ts'

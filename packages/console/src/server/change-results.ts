@@ -23,7 +23,10 @@ export async function requireComplete<Part>(
   throw failureOf(errorsOf({ failed }), done.length + unknown.length === 0 ? undefined : summary)
 }
 
-/** The first error determines the status and the code. The summary has a line of its own, which a page keeps if it translates the code. */
+/**
+ * The first error determines the status and the code. The summary has a line of its own, which a page keeps if it
+ * translates the code.
+ */
 export function failureOf(errors: readonly Error[], summary?: string): HttpError {
   const [cause] = errors
   const { status, code } = cause instanceof StalePlanError ? { status: 409, code: 'PLAN_IS_OLD' } : httpErrorOf(cause)

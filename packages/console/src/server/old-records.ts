@@ -9,7 +9,10 @@ import type { DeletionPlan } from '../api.ts'
 import { objectOf, textIn, wholeIn } from './api/route.ts'
 import { failureOf, requireComplete } from './change-results.ts'
 
-/** Rejects unless the plan covers every partition, because its execution would otherwise report a part of the topic as the whole. */
+/**
+ * Rejects unless the plan covers every partition, because its execution would otherwise report a part of the topic as
+ * the whole.
+ */
 export async function previewDeletion(client: Client, topic: string, timeMs: number): Promise<DeletionPlan> {
   const plan = await planRecordDeletion(client, topic, { before: { kind: 'time', timeMs } })
   if (plan.failed.length === 0) return plan.deletions
@@ -36,7 +39,9 @@ export async function carryOutDeletion(client: Client, topic: string, body: unkn
   await requireComplete(deletion, ({ partition }) => `${topic}-${partition}`)
 }
 
-/** Returns the timestamp of the oldest record, or null if the topic is empty or the caller is not authorized to read it. */
+/**
+ * Returns the timestamp of the oldest record, or null if the topic is empty or the caller is not authorized to read it.
+ */
 export async function oldestRecordMs({ client, memory }: Access, topic: string): Promise<number | null> {
   const partitions = await partitionsOf(client, topic)
   const queries = (at: 'beginning' | 'end') => partitions.map((partition) => ({ topic, partition, at }))

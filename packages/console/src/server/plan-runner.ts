@@ -1,6 +1,6 @@
 /**
- * Executes one plan at a time in the background of this console, as the user who has started it. The moves of a gradual plan that have not
- * started yet exist only here, so they are dropped if the process ends.
+ * Executes one plan at a time in the background of this console, as the user who has started it. The moves of a gradual
+ * plan that have not started yet exist only here, so they are dropped if the process ends.
  */
 import { Execution, type Move, type Snapshot } from '@ottla/balance'
 import { deferred, errorMessageOf } from '@ottla/base'
@@ -34,7 +34,10 @@ export class PlanRunner {
     return this.#execution?.waitingMoves ?? []
   }
 
-  /** Replaces the previous plan. Resolves when the first moves have started, with the errors of those that the cluster has rejected. */
+  /**
+   * Replaces the previous plan. Resolves when the first moves have started, with the errors of those that the cluster
+   * has rejected.
+   */
   async start(work: Work, { backgroundClient, signal }: Starter): Promise<readonly Error[]> {
     const previous = this.stop()
     const stop = new AbortController()

@@ -1,6 +1,6 @@
 /**
- * Chooses the schema registry for each caller. This is the configured registry if there is one, and otherwise the built-in registry, which
- * is accessed with the caller's own permissions.
+ * Chooses the schema registry for each caller. This is the configured registry if there is one, and otherwise the
+ * built-in registry, which is accessed with the caller's own permissions.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -13,8 +13,8 @@ import type { Caller, ServiceSettings } from '@ottla/service'
 
 export interface CallerRegistry {
   /**
-   * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError if the cluster does
-   * not use that registry.
+   * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError
+   * if the cluster does not use that registry.
    */
   readonly registry: Pick<RegistryConnection, 'requestObject' | 'requestJson'> | null
   /** Like `registry`, but a request starts the built-in registry if the cluster has not used it yet. */
@@ -29,8 +29,8 @@ export type RegistrySource = (client: Client, caller: Caller, memory: ClusterMem
 /** The host name is a placeholder, because `callService` ignores it. */
 const BUILT_IN = { urls: ['http://listener/registry'], login: null }
 /**
- * The timeout for the built-in registry. It allows for the first request, which starts the registry's thread and waits until all schemas
- * are loaded.
+ * The timeout for the built-in registry. It allows for the first request, which starts the registry's thread and waits
+ * until all schemas are loaded.
  */
 const BUILT_IN_WAIT_MS_MAX = 5_000
 
@@ -73,13 +73,15 @@ function configuredRegistry(settings: ServiceSettings): RegistryConnection | nul
 }
 
 /**
- * Wraps the connection to skip requests while the `_schemas` topic does not exist, because any request would start the registry's thread.
+ * Wraps the connection to skip requests while the `_schemas` topic does not exist, because any request would start the
+ * registry's thread.
  */
 function ifUsed(connection: RegistryConnection, { client, memory }: Access): NonNullable<CallerRegistry['registry']> {
   let isUsed = false
   const requireUse = async (): Promise<void> => {
     if (!isUsed) {
-      // If the brokers do not respond, or the caller may not describe the topic, send the request to the registry anyway.
+      // If the brokers do not respond, or the caller may not describe the topic, send the request to the registry
+      // anyway.
       const names = await memory.permissions.filter(client, ['_schemas'], (name) => onTopic('describe', name))
       const [topic] = names.length === 0 ? [] : await describeTopics(client, names).catch(() => [])
       isUsed = topic?.error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION'

@@ -1,6 +1,7 @@
 /**
- * Starts, follows and ends partition reassignments. The cluster knows the moves in progress and their throttle, and the console that runs a
- * plan knows the rest of it (plan-runner.ts). `describeMoves` reports a throttle that has outlived its moves, and `finishMoves` removes it.
+ * Starts, follows and ends partition reassignments. The cluster knows the moves in progress and their throttle, and the
+ * console that runs a plan knows the rest of it (plan-runner.ts). `describeMoves` reports a throttle that has outlived
+ * its moves, and `finishMoves` removes it.
  */
 import {
   type ClusterState,
@@ -89,7 +90,9 @@ export async function describeMoves({ client, plans }: Caller): Promise<RunningM
   }
 }
 
-/** Executes exactly these moves. Their sizes are not compared with the plan's, because they change with every record. */
+/**
+ * Executes exactly these moves. Their sizes are not compared with the plan's, because they change with every record.
+ */
 export async function startMoves(
   caller: Caller,
   {
@@ -176,11 +179,15 @@ async function removeThrottle(client: Client): Promise<void> {
   const found = await visibleThrottle(client, brokers, {})
   if (found?.isRemovable !== true) return
   const topics = await topicNames(client)
-  // Electing leaders and reading thousands of topics takes seconds, in which another user may have started throttled moves.
+  // Electing leaders and reading thousands of topics takes seconds, in which another user may have started throttled
+  // moves.
   if (!(await isMoving(client))) await new Throttle(client).removeLeftovers(topics, brokers)
 }
 
-/** Returns null if the user may not read the brokers' settings. Asking first keeps a polling page from filling the audit trail with denials. */
+/**
+ * Returns null if the user may not read the brokers' settings. Asking first keeps a polling page from filling the audit
+ * trail with denials.
+ */
 async function visibleThrottle(client: Client, brokers: readonly number[], options: AdminOptions) {
   const [mayRead] = await checkPermissions(client, [{ ...CLUSTER, operation: 'describeConfigs' }])
   return mayRead === false ? null : await findThrottle(client, { topics: () => topicNames(client), brokers }, options)

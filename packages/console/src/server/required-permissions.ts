@@ -1,10 +1,15 @@
-/** Checks the caller's permissions before a route reads a large body, or acts with credentials other than the caller's. */
+/**
+ * Checks the caller's permissions before a route reads a large body, or acts with credentials other than the caller's.
+ */
 import type { Client } from '@ottla/client'
 import type { AccessCheck } from '@ottla/client/admin'
 import { checkPermissions } from '@ottla/insight/access'
 import { HttpError } from '@ottla/service'
 
-/** Rejects with status 403 if the brokers deny a permission. With `isFinal`, nothing else checks it, so the brokers must confirm it. */
+/**
+ * Rejects with status 403 if the brokers deny a permission. With `isFinal`, nothing else checks it, so the brokers must
+ * confirm it.
+ */
 export async function requirePermissions(
   client: Client,
   needs: readonly AccessCheck[],

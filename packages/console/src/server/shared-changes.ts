@@ -1,15 +1,21 @@
 /**
- * Decides which changes the console makes with credentials that all its users share: its token, its client certificate, or those of an
- * external registry. An operator who set them for one purpose must not find them used for another after an upgrade, so every kind of
- * change since 0.4.0 needs `console.shared.changes`. A user with credentials of its own is limited by its ACLs instead.
+ * Decides which changes the console makes with credentials that all its users share: its token, its client certificate,
+ * or those of an external registry. An operator who set them for one purpose must not find them used for another after
+ * an upgrade, so every kind of change since 0.4.0 needs `console.shared.changes`. A user with credentials of its own is
+ * limited by its ACLs instead.
  */
 import { HttpError, type ServiceSettings } from '@ottla/service'
 import type { Route } from './api/route.ts'
 
 const KINDS = ['acls', 'users', 'quotas', 'moves', 'schemas', 'listeners']
-/** The first segments of the paths whose changes need no setting. Those of a new path are locked until it gets a kind. */
+/**
+ * The first segments of the paths whose changes need no setting. Those of a new path are locked until it gets a kind.
+ */
 const ALWAYS_ALLOWED = ['topics', 'groups', 'brokers']
-/** The broker settings that open ports and decide whom they trust. The route for broker settings is older than their changes. */
+/**
+ * The broker settings that open ports and decide whom they trust. The route for broker settings is older than their
+ * changes.
+ */
 const OF_LISTENERS = /^(?:(?:advertised\.)?listeners$|listener\.)/
 
 export interface Sharing {
@@ -33,7 +39,10 @@ export class SharedChanges {
     return KINDS.filter((kind) => this.#isLocked(kind, sharing))
   }
 
-  /** Throws HttpError if the route is locked. So are the previews of a locked change, because they use the same credentials. */
+  /**
+   * Throws HttpError if the route is locked. So are the previews of a locked change, because they use the same
+   * credentials.
+   */
   require({ method, path }: Pick<Route, 'method' | 'path'>, sharing: Sharing): void {
     const section = path.split('/')[1]!
     const kind = section === 'subjects' || section === 'registry' ? 'schemas' : section

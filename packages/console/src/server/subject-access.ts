@@ -1,6 +1,7 @@
 /**
- * Authorizes and audits the use of subjects. The built-in registry does both itself, because it is called as the user. An external registry
- * sees only the console's credentials. So the console applies the built-in registry's rules, and records the change in the audit trail.
+ * Authorizes and audits the use of subjects. The built-in registry does both itself, because it is called as the user.
+ * An external registry sees only the console's credentials. So the console applies the built-in registry's rules, and
+ * records the change in the audit trail.
  */
 import { type AccessCheck, describeTopics } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -18,7 +19,10 @@ export interface SubjectChange extends AuditedChange {
   readonly needs: readonly AccessCheck[]
 }
 
-/** Returns the permission that an operation on a subject needs. The settings of a context, and the global ones, belong to the cluster. */
+/**
+ * Returns the permission that an operation on a subject needs. The settings of a context, and the global ones, belong
+ * to the cluster.
+ */
 export function needOf(operation: AccessCheck['operation'], subject: string | null): AccessCheck {
   if (subject === null || /^:\.[^:]*:?$/.test(subject)) return { ...CLUSTER, operation }
   // `:.:` names the default context, so `:.:orders-value` is the subject `orders-value`.
@@ -47,7 +51,10 @@ export async function readSubject<T>(
   }
 }
 
-/** Like `readSubject`, for a request that needs permissions beyond reading, and that may be the first use of the built-in registry. */
+/**
+ * Like `readSubject`, for a request that needs permissions beyond reading, and that may be the first use of the
+ * built-in registry.
+ */
 export async function useSubject<T>(
   context: ApiContext,
   { subject, needs }: Pick<SubjectChange, 'subject' | 'needs'>,
@@ -89,7 +96,9 @@ export function topicOf(subject: string): string | null {
   return /^([\w.-]+)-(?:key|value)$/.exec(subject)?.[1] ?? null
 }
 
-/** Converts a registry error. Status 401 is not passed on, because the browser would prompt for the console's password. */
+/**
+ * Converts a registry error. Status 401 is not passed on, because the browser would prompt for the console's password.
+ */
 export function httpErrorOf(error: unknown): unknown {
   if (error instanceof NoRegistryError) return new HttpError(404, error.message)
   if (!(error instanceof SchemaRegistryError)) return error

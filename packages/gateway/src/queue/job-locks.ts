@@ -1,7 +1,7 @@
 /**
- * Acquires and acknowledges jobs with Kafka's share protocol (KIP-932), for one caller. Each job has a dedicated share session. A request
- * with the final session epoch is valid on any connection and in any session state, so any gateway can acknowledge the job and close the
- * session in one request.
+ * Acquires and acknowledges jobs with Kafka's share protocol (KIP-932), for one caller. Each job has a dedicated share
+ * session. A request with the final session epoch is valid on any connection and in any session state, so any gateway
+ * can acknowledge the job and close the session in one request.
  */
 import type { Client, Lane } from '@ottla/client'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType, acquiredOffsets, type ConsumerRecord } from '@ottla/client/consumer'
@@ -12,18 +12,21 @@ import type { Receipt } from './receipt.ts'
 import { ExclusiveLanes, type SessionLane, SessionLanes } from './session-lanes.ts'
 
 const FINAL_EPOCH = -1
-/** The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewal, this mode requires API version 2. */
+/**
+ * The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewal, this mode requires
+ * API version 2.
+ */
 const RECORD_LIMIT = 1
 const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
 const FETCH_BYTES_MAX = 1024 * 1024
 /**
- * Acknowledgements use several connections, so that concurrent acknowledgements can share an fsync. A connection serves one request at a
- * time.
+ * Acknowledgements use several connections, so that concurrent acknowledgements can share an fsync. A connection serves
+ * one request at a time.
  */
 const ACKNOWLEDGE_LANES = 16
 /**
- * A lock is released when its connection closes. The host closes a caller's client after 10 idle minutes, and by default a broker also
- * closes an idle connection after that time, so the gateway cannot guarantee a longer lock.
+ * A lock is released when its connection closes. The host closes a caller's client after 10 idle minutes, and by
+ * default a broker also closes an idle connection after that time, so the gateway cannot guarantee a longer lock.
  */
 const LOCK_MS_MAX = 9 * 60_000
 
@@ -33,8 +36,8 @@ export interface Job {
   readonly attempt: number
   readonly lockMs: number
   /**
-   * The acknowledgement type that returns an undelivered job to the queue. Only Ottla brokers can do so without counting a delivery
-   * attempt.
+   * The acknowledgement type that returns an undelivered job to the queue. Only Ottla brokers can do so without
+   * counting a delivery attempt.
    */
   readonly undo: AcknowledgeType
 }
@@ -69,8 +72,8 @@ export class JobLocks {
   }
 
   /**
-   * Returns null if the leader has no job. The session then holds no lock, and its member id can be reused. A long poll blocks its
-   * connection, so the caller passes separate connections for long polls.
+   * Returns null if the leader has no job. The session then holds no lock, and its member id can be reused. A long poll
+   * blocks its connection, so the caller passes separate connections for long polls.
    */
   async acquire(
     session: Session,
@@ -119,8 +122,8 @@ export class JobLocks {
       this.#exclusiveLanes.close(receipt.memberId)
       return 0
     }
-    // The job stays locked if the same member opens a new session. The new session has a known epoch, and its connection stays open until
-    // the renewed lock expires.
+    // The job stays locked if the same member opens a new session. The new session has a known epoch, and its
+    // connection stays open until the renewed lock expires.
     const lane = this.#laneOf(receipt.memberId, this.#lanes)
     const response = await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
     await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged })

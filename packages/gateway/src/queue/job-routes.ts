@@ -10,7 +10,10 @@ import { type Job, JobLocks } from './job-locks.ts'
 import { JobSource } from './job-source.ts'
 import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
 
-/** After this time without a request, the gateway leaves the queue's group. This timeout exceeds the maximum long-poll time. */
+/**
+ * After this time without a request, the gateway leaves the queue's group. This timeout exceeds the maximum long-poll
+ * time.
+ */
 const IDLE_MS_MAX = 90_000
 /** The limit on active queues per caller, because each queue needs a group member and connections. */
 const QUEUES_MAX = 100
@@ -18,11 +21,14 @@ const QUEUES_MAX = 100
 const ALL_QUEUES_MAX = 4_000
 /** A caller may always have this many, so that those who fill the gateway's limit do not lock the others out. */
 const OWN_QUEUES_MIN = 4
-/** A request stops looking for a decodable job after this many failures, which bounds its cost while the registry is unavailable. */
+/**
+ * A request stops looking for a decodable job after this many failures, which bounds its cost while the registry is
+ * unavailable.
+ */
 const UNDECODABLE_JOBS_MAX = 100
 /**
- * Fetching stops this long before an identity provider's token expires. A broker closes a connection that is used after the expiry, which
- * would release the jobs that the caller is still working on.
+ * Fetching stops this long before an identity provider's token expires. A broker closes a connection that is used after
+ * the expiry, which would release the jobs that the caller is still working on.
  */
 const EXPIRY_MARGIN_MS = 1_000
 
@@ -87,7 +93,8 @@ export class JobRoutes {
             (text) => texts.set(job, text),
             (error) => errors.push(error),
           )
-        // While the registry is unavailable, keep its jobs locked and fetch the next ones, unless the broker counts each released job as a delivery attempt.
+        // While the registry is unavailable, keep its jobs locked and fetch the next ones, unless the broker counts
+        // each released job as a delivery attempt.
         if (texts.size > 0 || errors.length >= UNDECODABLE_JOBS_MAX || jobs[0]!.undo !== 'unprocessed') break
       }
       if (texts.size === 0 && errors.length > 0) throw errors[0]

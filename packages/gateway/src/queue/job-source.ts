@@ -1,6 +1,7 @@
 /**
- * Acquires jobs from one queue on behalf of one caller. It acquires a job only when a request is waiting, so the gateway never
- * holds jobs that other workers could run. While the queue is empty, one request at a time polls the leaders, and the others are queued.
+ * Acquires jobs from one queue on behalf of one caller. It acquires a job only when a request is waiting, so the
+ * gateway never holds jobs that other workers could run. While the queue is empty, one request at a time polls the
+ * leaders, and the others are queued.
  */
 import { getOrInsert, randomUuid, Semaphore } from '@ottla/base'
 import { type Client, isRetriable } from '@ottla/client'
@@ -10,11 +11,16 @@ import { ProtocolError } from '@ottla/protocol'
 import type { Job, JobLocks, Session } from './job-locks.ts'
 import { SessionLanes } from './session-lanes.ts'
 
-/** The long-poll timeout for one leader. A job that becomes available on another leader is delayed by at most this time. */
+/**
+ * The long-poll timeout for one leader. A job that becomes available on another leader is delayed by at most this time.
+ */
 const POLL_MS = 250
 /** No further jobs are added to a response once it has reached this size. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
-/** The maximum number of share sessions that hold no job. A higher limit would not help, because their fetches share one connection. */
+/**
+ * The maximum number of share sessions that hold no job. A higher limit would not help, because their fetches share one
+ * connection.
+ */
 const CONCURRENT_FETCHES_MAX = 4
 
 export interface TakeOptions {
@@ -38,13 +44,19 @@ export class JobSource implements AsyncDisposable {
   readonly #client: Client
   readonly #queue: string
   readonly #locks: JobLocks
-  /** A group member that fetches no records. Its heartbeats make the coordinator initialize the group's partitions, including new ones. */
+  /**
+   * A group member that fetches no records. Its heartbeats make the coordinator initialize the group's partitions,
+   * including new ones.
+   */
   readonly #member: ShareConsumer
   readonly #pollLanes: SessionLanes
   readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
   /** The requests that are waiting for a job, in FIFO order. Only the first request polls the brokers. */
   readonly #waiters = new Set<AbortController>()
-  /** The ids of members whose session holds no job, by leader. The ids are reused so that empty polls do not accumulate sessions. */
+  /**
+   * The ids of members whose session holds no job, by leader. The ids are reused so that empty polls do not accumulate
+   * sessions.
+   */
   readonly #idleMembers = new Map<number, string[]>()
   #rotation = 0
 
@@ -64,12 +76,18 @@ export class JobSource implements AsyncDisposable {
     this.#pollLanes = new SessionLanes(client)
   }
 
-  /** Whether the group member has failed, for example while an ACL was missing. New partitions are then no longer initialized. */
+  /**
+   * Whether the group member has failed, for example while an ACL was missing. New partitions are then no longer
+   * initialized.
+   */
   get hasEnded(): boolean {
     return this.#member.hasEnded
   }
 
-  /** Acquires jobs. Rejects only if none was acquired and a leader failed in the last attempt. The caller must release undelivered jobs. */
+  /**
+   * Acquires jobs. Rejects only if none was acquired and a leader failed in the last attempt. The caller must release
+   * undelivered jobs.
+   */
   async take(options: TakeOptions): Promise<Job[]> {
     const deadlineMs = this.#nowMs + options.waitMs
     const acquisition: Acquisition = { ...options, jobs: [], bytes: 0, error: null }
@@ -130,14 +148,17 @@ export class JobSource implements AsyncDisposable {
     }
   }
 
-  /** Returns whether a job was acquired. Never rejects, because the request may already hold jobs from other leaders. */
+  /**
+   * Returns whether a job was acquired. Never rejects, because the request may already hold jobs from other leaders.
+   */
   async #acquire(
     leader: Leader,
     { taking, waiting }: { taking: Acquisition; waiting: Parameters<JobLocks['acquire']>[1] },
   ): Promise<boolean> {
     const idle = getOrInsert(this.#idleMembers, leader.nodeId, () => [])
     const memberId = idle.pop() ?? randomUuid(this.#client.ports.random)
-    // The partitions are rotated because a broker starts each new session at the first partition, which would starve the others.
+    // The partitions are rotated because a broker starts each new session at the first partition, which would starve
+    // the others.
     const partitions = rotated(
       leader.partitions,
       Math.floor(this.#client.ports.random.float() * leader.partitions.length),
@@ -151,7 +172,8 @@ export class JobSource implements AsyncDisposable {
       }
       return job !== null
     } catch (error) {
-      // If the response was lost, the session may hold a job until its connection closes, so the member id is not reused.
+      // If the response was lost, the session may hold a job until its connection closes, so the member id is not
+      // reused.
       if (error instanceof ProtocolError) idle.push(memberId)
       this.#failed(taking, error)
       return false

@@ -1,4 +1,7 @@
-/** A receipt identifies one delivery of a job. With it, any gateway can acknowledge the job at the broker that holds its lock. */
+/**
+ * A receipt identifies one delivery of a job. With it, any gateway can acknowledge the job at the broker that holds its
+ * lock.
+ */
 import { invalid } from '../route.ts'
 
 export interface Receipt {

@@ -1,6 +1,7 @@
 /**
- * The connections on which one caller opens share sessions. A session ends with its connection, which releases its job. So a connection stays
- * open until all locks that were acquired or renewed on it have expired. It is then closed, which removes the sessions of crashed workers.
+ * The connections on which one caller opens share sessions. A session ends with its connection, which releases its job.
+ * So a connection stays open until all locks that were acquired or renewed on it have expired. It is then closed, which
+ * removes the sessions of crashed workers.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
@@ -11,8 +12,8 @@ const ROTATION_MS = 15_000
 /** A grace period for requests that are still in flight when a connection is replaced. */
 const MARGIN_MS = 10_000
 /**
- * The connection limit per caller. If another gateway acknowledges a job, the connection that acquired the job stays open for the full lock
- * duration.
+ * The connection limit per caller. If another gateway acknowledges a job, the connection that acquired the job stays
+ * open for the full lock duration.
  */
 export const EXCLUSIVE_LANES_MAX = 500
 
@@ -41,8 +42,8 @@ export class SessionLanes {
 }
 
 /**
- * One connection for each session. When a connection closes, Apache Kafka ends only the last session that was opened on it, and keeps the
- * others until the broker restarts.
+ * One connection for each session. When a connection closes, Apache Kafka ends only the last session that was opened on
+ * it, and keeps the others until the broker restarts.
  */
 export class ExclusiveLanes {
   readonly #client: Client

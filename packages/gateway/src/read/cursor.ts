@@ -1,6 +1,7 @@
 /**
- * A reader's position in a topic, as text: the topic id, and the next offset of each partition, separated by dots. A partition that is not
- * read has an empty offset. The cursor is a reader's entire state, so any broker can resume from it.
+ * A reader's position in a topic, as text: the topic id, and the next offset of each partition, separated by dots. A
+ * partition that is not read has an empty offset. The cursor is a reader's entire state, so any broker can resume from
+ * it.
  */
 import { invalid } from '../route.ts'
 

@@ -24,7 +24,10 @@ export interface PartitionOffset {
 
 export type FetchedPartition = ResponseOf<typeof Fetch>['responses'][number]['partitions'][number]
 
-/** Returns up-to-date topic metadata. Metadata refreshes are rate-limited, so the cache is refreshed only if it is stale. */
+/**
+ * Returns up-to-date topic metadata. Metadata refreshes are rate-limited, so the cache is refreshed only if it is
+ * stale.
+ */
 export async function currentTopic(client: Client, name: string): Promise<TopicMetadata> {
   const find = () => client.metadata.find(name, { timeoutMs: 0, autoCreate: false })
   const described = (await describeTopics(client, [name], { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!
@@ -36,8 +39,8 @@ export async function currentTopic(client: Client, name: string): Promise<TopicM
 }
 
 /**
- * Rejects unless the caller may read the topic. Brokers authorize a fetch before they look up its partition, so a fetch of a partition that
- * cannot exist transfers no records, and any broker can respond.
+ * Rejects unless the caller may read the topic. Brokers authorize a fetch before they look up its partition, so a fetch
+ * of a partition that cannot exist transfers no records, and any broker can respond.
  */
 export async function authorizeRead(client: Client, topic: string): Promise<void> {
   const partitions = [{ partition: NO_SUCH_PARTITION, fetchOffset: 0, partitionMaxBytes: 0 }]
@@ -89,13 +92,16 @@ export interface ChunkOptions extends PartitionOffset {
   readonly topic: string
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
   /**
-   * The remaining output budget, in characters. The chunk ends when the budget is exhausted, because a compressed batch can expand a
-   * thousandfold.
+   * The remaining output budget, in characters. The chunk ends when the budget is exhausted, because a compressed batch
+   * can expand a thousandfold.
    */
   readonly budget: { length: number }
 }
 
-/** Converts fetched records to a chunk, stopping at a corrupt or undecodable record. Rejects only if that is the first record. */
+/**
+ * Converts fetched records to a chunk, stopping at a corrupt or undecodable record. Rejects only if that is the first
+ * record.
+ */
 export async function chunkOf(
   fetched: FetchedPartition,
   { topic, partition, offset: from, jsonOf, budget }: ChunkOptions,

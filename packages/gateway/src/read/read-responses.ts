@@ -4,7 +4,10 @@ import { jsonResponse } from '../route.ts'
 import type { Gap } from './start-position.ts'
 import type { TopicReader } from './topic-reader.ts'
 
-/** A body chunk is flushed once it reaches this length. The host pulls the next chunk after the caller has read the previous one. */
+/**
+ * A body chunk is flushed once it reaches this length. The host pulls the next chunk after the caller has read the
+ * previous one.
+ */
 const PART_LENGTH_MAX = 64 * 1024
 /** A body chunk that contains a large record is split at this length. */
 const SPLIT_LENGTH = 2 * PART_LENGTH_MAX
@@ -54,7 +57,10 @@ export function gapResponse(gap: Gap, cursor: string): Response {
   return jsonResponse(JSON.stringify({ message, code: 'OFFSET_OUT_OF_RANGE', cursor }), 410)
 }
 
-/** If this generator throws after the first part, the host closes the connection, so that the caller detects the incomplete response. */
+/**
+ * If this generator throws after the first part, the host closes the connection, so that the caller detects the
+ * incomplete response.
+ */
 export async function* lineParts(reader: TopicReader): AsyncGenerator<string> {
   while (!reader.isFinished) yield* (await nextLines(reader, { left: Number.POSITIVE_INFINITY })).parts()
 }
@@ -86,9 +92,9 @@ async function nextLines(reader: TopicReader, count: { left: number }): Promise<
 }
 
 /**
- * Each event's id is the cursor after that event, so a client that reconnects resumes exactly where it left off. The first event provides
- * a cursor before any record has arrived. A failure ends the stream, and the status code on reconnection determines whether the client
- * stops.
+ * Each event's id is the cursor after that event, so a client that reconnects resumes exactly where it left off. The
+ * first event provides a cursor before any record has arrived. A failure ends the stream, and the status code on
+ * reconnection determines whether the client stops.
  */
 export async function* eventParts(reader: TopicReader, gaps: readonly Gap[]): AsyncGenerator<string> {
   const { clock } = reader.client.ports

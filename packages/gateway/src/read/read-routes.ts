@@ -1,6 +1,6 @@
 /**
- * Handles GET requests for records. Readers of the same topic and user share a feed. Quotas are per user, so each user's fetches are
- * charged to that user, and a throttled user does not delay other users.
+ * Handles GET requests for records. Readers of the same topic and user share a feed. Quotas are per user, so each
+ * user's fetches are charged to that user, and a throttled user does not delay other users.
  */
 import { type Counter, getOrInsert } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
@@ -19,9 +19,14 @@ import { offsetsAt, resumeAfter, type Selection, startAfter, startFrom } from '.
 import { TopicFeed } from './topic-feed.ts'
 import { TopicReader } from './topic-reader.ts'
 
-/** The limit on event streams. It is below the listener's HTTP connection limit, so that streams cannot lock out other requests. */
+/**
+ * The limit on event streams. It is below the listener's HTTP connection limit, so that streams cannot lock out other
+ * requests.
+ */
 const FOLLOWERS_MAX = 1_500
-/** The partition count is limited because the cursor has an offset for each partition, and must fit into an HTTP header. */
+/**
+ * The partition count is limited because the cursor has an offset for each partition, and must fit into an HTTP header.
+ */
 export const PARTITIONS_MAX = 1_000
 /** How long the result of an authorization check is shared among the readers of one caller. */
 const SHARED_AUTHORIZATION_MS = 250
@@ -84,8 +89,8 @@ export class ReadRoutes {
     this.#followerCount++
     signal.addEventListener('abort', () => this.#followerCount--, { once: true })
     const selection = await selectionOf(call).catch((error) => {
-      // The topic existed before, so its absence may be temporary: it may be about to be recreated, or this broker's metadata may be
-      // stale.
+      // The topic existed before, so its absence may be temporary: it may be about to be recreated, or this broker's
+      // metadata may be stale.
       const isMissing =
         cursor !== null && error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION'
       throw isMissing ? new HttpError(503, error.message, { code: error.error }) : error

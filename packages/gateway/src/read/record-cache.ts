@@ -1,4 +1,7 @@
-/** Caches fetched records as JSON for all readers of a partition. All topics share one size limit, so stalled readers pin no memory. */
+/**
+ * Caches fetched records as JSON for all readers of a partition. All topics share one size limit, so stalled readers
+ * pin no memory.
+ */
 import { firstIndex } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 
@@ -19,7 +22,10 @@ export interface Chunk {
   readonly isDeleted?: boolean
 }
 
-/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only RecordCache modifies the list. */
+/**
+ * The cached chunks of one partition. They are sorted by offset, and do not overlap. Only RecordCache modifies the
+ * list.
+ */
 export type PartitionChunks = Chunk[]
 
 export class RecordCache {
@@ -44,7 +50,10 @@ export class RecordCache {
     return chunk !== undefined && chunk.from <= offset ? chunk : null
   }
 
-  /** Adds the chunk, truncated at the first offset that is already cached. An oversized chunk is retained until the next one is added. */
+  /**
+   * Adds the chunk, truncated at the first offset that is already cached. An oversized chunk is retained until the next
+   * one is added.
+   */
   add(list: PartitionChunks, given: Chunk): void {
     const index = indexAfter(list, given.from)
     const until = Math.min(given.until, list[index]?.from ?? given.until)

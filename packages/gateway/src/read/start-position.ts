@@ -1,4 +1,7 @@
-/** Determines the start offsets of a read from the query or the cursor, and detects gaps where the cursor's records no longer exist. */
+/**
+ * Determines the start offsets of a read from the query or the cursor, and detects gaps where the cursor's records no
+ * longer exist.
+ */
 import { parseIsoTime } from '@ottla/base/time'
 import {
   type Client,
@@ -13,10 +16,16 @@ import { invalid } from '../route.ts'
 import type { Cursor } from './cursor.ts'
 import { REQUEST_TIMEOUT_MS } from './fetches.ts'
 
-/** A stale leader may report an old end offset, so a cursor is rewound only if it is still beyond the end offset after this delay. */
+/**
+ * A stale leader may report an old end offset, so a cursor is rewound only if it is still beyond the end offset after
+ * this delay.
+ */
 const TRUNCATION_CHECK_MS = 3_000
 
-/** Records that no longer exist. They were `deleted` by retention or on request, or `truncated` after an unclean leader election. */
+/**
+ * Records that no longer exist. They were `deleted` by retention or on request, or `truncated` after an unclean leader
+ * election.
+ */
 export type Gap =
   | { readonly reason: 'deleted' | 'truncated'; readonly partition: number; readonly from: number; readonly to: number }
   | { readonly reason: 'recreated' }
@@ -70,7 +79,10 @@ export async function startFrom(selection: Selection, from: string): Promise<Sta
   return { topicId, offsets: found.map((offset, i) => (offset === -1 ? ends[i]! : offset)), gaps: [] }
 }
 
-/** Returns the start position for a cursor. Partitions that were added after the cursor was issued are read from the beginning. */
+/**
+ * Returns the start position for a cursor. Partitions that were added after the cursor was issued are read from the
+ * beginning.
+ */
 export async function startAfter(selection: Selection, cursor: Cursor): Promise<Start> {
   const { topicId } = selection.topic
   if (cursor.topicId !== topicId)
@@ -87,7 +99,10 @@ export async function startAfter(selection: Selection, cursor: Cursor): Promise<
   return { topicId, offsets, gaps }
 }
 
-/** Like `startAfter`, but defers gap detection on a retriable error, so that a leaderless partition does not block an event stream. */
+/**
+ * Like `startAfter`, but defers gap detection on a retriable error, so that a leaderless partition does not block an
+ * event stream.
+ */
 export async function resumeAfter(selection: Selection, cursor: Cursor): Promise<Start> {
   try {
     return await startAfter(selection, cursor)

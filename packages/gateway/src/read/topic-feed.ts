@@ -1,10 +1,10 @@
 /**
- * Fetches one topic for all readers of one user, and puts the records into the cache. It fetches only while a reader is waiting, and it
- * does not authorize readers: each reader checks its own authorization (topic-reader.ts).
+ * Fetches one topic for all readers of one user, and puts the records into the cache. It fetches only while a reader is
+ * waiting, and it does not authorize readers: each reader checks its own authorization (topic-reader.ts).
  *
- * Each leader has two loops. The tail loop long-polls at the last stable offsets. The history loop fetches all other offsets, so
- * that a lagging reader does not queue behind a long poll. Neither loop retries: each round wakes the readers, which then request any
- * missing offsets again.
+ * Each leader has two loops. The tail loop long-polls at the last stable offsets. The history loop fetches all other
+ * offsets, so that a lagging reader does not queue behind a long poll. Neither loop retries: each round wakes the
+ * readers, which then request any missing offsets again.
  */
 import { getOrInsert, Notifier } from '@ottla/base'
 import { type Client, isRetriable, type Lane, listOffsets, type TopicMetadata } from '@ottla/client'
@@ -29,8 +29,8 @@ const METADATA_AGE_MS_MAX = 2_000
 /** The maximum length of the JSON produced from one response. It is well below the cache size. */
 const RESPONSE_LENGTH_MAX = 8 * 1024 * 1024
 /**
- * The pause per reader between fetches, which lets records accumulate. Each wake-up costs one socket write per reader, so this limits
- * writes to 5,000 per second.
+ * The pause per reader between fetches, which lets records accumulate. Each wake-up costs one socket write per reader,
+ * so this limits writes to 5,000 per second.
  */
 const PAUSE_MS_PER_READER = 0.2
 
@@ -57,7 +57,10 @@ export interface FeedParts {
 
 interface PartitionState {
   readonly chunks: PartitionChunks
-  /** The fetch offset of the tail loop. Null until a response has reported the last stable offset, and after an unreadable record. */
+  /**
+   * The fetch offset of the tail loop. Null until a response has reported the last stable offset, and after an
+   * unreadable record.
+   */
   tail: number | null
   /** The offsets that the history loop has to fetch, in the order in which they were requested. */
   readonly requested: Set<number>
@@ -149,9 +152,11 @@ export class TopicFeed {
     const positions = this.#fetchPositionsOf(loop, leaderId)
     if (positions.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
     this.#parts.onFetch()
-    // Let the broker wait even for offsets below the tail, because it may have to load those records from an object store.
+    // Let the broker wait even for offsets below the tail, because it may have to load those records from an object
+    // store.
     const waits = loop === 'tail' || positions.some(({ partition, offset }) => offset < this.#tailOf(partition))
-    // The tail loop wakes the readers that are beyond the known tail offset. Waking them here would cause a busy loop of requests.
+    // The tail loop wakes the readers that are beyond the known tail offset. Waking them here would cause a busy loop
+    // of requests.
     const areAboveTail = positions.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
     const how = { lane: this.#laneOf(loop, client), waitMs: waits ? FETCH_WAIT_MS : 0 }
     const fetched = await fetchFrom(client, { topic: this.topic, leaderId, positions, ...how })
@@ -176,7 +181,10 @@ export class TopicFeed {
     return this.#stateOf(partition).tail ?? -1
   }
 
-  /** Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the response. */
+  /**
+   * Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the
+   * response.
+   */
   #fetchPositionsOf(loop: Loop, leaderId: number): PartitionOffset[] {
     const positions: PartitionOffset[] = []
     for (const [partition, { tail, requested, chunks }] of this.#partitions) {
@@ -215,8 +223,8 @@ export class TopicFeed {
     const state = this.#stateOf(position.partition)
     this.#parts.cache.add(state.chunks, chunk)
     const hasRecords = chunk.until > chunk.from
-    // The tail position advances after a chunk from the tail loop, and also after a chunk fetched for a lagging reader, if that chunk
-    // reaches the tail position.
+    // The tail position advances after a chunk from the tail loop, and also after a chunk fetched for a lagging reader,
+    // if that chunk reaches the tail position.
     const reached =
       state.tail === position.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
     if (reached >= 0) state.tail = Math.max(state.tail ?? 0, reached)
@@ -224,8 +232,8 @@ export class TopicFeed {
   }
 
   /**
-   * Returns a chunk for the deleted range at the offset. If the log was truncated instead, cached records may no longer exist, so all
-   * readers fail, and start-position.ts decides where they resume.
+   * Returns a chunk for the deleted range at the offset. If the log was truncated instead, cached records may no longer
+   * exist, so all readers fail, and start-position.ts decides where they resume.
    */
   async #deletedAt(client: Client, { partition, offset }: PartitionOffset): Promise<Chunk | undefined> {
     const queries = [{ topic: this.topic.name, partition, at: 'beginning' as const }]
@@ -272,8 +280,8 @@ export class TopicFeed {
   }
 
   /**
-   * Fails the readers positioned at an unreadable record. The tail loop stops fetching that offset, because each such fetch would return
-   * immediately.
+   * Fails the readers positioned at an unreadable record. The tail loop stops fetching that offset, because each such
+   * fetch would return immediately.
    */
   #failAt(position: PartitionOffset, error: unknown): undefined {
     const state = this.#stateOf(position.partition)

@@ -1,6 +1,6 @@
 /**
- * One request's position in a topic. It reads records from its feed's cache, and buffers none itself. The feed fetches with an arbitrary
- * reader's client, so each reader verifies with its own client that it may read the topic.
+ * One request's position in a topic. It reads records from its feed's cache, and buffers none itself. The feed fetches
+ * with an arbitrary reader's client, so each reader verifies with its own client that it may read the topic.
  */
 import { firstIndex } from '@ottla/base'
 import type { Client, TopicMetadata } from '@ottla/client'
@@ -13,7 +13,9 @@ import type { Subscriber, TopicFeed } from './topic-feed.ts'
 /** Each reader checks its authorization at this interval. A denied fetch fails the readers sooner. */
 const AUTHORIZATION_AGE_MS_MAX = 2_000
 
-/** Receives the JSON of a record, or a gap, after the reader has advanced past it. Returns whether to continue reading. */
+/**
+ * Receives the JSON of a record, or a gap, after the reader has advanced past it. Returns whether to continue reading.
+ */
 export type Take = (item: string | Gap) => boolean
 
 export interface ReaderOptions extends Pick<Subscriber, 'client' | 'jsonOf'> {
@@ -67,8 +69,8 @@ export class TopicReader implements Subscriber {
   }
 
   /**
-   * Passes the cached records to `take`. If none are cached, it first waits for one fetch round of the feed, which may yield no records.
-   * Rejects if the reader has failed.
+   * Passes the cached records to `take`. If none are cached, it first waits for one fetch round of the feed, which may
+   * yield no records. Rejects if the reader has failed.
    */
   async read(take: Take): Promise<void> {
     await this.#check()

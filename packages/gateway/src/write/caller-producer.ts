@@ -1,15 +1,23 @@
-/** Sends the records of one caller's requests, and reports the outcome of each. The producer fails only the records that a broker rejects. */
+/**
+ * Sends the records of one caller's requests, and reports the outcome of each. The producer fails only the records that
+ * a broker rejects.
+ */
 import type { Client } from '@ottla/client'
 import { DeliveryTimeoutError, OverloadError, RecordTooLargeError } from '@ottla/client/errors'
 import { Producer, type ProducerRecord, RejectedBatchError } from '@ottla/client/producer'
 import { httpErrorOf } from '@ottla/service'
 import type { Position } from './recent-writes.ts'
 
-/** The producer's record size limit is above the limit for a request body, so that only the topic's limit rejects large records. */
+/**
+ * The producer's record size limit is above the limit for a request body, so that only the topic's limit rejects large
+ * records.
+ */
 export const RECORD_BYTES_MAX = 32 * 1024 * 1024
 /** The service's memory budget bounds the records in flight. A producer that is full would copy each further record. */
 const BUFFER_BYTES_MAX = 256 * 1024 * 1024
-/** The delivery timeout is shorter than typical proxy timeouts, so that the caller receives the outcome of each record. */
+/**
+ * The delivery timeout is shorter than typical proxy timeouts, so that the caller receives the outcome of each record.
+ */
 const DELIVERY_TIMEOUT_MS = 25_000
 
 export interface Failure {

@@ -1,6 +1,6 @@
 /**
- * The HTTP binding of CloudEvents 1.0 and its webhook handshake, as far as they differ from the Kafka binding. That binding has no batches,
- * so each event of a batch becomes a record in structured mode.
+ * The HTTP binding of CloudEvents 1.0 and its webhook handshake, as far as they differ from the Kafka binding. That
+ * binding has no batches, so each event of a batch becomes a record in structured mode.
  */
 import { isUtf8 } from 'node:buffer'
 import { HttpError, TextResponse } from '@ottla/service'
@@ -24,7 +24,10 @@ export function contentModeOf(headers: Call['headers']): ContentMode | null {
   throw new HttpError(415, 'Send a batch of CloudEvents as application/cloudevents-batch+json, or send single events')
 }
 
-/** The HTTP binding may quote a value and percent-encodes it, whereas the Kafka binding stores plain UTF-8. Throws HttpError. */
+/**
+ * The HTTP binding may quote a value and percent-encodes it, whereas the Kafka binding stores plain UTF-8. Throws
+ * HttpError.
+ */
 export function attributeOf(name: string, header: string): Buffer {
   // A sender that does not encode its headers writes either UTF-8 or Latin-1.
   const text = isUtf8(Buffer.from(header, 'latin1')) ? header : Buffer.from(header).toString('latin1')
@@ -36,8 +39,8 @@ export function attributeOf(name: string, header: string): Buffer {
 }
 
 /**
- * Calls `take` with the bytes of each item of a JSON array, numbered from 1. The items are not parsed and printed, which would round large
- * numbers. The array is valid JSON if each item is. Throws HttpError.
+ * Calls `take` with the bytes of each item of a JSON array, numbered from 1. The items are not parsed and printed,
+ * which would round large numbers. The array is valid JSON if each item is. Throws HttpError.
  */
 export function forEachEvent(body: Buffer, take: (text: Buffer, number: number) => void): void {
   const list = trimmed(body)

@@ -1,4 +1,7 @@
-/** Chooses the headers of a POST that become record headers. Their values are kept byte for byte, so that a consumer can verify a signature. */
+/**
+ * Chooses the headers of a POST that become record headers. Their values are kept byte for byte, so that a consumer can
+ * verify a signature.
+ */
 import { type Call, invalid, QUERY_COMPONENT } from '../route.ts'
 import { attributeOf, type ContentMode, STRUCTURED_JSON } from './cloud-events.ts'
 
@@ -9,7 +12,10 @@ export interface RecordHeader {
 
 const KEPT_NAMES_MAX = 50
 
-/** Kept without being named: the W3C trace context, which has the same names in Kafka, and the key that identifies a retry. */
+/**
+ * Kept without being named: the W3C trace context, which has the same names in Kafka, and the key that identifies a
+ * retry.
+ */
 const ALWAYS_KEPT = ['traceparent', 'tracestate', 'idempotency-key']
 /** These would give the caller's credentials to every reader of the topic. */
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'cookie']

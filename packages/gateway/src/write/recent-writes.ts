@@ -1,6 +1,6 @@
 /**
- * Remembers the outcomes of writes that have an Idempotency-Key, so that a retry does not store their records again. The memory is that
- * of one gateway: sharing it would need a transaction for each POST.
+ * Remembers the outcomes of writes that have an Idempotency-Key, so that a retry does not store their records again.
+ * The memory is that of one gateway: sharing it would need a transaction for each POST.
  */
 import { createHash } from 'node:crypto'
 import type { Counter } from '@ottla/base'
@@ -54,7 +54,10 @@ export class RecentWrites {
     this.#forgotten = forgotten
   }
 
-  /** Runs `write` after the earlier attempts with this key. Rejects with HttpError if the key was used for other content. */
+  /**
+   * Runs `write` after the earlier attempts with this key. Rejects with HttpError if the key was used for other
+   * content.
+   */
   async run<Failure extends object>(keyed: KeyedWrite, write: Write<Failure>): Promise<(Position | Failure)[]> {
     if (keyed.key === '' || keyed.key.length > KEY_LENGTH_MAX)
       throw invalid(`The Idempotency-Key must have 1 to ${KEY_LENGTH_MAX} characters`)

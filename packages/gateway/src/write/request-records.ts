@@ -1,6 +1,6 @@
 /**
- * Turns the body and the query of a POST into records. It measures the bytes and reserves memory before it builds anything. It throws
- * HttpError for invalid input, and writes nothing.
+ * Turns the body and the query of a POST into records. It measures the bytes and reserves memory before it builds
+ * anything. It throws HttpError for invalid input, and writes nothing.
  */
 import { isUtf8 } from 'node:buffer'
 import { textEncoding } from '@ottla/base'
@@ -13,7 +13,10 @@ import { contentModeOf, forEachEvent, isJsonObject } from './cloud-events.ts'
 import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
 
 export const RECORDS_MAX = 100_000
-/** The limit on the JSON values of a record that the gateway parses. No JSON text within the default record size has more. */
+/**
+ * The limit on the JSON values of a record that the gateway parses. No JSON text within the default record size has
+ * more.
+ */
 export const RECORD_VALUES_MAX = 1_000_000
 /** The limit on the headers of all records of a request. A header of the request counts once for each record. */
 export const HEADERS_MAX = 500_000
@@ -30,7 +33,10 @@ const HEADER_TEXT_BYTES_MIN = 7
 /** A record's bytes exist as a string or a copy, and in the producer's batch. */
 const COPIES = 3
 
-/** What a body is: the value of one record, a record as JSON on each line, a value on each line, or a batch of CloudEvents. */
+/**
+ * What a body is: the value of one record, a record as JSON on each line, a value on each line, or a batch of
+ * CloudEvents.
+ */
 export type BodyForm = 'single' | 'records' | 'values' | 'events'
 
 export interface RequestRecord {
@@ -198,7 +204,10 @@ function utf8Of(body: Buffer): Buffer {
   }
 }
 
-/** Encodes the keys or values of the records in place. Null is passed through unencoded, so that a tombstone needs no schema. */
+/**
+ * Encodes the keys or values of the records in place. Null is passed through unencoded, so that a tombstone needs no
+ * schema.
+ */
 async function encode(records: RequestRecord[], { call, part }: { call: Call; part: Part }): Promise<void> {
   if (records.every(({ record }) => record[part] == null)) return
   const encodeJson = await call.schemas.encoderOf(call.name, part)

@@ -1,6 +1,6 @@
 /**
- * Handles POST requests: authorizes the caller, reads and validates all records, sends them, and reports each outcome. A request is not a
- * transaction, so a failure after the validation can leave some of its records stored.
+ * Handles POST requests: authorizes the caller, reads and validates all records, sends them, and reports each outcome.
+ * A request is not a transaction, so a failure after the validation can leave some of its records stored.
  */
 import type { Counter } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
@@ -65,7 +65,10 @@ export class WriteRoute {
     }
   }
 
-  /** Responds to the handshake of a CloudEvents webhook. Rejects if the URL is invalid, or if the caller may not write the topic. */
+  /**
+   * Responds to the handshake of a CloudEvents webhook. Rejects if the URL is invalid, or if the caller may not write
+   * the topic.
+   */
   async validateWebhook(call: Call): Promise<Response> {
     planOf(call)
     await checkTopic(call.client, call.name)
@@ -78,7 +81,8 @@ export class WriteRoute {
     await writer.topicChecks.get(name, () => checkTopic(client, name))
     const body = await call.body.bytes(WRITE_RECORDS.request!)
     let isReplay = false
-    // A retry parses its body only after the first attempt has ended, so that it does not wait for that attempt's memory.
+    // A retry parses its body only after the first attempt has ended, so that it does not wait for that attempt's
+    // memory.
     const write: Write<Failure> = async (stored) => {
       const records = await recordsOf(body, { call, plan })
       const unsent = records.filter((_, index) => stored(index) === null)
@@ -121,8 +125,8 @@ function newWriter(client: Client): Writer {
 }
 
 /**
- * Adds the holder of a signed token, and its address, to the audit trail if it causes the creation of a topic. The brokers record only the
- * client that all holders share.
+ * Adds the holder of a signed token, and its address, to the audit trail if it causes the creation of a topic. The
+ * brokers record only the client that all holders share.
  */
 async function recordCreation(
   { client, name, holder, beginChanges, signal }: Call,
@@ -178,14 +182,18 @@ async function validate(
   }
 }
 
-/** Rejects unless the caller may write the topic. Refreshes the cached metadata if the topic was deleted or recreated. */
+/**
+ * Rejects unless the caller may write the topic. Refreshes the cached metadata if the topic was deleted or recreated.
+ */
 async function checkTopic(client: Client, name: string): Promise<void> {
   const topicId = await authorizeTopic(client, { topic: name, operation: 'write' })
   const known = client.metadata.topic(name)
   if (topicId !== undefined && known?.error === 'NONE' && topicId !== known.topicId) await client.metadata.refresh()
 }
 
-/** Returns null if the broker does not report the settings, because producing does not require the DescribeConfigs ACL. */
+/**
+ * Returns null if the broker does not report the settings, because producing does not require the DescribeConfigs ACL.
+ */
 async function rulesOf(client: Client, name: string): Promise<TopicRules | null> {
   const { error, entries } = (await describeConfigs(client, [{ type: 'topic', name }]))[0]!
   if (error !== null) return null

@@ -3,7 +3,10 @@ import { test } from 'node:test'
 import type { Acl } from '@ottla/client/admin'
 import { type Author, warningsOf } from './acl-consequences.ts'
 
-/** Parses `PRINCIPAL PERMISSION OPERATION [TOPIC [HOST]]`. Without a topic it is the cluster's, and a topic that ends in `…` is a prefix. */
+/**
+ * Parses `PRINCIPAL PERMISSION OPERATION [TOPIC [HOST]]`. Without a topic it is the cluster's, and a topic that ends in
+ * `…` is a prefix.
+ */
 function acl(line: string): Acl {
   const [principal, permission, operation, topic = '-', host = '*'] = line.split(' ')
   const [resourceType, resourceName] = topic === '-' ? ['cluster', 'kafka-cluster'] : ['topic', topic.replace('…', '')]

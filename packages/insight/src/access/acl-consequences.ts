@@ -1,4 +1,7 @@
-/** Finds the consequences of a change of ACLs that are easy to overlook. They are warnings: the brokers alone decide on access. */
+/**
+ * Finds the consequences of a change of ACLs that are easy to overlook. They are warnings: the brokers alone decide on
+ * access.
+ */
 import type { Client } from '@ottla/client'
 import { type Acl, explainAccess, listAcls } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
@@ -34,7 +37,10 @@ const UNLISTED = { resourceType: 'delegationToken', resourceName: 'unlisted' } a
 const SUPER_USERS = 'super.users'
 const ALLOWS_UNLISTED = 'allow.everyone.if.no.acl.found'
 
-/** `user` is the name with which the client has authenticated. It is needed for Apache Kafka, which does not tell a client its principal. */
+/**
+ * `user` is the name with which the client has authenticated. It is needed for Apache Kafka, which does not tell a
+ * client its principal.
+ */
 export async function aclWarnings(
   client: Client,
   { change, user }: { readonly change: AclChange; readonly user: string | null },
@@ -44,7 +50,10 @@ export async function aclWarnings(
   return warningsOf(change, { existing, author, allowsUnlisted })
 }
 
-/** Returns a sentence for each new deny rule that may not lock out its principal, because no ACL applies to a super user. */
+/**
+ * Returns a sentence for each new deny rule that may not lock out its principal, because no ACL applies to a super
+ * user.
+ */
 export async function superUserNotes(client: Client, added: readonly Acl[]): Promise<string[]> {
   const denied = new Set(added.filter(({ permission }) => permission === 'deny').map(({ principal }) => principal))
   if (denied.size === 0) return []

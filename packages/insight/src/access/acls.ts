@@ -1,4 +1,7 @@
-/** Builds ACLs from the options of `ottla acl add`, and rejects those that could never match. The messages name these options. */
+/**
+ * Builds ACLs from the options of `ottla acl add`, and rejects those that could never match. The messages name these
+ * options.
+ */
 import type { Acl } from '@ottla/client/admin'
 import { AccessInputError } from './input-error.ts'
 
@@ -46,7 +49,10 @@ const OPTIONS: Readonly<Record<string, string>> = {
   transactionalId: '--transactional-id',
 }
 
-/** Returns one ACL for each resource and operation. Throws AccessInputError if either is missing, or if they do not fit together. */
+/**
+ * Returns one ACL for each resource and operation. Throws AccessInputError if either is missing, or if they do not fit
+ * together.
+ */
 export function aclsOf(principal: string, options: AclOptions): Acl[] {
   const resources = resourcesOf(options)
   const permissions = permissionsOf(options)
@@ -100,8 +106,9 @@ export function labelOf(resourceType: Acl['resourceType']): string {
 }
 
 /**
- * Throws AccessInputError for an ACL that can never match, and suggests the form that was probably intended, because an ineffective deny rule
- * would be noticed too late. Returns a note for the user if the ACL can match but probably not as intended, and null otherwise.
+ * Throws AccessInputError for an ACL that can never match, and suggests the form that was probably intended, because an
+ * ineffective deny rule would be noticed too late. Returns a note for the user if the ACL can match but probably not as
+ * intended, and null otherwise.
  */
 export function checkedAcl({ principal, host, ...resource }: Acl): string | null {
   checkPrincipal(principal)

@@ -1,4 +1,7 @@
-/** Converts the OCSF events of the audit trail (docs/operate/audit.md) to rows, and filters them. This module has no side effects. */
+/**
+ * Converts the OCSF events of the audit trail (docs/operate/audit.md) to rows, and filters them. This module has no
+ * side effects.
+ */
 import { MASK_TEXT, type Masks } from '../records/masks.ts'
 import type { AuditEntry } from '../views.ts'
 import { aclOf, detailsOf, sentenceOf } from './audit-sentences.ts'
@@ -98,7 +101,10 @@ function parsed(event: OcsfEvent, offset: number): Fields {
   }
 }
 
-/** Takes the user, the groups, the address and the resource from the masked event, in which any object or array may have become a string. */
+/**
+ * Takes the user, the groups, the address and the resource from the masked event, in which any object or array may have
+ * become a string.
+ */
 function masked(entry: Fields, event: Partial<OcsfEvent>): Fields {
   const user = event.actor?.user ?? event.user
   const resource = event.resources?.[0]
@@ -111,7 +117,10 @@ function masked(entry: Fields, event: Partial<OcsfEvent>): Fields {
   }
 }
 
-/** A gap, and the start or stop of auditing, match every user, resource and kind, because any event may be missing there. */
+/**
+ * A gap, and the start or stop of auditing, match every user, resource and kind, because any event may be missing
+ * there.
+ */
 export function matches(entry: AuditEntry, filter: AuditFilter): boolean {
   const {
     text = '',

@@ -1,4 +1,7 @@
-/** Describes an event of the audit trail in one English sentence, for people to read and search. This module has no side effects. */
+/**
+ * Describes an event of the audit trail in one English sentence, for people to read and search. This module has no side
+ * effects.
+ */
 import { shortened } from '@ottla/base'
 import type { AuditAcl, AuditEntry } from '../views.ts'
 
@@ -12,8 +15,8 @@ const VALUE_LENGTH_MAX = 300
 const DETAILS_LENGTH_MAX = 20_000
 
 /**
- * What an operation does to its resource, as the rest of a sentence that begins with "to". A key names the resource's type too if the
- * phrase is wrong for another, because a denial may be about the cluster or a topic instead.
+ * What an operation does to its resource, as the rest of a sentence that begins with "to". A key names the resource's
+ * type too if the phrase is wrong for another, because a denial may be about the cluster or a topic instead.
  */
 const PHRASES: Readonly<Record<string, string>> = {
   CreateTopics: 'create',
@@ -109,7 +112,9 @@ function aclPhrase(acl: AuditAcl, { isAdded }: { isAdded: boolean }): string {
   return `${isAdded ? 'add' : 'remove'} a ${permission} rule for ${principal}: ${what}`
 }
 
-/** Returns the ACL that an event has created or deleted. A filter may lack fields, and a mask may have replaced them. */
+/**
+ * Returns the ACL that an event has created or deleted. A filter may lack fields, and a mask may have replaced them.
+ */
 export function aclOf(name: string, data: unknown): AuditAcl {
   const text = (field: string): string => String(isData(data) ? (data[field] ?? '<any>') : data)
   const [, resourceType = name, resourceName = ''] = /^([^:]*):(.*)$/s.exec(name) ?? []

@@ -7,7 +7,10 @@ import { KnownPermissions } from './known-permissions.ts'
 /** A setting that the broker does not have is absent, and one whose value it conceals is null. */
 export type Settings = ReadonlyMap<string, string | null>
 
-/** Returns the settings by broker id. They are null for a broker that does not respond, or does not disclose them to this user. */
+/**
+ * Returns the settings by broker id. They are null for a broker that does not respond, or does not disclose them to
+ * this user.
+ */
 export async function brokerSettings(client: Client, names: readonly string[]): Promise<Map<number, Settings | null>> {
   const { brokers } = await describeCluster(client, { timeoutMs: RESPONSE_MS_MAX })
   if (!(await new KnownPermissions().allowsOnCluster(client, 'describeConfigs')))

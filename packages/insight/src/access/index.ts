@@ -1,4 +1,7 @@
-/** The entry point for access control: what the command line and the console know about ACLs, users, quotas and the audit trail. */
+/**
+ * The entry point for access control: what the command line and the console know about ACLs, users, quotas and the
+ * audit trail.
+ */
 
 export { type AccessOptions, accessQueryOf } from './access-query.ts'
 export { type AclChange, aclWarnings, superUserNotes } from './acl-consequences.ts'

@@ -1,6 +1,7 @@
 /**
- * Remembers what the user may do, so that a view leaves out a forbidden part without requesting it. A denied request would be an attempt in
- * the audit trail, and a polled view would repeat it every few seconds. The brokers still authorize every request.
+ * Remembers what the user may do, so that a view leaves out a forbidden part without requesting it. A denied request
+ * would be an attempt in the audit trail, and a polled view would repeat it every few seconds. The brokers still
+ * authorize every request.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -27,7 +28,10 @@ export class KnownPermissions {
     this.#clock = clock
   }
 
-  /** Returns the items that the user is not known to be denied. If no broker responds, the last answers apply. Never rejects. */
+  /**
+   * Returns the items that the user is not known to be denied. If no broker responds, the last answers apply. Never
+   * rejects.
+   */
   async filter<T>(client: Client, items: readonly T[], needOf: (item: T) => AccessCheck): Promise<T[]> {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs < this.#unrestrictedUntilMs) return [...items]

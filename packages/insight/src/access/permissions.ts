@@ -1,6 +1,7 @@
 /**
- * Determines what the client may do, so that a tool need not offer what the brokers would refuse. Ottla's brokers decide each check. Apache
- * Kafka reports only the operations on a resource that the client may describe, so some answers remain unknown there.
+ * Determines what the client may do, so that a tool need not offer what the brokers would refuse. Ottla's brokers
+ * decide each check. Apache Kafka reports only the operations on a resource that the client may describe, so some
+ * answers remain unknown there.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -15,7 +16,10 @@ const BOUND = { timeoutMs: RESPONSE_MS_MAX }
 /** The operations that imply Describe. A client that may not describe a resource has none of them. */
 const IMPLYING_DESCRIBE: readonly string[] = ['describe', 'read', 'write', 'delete', 'alter']
 
-/** Resolves with one answer for each check. Null means that the answer is unknown, for example because no broker has responded. */
+/**
+ * Resolves with one answer for each check. Null means that the answer is unknown, for example because no broker has
+ * responded.
+ */
 export async function checkPermissions(client: Client, checks: readonly AccessCheck[]): Promise<(boolean | null)[]> {
   if (checks.length === 0) return []
   try {

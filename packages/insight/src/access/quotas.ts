@@ -13,7 +13,9 @@ export function checkQuotaChange({ entity, values }: QuotaChange): void {
   }
 }
 
-/** Rejects `<default>`, `*` and ACL-style principals, which brokers would treat as literal names that match no client. */
+/**
+ * Rejects `<default>`, `*` and ACL-style principals, which brokers would treat as literal names that match no client.
+ */
 function checkEntity({ user, 'client-id': clientId, ip }: QuotaChange['entity']): void {
   const isDefault = (name: string | null | undefined): boolean => name === '<default>' || name === '*'
   if (isDefault(user))

@@ -10,7 +10,10 @@ export const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 /** The maximum password size. Longer input is probably the wrong file rather than a password. */
 export const PASSWORD_BYTES_MAX = 4096
 
-/** Returns the reason why no client can authenticate under this name, or null. Brokers store its credential nevertheless. */
+/**
+ * Returns the reason why no client can authenticate under this name, or null. Brokers store its credential
+ * nevertheless.
+ */
 export function unusableName(user: string): string | null {
   if (!/\P{ASCII}/u.test(user)) return null
   return `User "${user}" cannot authenticate: Ottla and Apache Kafka accept only ASCII in the name of a SCRAM user`

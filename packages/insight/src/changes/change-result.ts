@@ -12,7 +12,10 @@ export interface Failure<Part> {
   readonly mayBeDone?: boolean
 }
 
-/** Each part is in exactly one of the lists. A part with an unknown outcome has failed. The change has succeeded only if none has failed. */
+/**
+ * Each part is in exactly one of the lists. A part with an unknown outcome has failed. The change has succeeded only if
+ * none has failed.
+ */
 export interface ChangeResult<Part> {
   readonly done: readonly Part[]
   readonly failed: readonly Failure<Part>[]

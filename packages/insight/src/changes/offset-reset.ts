@@ -38,7 +38,10 @@ export interface PlannedOffset extends OffsetChange {
 
 type Committed = readonly (GroupPartition & { readonly offset: number })[]
 
-/** Changes nothing. Rejects unless every partition can be planned, so that an outage does not leave a group reset in part. */
+/**
+ * Changes nothing. Rejects unless every partition can be planned, so that an outage does not leave a group reset in
+ * part.
+ */
 export async function planOffsetReset(
   client: Client,
   resets: readonly OffsetReset[],
@@ -88,8 +91,8 @@ function offsetByTime(
   { timeMs, hasReadIt = false, end }: { timeMs: number; hasReadIt?: boolean; end: number },
 ): number | null {
   if (offset < 0) return null
-  // Skip the matching record only if it is the last in the log. Otherwise, later records may have the same timestamp, and replaying is
-  // safer than skipping.
+  // Skip the matching record only if it is the last in the log. Otherwise, later records may have the same timestamp,
+  // and replaying is safer than skipping.
   return hasReadIt && offset === end - 1 && timestampMs === timeMs ? end : offset
 }
 
@@ -97,7 +100,10 @@ interface ResetExecution<Row> extends ChangeOptions {
   readonly plan: readonly Row[]
   /** Creates a missing group as a share group. */
   readonly share?: boolean
-  /** Whether a user has approved this very plan. It is then rejected with StalePlanError if the group has committed since. */
+  /**
+   * Whether a user has approved this very plan. It is then rejected with StalePlanError if the group has committed
+   * since.
+   */
   readonly isPreviewed?: boolean
 }
 

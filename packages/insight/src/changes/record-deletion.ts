@@ -1,6 +1,6 @@
 /**
- * Plans and executes the deletion of a topic's oldest records. The plan fixes the offsets, so neither a delay nor a retry deletes records
- * that arrive later.
+ * Plans and executes the deletion of a topic's oldest records. The plan fixes the offsets, so neither a delay nor a
+ * retry deletes records that arrive later.
  */
 import type { Client } from '@ottla/client'
 import { deleteRecords, describeTopics, type OffsetSpec, type TopicDescription } from '@ottla/client/admin'
@@ -42,7 +42,10 @@ interface DeletionPlan extends Deletions<PlannedDeletion> {
   readonly failed: readonly Failure<{ readonly partition: number }>[]
 }
 
-/** Changes nothing. Rejects if the topic cannot be described, or with RangeError if an offset is beyond the end of a partition. */
+/**
+ * Changes nothing. Rejects if the topic cannot be described, or with RangeError if an offset is beyond the end of a
+ * partition.
+ */
 export async function planRecordDeletion(
   client: Client,
   topic: string,
@@ -60,7 +63,8 @@ export async function planRecordDeletion(
   const deletions = Array.from((firsts ?? ends).offsets, ([partition, found]) => {
     const start = starts.offsets.get(partition)!
     const end = ends.offsets.get(partition)!
-    // A search by time finds nothing if all records are older, and may find a record that has arrived after the end was read.
+    // A search by time finds nothing if all records are older, and may find a record that has arrived after the end was
+    // read.
     const wanted = before.kind === 'offset' ? before.offset : found < 0 ? end : Math.min(found, end)
     return { partition, start, end, before: Math.max(start, wanted) }
   }).sort((a, b) => a.partition - b.partition)
@@ -75,7 +79,9 @@ function rejectBeyondEnd(deletions: readonly PlannedDeletion[]): void {
   throw new RangeError(`Nothing was deleted, because the offset is beyond the log end offset: ${details}`)
 }
 
-/** A leader that fails does not stop the others. In a part that is done, `before` is the partition's new start offset. */
+/**
+ * A leader that fails does not stop the others. In a part that is done, `before` is the partition's new start offset.
+ */
 export async function executeRecordDeletion<Row extends Deletion>(
   client: Client,
   plan: Deletions<Row>,
@@ -94,7 +100,8 @@ export async function executeRecordDeletion<Row extends Deletion>(
     return retryChange(client, attempt, options).catch((error: Error) => deletions.map((part) => ({ part, error })))
   })
   const { done, failed } = resultOf<Row>(outcomes.flat().sort((a, b) => a.part.partition - b.part.partition))
-  // The first failure determines the status or the exit code. As in `deleteRecords`, a missing partition or leader comes first.
+  // The first failure determines the status or the exit code. As in `deleteRecords`, a missing partition or leader
+  // comes first.
   const hasLeader = ({ part }: Failure<Row>): boolean => (leaders.get(part.partition) ?? -1) >= 0
   return {
     done,

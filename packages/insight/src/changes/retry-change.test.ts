@@ -9,8 +9,8 @@ const { signal } = new AbortController()
 const UNKNOWN = Object.assign(new Error('The request timed out'), { error: 'REQUEST_TIMED_OUT' })
 
 /**
- * Runs a change whose attempts have the given results. The last result is used for all further attempts, and a result that is an error is
- * thrown.
+ * Runs a change whose attempts have the given results. The last result is used for all further attempts, and a result
+ * that is an error is thrown.
  */
 function changing(...results: readonly unknown[]) {
   const time = new FakeTime()

@@ -1,10 +1,11 @@
 /**
- * Retries changes whose outcome is unknown. That happens if a broker received no response from the controller and returned
- * REQUEST_TIMED_OUT, or if the broker's response was lost and the client could not determine the outcome.
+ * Retries changes whose outcome is unknown. That happens if a broker received no response from the controller and
+ * returned REQUEST_TIMED_OUT, or if the broker's response was lost and the client could not determine the outcome.
  *
- * The changes are idempotent, but a retry may return an error, for example that the topic already exists. `mayBeDone` indicates to the
- * caller that an earlier attempt may have caused this error. Once an outcome is unknown, retriable errors such as a missing leader are
- * retried too, because only a definite outcome shows whether the change was applied.
+ * The changes are idempotent, but a retry may return an error, for example that the topic already exists. `mayBeDone`
+ * indicates to the caller that an earlier attempt may have caused this error. Once an outcome is unknown, retriable
+ * errors such as a missing leader are retried too, because only a definite outcome shows whether the change was
+ * applied.
  */
 import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
 import type { ChangeOptions } from './change-result.ts'
@@ -14,8 +15,8 @@ const RETRY_TIMEOUT_MS = 30_000
 const UNKNOWN = 'REQUEST_TIMED_OUT'
 
 /**
- * `change` may resolve with any value. If it resolves with outcomes (errors, or objects with an optional `error`), they are checked for
- * unknown outcomes too.
+ * `change` may resolve with any value. If it resolves with outcomes (errors, or objects with an optional `error`), they
+ * are checked for unknown outcomes too.
  */
 export async function retryChange<T>(
   client: Pick<Client, 'backoff' | 'ports'>,
@@ -38,8 +39,8 @@ export async function retryChange<T>(
   } catch (error) {
     // Return the partial result, because some of its outcomes may be known.
     if (error instanceof UnknownOutcome) return error.result as T
-    // Prefer the original error, which reports the outcome as unknown, because a later retriable error would wrongly suggest that nothing
-    // was changed.
+    // Prefer the original error, which reports the outcome as unknown, because a later retriable error would wrongly
+    // suggest that nothing was changed.
     throw lost !== null && !(lost instanceof UnknownOutcome) && isRetriable(error) ? lost : error
   }
 }

@@ -1,4 +1,7 @@
-/** Measures how busy the event loop of each broker is, and its clients' traffic, from the counters that it reports at each reading. */
+/**
+ * Measures how busy the event loop of each broker is, and its clients' traffic, from the counters that it reports at
+ * each reading.
+ */
 import { adminRequest } from '@ottla/client/admin'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
 import type { Access } from '../cluster-memory.ts'
@@ -8,8 +11,8 @@ import { RESPONSE_MS_MAX } from './log-directories.ts'
 export type BrokerActivity = Pick<BrokerSummary, 'utilization' | 'traffic'>
 
 /**
- * Returns the activity of each broker in the last seconds. Omits a broker at its first reading, and if it does not respond, does not
- * support the request, or denies it. Never rejects.
+ * Returns the activity of each broker in the last seconds. Omits a broker at its first reading, and if it does not
+ * respond, does not support the request, or denies it. Never rejects.
  */
 export async function brokerActivities(
   { client, memory }: Access,

@@ -1,7 +1,7 @@
 /**
- * Finds the host of each broker (`hostOf`). A client sees only the endpoints of its own listener, which normally name the same hosts as the
- * inter-broker endpoints. Behind a load balancer or a tunnel, however, several hosts share one name. So brokers that share a name are asked
- * for their inter-broker endpoint.
+ * Finds the host of each broker (`hostOf`). A client sees only the endpoints of its own listener, which normally name
+ * the same hosts as the inter-broker endpoints. Behind a load balancer or a tunnel, however, several hosts share one
+ * name. So brokers that share a name are asked for their inter-broker endpoint.
  */
 import { hostOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -18,8 +18,9 @@ const LISTENERS = ['advertised.listeners', 'listeners']
 const LISTENER_NAME = ['inter.broker.listener.name', 'security.inter.broker.protocol']
 
 /**
- * Takes the brokers of `describeCluster`, and returns the host of each by its id. A broker keeps the name that the client sees if it does
- * not respond, if the caller may not read its settings, or if all brokers with that name are on one host. Never rejects.
+ * Takes the brokers of `describeCluster`, and returns the host of each by its id. A broker keeps the name that the
+ * client sees if it does not respond, if the caller may not read its settings, or if all brokers with that name are on
+ * one host. Never rejects.
  */
 export async function brokerHosts(client: Client, brokers: readonly ListedBroker[]): Promise<Map<number, string>> {
   const hosts = new Map(brokers.map((broker) => [broker.nodeId, hostOf(broker)]))

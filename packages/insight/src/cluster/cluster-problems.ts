@@ -22,12 +22,18 @@ interface Found {
 
 const DISK_SHARE_LOW = 0.15
 const DISK_SHARE_EMPTY = 0.05
-/** The maximum number of affected topics that are reported individually. Above this limit, one message summarizes them all. */
+/**
+ * The maximum number of affected topics that are reported individually. Above this limit, one message summarizes them
+ * all.
+ */
 const TOPICS_NAMED_MAX = 5
 const ALL_RUNNING =
   'All brokers with a replica are running, but their data may be stale or missing. Check their logs, and that each has its current disk. To accept a loss, see: ottla cluster elect-leaders --unclean'
 
-/** The tasks that are conditions of the broker itself. Their message has the problem in its first sentence, and then the remedy. */
+/**
+ * The tasks that are conditions of the broker itself. Their message has the problem in its first sentence, and then the
+ * remedy.
+ */
 const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['metadata-store', 'error'],
   ['certificate-expiry', 'error'],
@@ -245,8 +251,8 @@ function* underReplicatedTopics({ topics, minimums }: Found, symptoms: DiskSympt
 }
 
 /**
- * All replicas of a stopped broker are offline, so a broker that also has an online replica is running. The list of brokers cannot show
- * that, because it may be newer than the topics.
+ * All replicas of a stopped broker are offline, so a broker that also has an online replica is running. The list of
+ * brokers cannot show that, because it may be newer than the topics.
  */
 function brokersWithOfflineLogs(topics: readonly TopicDescription[]): number[] {
   const [offline, online] = [new Set<number>(), new Set<number>()]

@@ -62,7 +62,8 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
   const silent = unread.map(({ nodeId }) => nodeId)
   if (silent.length > 0) memory.expireSoon()
   const partitions = topics.flatMap((topic) => topic.partitions)
-  // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a second time.
+  // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a
+  // second time.
   const isOnHold = failures.some(({ task }) => task === 'metadata-hold')
   const [hostById, minimums] = await Promise.all([
     brokerHosts(
@@ -112,7 +113,10 @@ async function minimumsOfUnderReplicated(
   return await readMinimums(client, allowed, { timeoutMs: RESPONSE_MS_MAX }).catch(() => new Map())
 }
 
-/** The client forgets a broker while it is down. One that has returned would seem unresponsive until the next periodic refresh. */
+/**
+ * The client forgets a broker while it is down. One that has returned would seem unresponsive until the next periodic
+ * refresh.
+ */
 async function learnAddresses(client: Client, brokers: ClusterDescription['brokers']): Promise<void> {
   const isKnown = brokers.every(({ nodeId, host, port }) => {
     const known = client.connections.brokers.get(nodeId)
@@ -153,7 +157,9 @@ async function withStoppedBrokers(client: Client, bound: { readonly timeoutMs: n
   }
 }
 
-/** Sends a request with a short timeout, and retries once, so that the client can fail over from an unresponsive broker. */
+/**
+ * Sends a request with a short timeout, and retries once, so that the client can fail over from an unresponsive broker.
+ */
 async function soon<T>(send: (bound: { readonly timeoutMs: number }) => Promise<T>): Promise<T> {
   const bound = { timeoutMs: RESPONSE_MS_MAX }
   try {

@@ -24,7 +24,10 @@ interface Reported {
 }
 
 export class DiskSymptoms {
-  /** The failing tasks that are no symptoms. A hang that other brokers report appears as a task of the broker that has it. */
+  /**
+   * The failing tasks that are no symptoms. A hang that other brokers report appears as a task of the broker that has
+   * it.
+   */
   readonly causes: readonly TaskFailure[]
   /** The brokers with a disk that has failed or hangs. */
   readonly unusable: ReadonlySet<number>

@@ -12,8 +12,8 @@ interface Found {
 }
 
 /**
- * Returns the hosts in the order of their first broker, or none if no host has several brokers. A stopped broker without replicas is
- * omitted, because nothing depends on it.
+ * Returns the hosts in the order of their first broker, or none if no host has several brokers. A stopped broker
+ * without replicas is omitted, because nothing depends on it.
  */
 export function hostSummaries({ hostById, brokers, silent, partitions }: Found): HostSummary[] {
   const alive = new Map(brokers.map((broker) => [broker.id, broker]))

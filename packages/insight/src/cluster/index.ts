@@ -1,4 +1,7 @@
-/** The entry point for the state of a cluster: brokers, disks, topics, rates and problems, and the cache that all views share. */
+/**
+ * The entry point for the state of a cluster: brokers, disks, topics, rates and problems, and the cache that all views
+ * share.
+ */
 
 export { type Access, ClusterMemory } from '../cluster-memory.ts'
 export { brokerHosts } from './broker-hosts.ts'

@@ -1,6 +1,6 @@
 /**
- * The traffic and the lag of the last hour. Both are computed from the timestamps of records and commits, so nothing is stored, and they are
- * complete on the first request.
+ * The traffic and the lag of the last hour. Both are computed from the timestamps of records and commits, so nothing is
+ * stored, and they are complete on the first request.
  */
 import { listOffsets } from '@ottla/client'
 import type { Access } from '../cluster-memory.ts'
@@ -10,7 +10,9 @@ import { allTopics } from './cluster-state.ts'
 import { RESPONSE_MS_MAX } from './log-directories.ts'
 
 const MINUTES = 60
-/** Each point costs a lookup in every partition, so more partitions get fewer points, and above this number no traffic. */
+/**
+ * Each point costs a lookup in every partition, so more partitions get fewer points, and above this number no traffic.
+ */
 const PARTITIONS_MAX = 2_000
 /** The overview is opened often, so it makes this many times fewer lookups than the page of a group. */
 const ECONOMY = 3

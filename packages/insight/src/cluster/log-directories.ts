@@ -1,4 +1,7 @@
-/** Asks each broker about itself. A slow broker does not block the results of the others, and one that cannot be queried is named. */
+/**
+ * Asks each broker about itself. A slow broker does not block the results of the others, and one that cannot be queried
+ * is named.
+ */
 
 import { errorMessageOf } from '@ottla/base'
 import { type Client, isRetriable } from '@ottla/client'
@@ -41,7 +44,10 @@ export function taskFailures(client: Client, nodeIds: readonly number[]): Promis
   })
 }
 
-/** For a user who may not describe the log directories: finds the unread brokers with a request that needs no permission. */
+/**
+ * For a user who may not describe the log directories: finds the unread brokers with a request that needs no
+ * permission.
+ */
 export function probeBrokers(client: Client, nodeIds: readonly number[]): Promise<Responses<never>> {
   return askEach(nodeIds, async (nodeId) => {
     const call = { api: DescribeCluster, request: { includeClusterAuthorizedOperations: false }, reads: true, nodeId }

@@ -1,4 +1,6 @@
-/** Gives each problem of a cluster its kind, its subject and its start, which stay the same while its message changes. */
+/**
+ * Gives each problem of a cluster its kind, its subject and its start, which stay the same while its message changes.
+ */
 import type { Problem, ProblemCode } from '../views.ts'
 
 /** A problem as it is detected. It has a kind, a subject and a start only if its code does not imply them. */
@@ -22,7 +24,10 @@ export class ProblemHistory {
   #since: ReadonlyMap<string, number | null> | null = null
   #readMs = 0
 
-  /** A problem that no broker dates began with the first reading that had it. Its start is unknown if no recent one preceded it. */
+  /**
+   * A problem that no broker dates began with the first reading that had it. Its start is unknown if no recent one
+   * preceded it.
+   */
   identify(findings: readonly Finding[], nowMs: number): Problem[] {
     if (nowMs - this.#readMs > GAP_MS_MAX) this.#since = null
     this.#readMs = nowMs

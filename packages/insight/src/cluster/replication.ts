@@ -1,6 +1,6 @@
 /**
- * Distinguishes a reassignment from a fault. Metadata lists the old and the new replicas of a moving partition together, so on its own it shows too
- * high a replication factor, and a replica that is missing from the ISR.
+ * Distinguishes a reassignment from a fault. Metadata lists the old and the new replicas of a moving partition
+ * together, so on its own it shows too high a replication factor, and a replica that is missing from the ISR.
  */
 import type { Client } from '@ottla/client'
 import { type AdminOptions, listPartitionReassignments, type TopicDescription } from '@ottla/client/admin'
@@ -19,7 +19,10 @@ export function isUnderReplicated({ replicas, isr, adding = [] }: Replicas): boo
   return isr.length < replicas.length - adding.length
 }
 
-/** Whether the partition rejects writes with acks=all. A minimum above the replication factor requires only all replicas. */
+/**
+ * Whether the partition rejects writes with acks=all. A minimum above the replication factor requires only all
+ * replicas.
+ */
 export function isUnderMinIsr(partition: Replicas, inSyncMin: number): boolean {
   return isUnderReplicated(partition) && partition.isr.length < inSyncMin
 }
@@ -30,8 +33,9 @@ export function replicationFactorOf([first]: readonly Replicas[]): number {
 }
 
 /**
- * Adds `adding` and `removing` to the partitions that are being reassigned. A move ends when its replicas are in sync, so nothing is
- * requested if all are. Returns the topics unchanged if the controller does not respond, or the caller may not describe the cluster.
+ * Adds `adding` and `removing` to the partitions that are being reassigned. A move ends when its replicas are in sync,
+ * so nothing is requested if all are. Returns the topics unchanged if the controller does not respond, or the caller
+ * may not describe the cluster.
  */
 export async function withReassignments(
   client: Client,

@@ -6,8 +6,8 @@ import type { StoredPart } from '../views.ts'
 import { RESPONSE_MS_MAX } from './log-directories.ts'
 
 /**
- * Returns the remote storage state of each partition. The result is empty if the topic is not tiered, or if the caller is not authorized.
- * Omits partitions whose leader does not respond in time.
+ * Returns the remote storage state of each partition. The result is empty if the topic is not tiered, or if the caller
+ * is not authorized. Omits partitions whose leader does not respond in time.
  */
 export async function storedParts(
   { client, memory }: Access,

@@ -19,7 +19,10 @@ export interface PartitionStats {
 
 const SETTINGS = ['retention.ms', 'cleanup.policy']
 
-/** Returns the statistics of each partition. Omits partitions without a leader, and partitions whose leader does not respond in time. */
+/**
+ * Returns the statistics of each partition. Omits partitions without a leader, and partitions whose leader does not
+ * respond in time.
+ */
 export async function partitionStats(
   access: Access,
   topic: TopicDescription,
@@ -27,7 +30,10 @@ export async function partitionStats(
   return (await statsOf(access, [topic])).get(topic.name) ?? new Map()
 }
 
-/** Returns the statistics of each topic. Omits topics that do not exist, or that the caller is not authorized to describe. */
+/**
+ * Returns the statistics of each topic. Omits topics that do not exist, or that the caller is not authorized to
+ * describe.
+ */
 export async function topicStats({ client, memory }: Access, names: readonly string[]): Promise<TopicFigures[]> {
   const { permissions } = memory
   const allowed = await permissions.filter(client, names, (name) => onTopic('describe', name))
@@ -55,8 +61,8 @@ export async function topicStats({ client, memory }: Access, names: readonly str
             ? null
             : sum(partitions.map(({ bytes }) => bytes!)),
         records: isComplete ? sum(partitions.map(({ start, end }) => end - start)) : null,
-        // The count is inexact for compacted and transactional topics. A transaction marker occupies an offset, but is not a record.
-        // A topic whose settings the caller may not describe may be compacted.
+        // The count is inexact for compacted and transactional topics. A transaction marker occupies an offset, but is
+        // not a record. A topic whose settings the caller may not describe may be compacted.
         exact: cleanupPolicy?.includes('compact') === false && own.every(({ timestampMs }) => timestampMs !== null),
         newestMs: own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null),
         recordsIn: isComplete
@@ -109,7 +115,10 @@ interface LedPartition {
   readonly leader: number
 }
 
-/** Queries each leader separately, so that a leader that has just failed does not block the statistics of other partitions. */
+/**
+ * Queries each leader separately, so that a leader that has just failed does not block the statistics of other
+ * partitions.
+ */
 async function offsetsOf(
   client: Client,
   led: readonly LedPartition[],
@@ -137,7 +146,10 @@ function later(a: number | null, b: number | null): number | null {
 interface LastRecord {
   readonly topic: string
   readonly partition: number
-  /** Null if the last offset holds a transaction marker instead of a record, or if the caller is not authorized to read the topic. */
+  /**
+   * Null if the last offset holds a transaction marker instead of a record, or if the caller is not authorized to read
+   * the topic.
+   */
   readonly timestampMs: number | null
 }
 

@@ -1,6 +1,6 @@
 /**
- * Encodes JSON text with a registered schema. It accepts all that the schema decoders print. Numbers keep as much precision as the format
- * allows. A bytes field takes text, `"0x01ff"` or `{"base64": "…"}`.
+ * Encodes JSON text with a registered schema. It accepts all that the schema decoders print. Numbers keep as much
+ * precision as the format allows. A bytes field takes text, `"0x01ff"` or `{"base64": "…"}`.
  */
 import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -8,12 +8,18 @@ import type { SchemaRegistry } from '@ottla/client/registry'
 import { WrittenNumber } from '@ottla/schemas'
 import { isBase64, isValidBase64 } from '../record-json.ts'
 
-/** Encodes a JSON text, and removes any stale schema id from the headers. Rejects if the text is not JSON, or does not match the schema. */
+/**
+ * Encodes a JSON text, and removes any stale schema id from the headers. Rejects if the text is not JSON, or does not
+ * match the schema.
+ */
 export type JsonEncoder = (json: string, part: Parameters<AsyncFormat<unknown>['encode']>[1]) => Promise<Buffer>
 
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
 
-/** `type` is the `schemaType` of the registry's response, which Avro schemas may lack. `message` selects a Protobuf message. */
+/**
+ * `type` is the `schemaType` of the registry's response, which Avro schemas may lack. `message` selects a Protobuf
+ * message.
+ */
 export function jsonEncoder(
   registry: SchemaRegistry,
   { id, type, message }: { readonly id: number; readonly type: unknown; readonly message?: string | undefined },

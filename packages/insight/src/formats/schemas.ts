@@ -1,6 +1,7 @@
 /**
- * Caches schema decoders by id and subject. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
- * load. For a while after that, no page waits for the registry, and schemas that arrive after the timeout are used on the next page load.
+ * Caches schema decoders by id and subject. A schema is immutable, so it is fetched only once. A slow or unavailable
+ * registry briefly delays one page load. For a while after that, no page waits for the registry, and schemas that
+ * arrive after the timeout are used on the next page load.
  */
 import { isUtf8 } from 'node:buffer'
 import { deferred, getOrInsert } from '@ottla/base'
@@ -45,7 +46,10 @@ const jsonMaker: ValueMaker<string> = {
   named: (type, value) => objectJson([[type, value]]),
 }
 
-/** Returns a function that shows an envelope of Connect's JsonConverter with its logical types, and returns null for other bytes. */
+/**
+ * Returns a function that shows an envelope of Connect's JsonConverter with its logical types, and returns null for
+ * other bytes.
+ */
 export function envelopeDecoder(): (bytes: Buffer) => string | null {
   const envelopes = new ConnectJson(jsonMaker)
   return (bytes) => {
@@ -57,8 +61,8 @@ export function envelopeDecoder(): (bytes: Buffer) => string | null {
 export interface SchemaDecoder {
   readonly as: Content['as']
   /**
-   * Decodes the bytes to JSON, and throws if they do not match the schema. If the schema id is in a header, `head` is the rest of that
-   * header.
+   * Decodes the bytes to JSON, and throws if they do not match the schema. If the schema id is in a header, `head` is
+   * the rest of that header.
    */
   readonly read: (bytes: Buffer, head?: Buffer) => string
 }
@@ -74,8 +78,8 @@ interface Entry {
 }
 
 /**
- * The registry timeout. It is measured in timer ticks, so that a pause of this process counts as only one tick and is not attributed to the
- * registry.
+ * The registry timeout. It is measured in timer ticks, so that a pause of this process counts as only one tick and is
+ * not attributed to the registry.
  */
 const WAIT_MS_MAX = 1_000
 const WAIT_STEPS = 10
@@ -83,9 +87,10 @@ const WAIT_STEPS = 10
 const PAUSE_MS = 10_000
 const SCHEMAS_MAX = 2_000
 /**
- * Numbers and other binary data that begin with a zero byte look like schema-encoded data, nearly always with different ids. Lookups pause
- * after this many unknown ids within PAUSE_MS, because a search would otherwise query the registry for each record. Each subject has its own
- * count, so that numeric keys do not prevent the decoding of values, or of other topics.
+ * Numbers and other binary data that begin with a zero byte look like schema-encoded data, nearly always with different
+ * ids. Lookups pause after this many unknown ids within PAUSE_MS, because a search would otherwise query the registry
+ * for each record. Each subject has its own count, so that numeric keys do not prevent the decoding of values, or of
+ * other topics.
  */
 const UNKNOWN_MAX = 100
 
@@ -234,7 +239,10 @@ export class Schemas {
   }
 }
 
-/** Returns the cache key. It includes the subject, because the same id refers to different schemas in different contexts. */
+/**
+ * Returns the cache key. It includes the subject, because the same id refers to different schemas in different
+ * contexts.
+ */
 function keyOf(path: string, subject: string): string {
   return `${path} ${subject}`
 }
@@ -265,8 +273,8 @@ export async function decoderOf({ type, text, references }: RegisteredSchema): P
 }
 
 /**
- * Returns the bytes as JSON text. They are validated, because they may be other data, such as a number, that merely begins like a schema
- * id.
+ * Returns the bytes as JSON text. They are validated, because they may be other data, such as a number, that merely
+ * begins like a schema id.
  */
 function jsonOf(bytes: Buffer): string {
   if (!isUtf8(bytes)) throw new Error('the text is not valid UTF-8')
@@ -275,7 +283,10 @@ function jsonOf(bytes: Buffer): string {
   return text
 }
 
-/** Shows the logical types of Confluent's JsonSchemaConverter. Other values, and bytes in base64, are shown as they are stored. */
+/**
+ * Shows the logical types of Confluent's JsonSchemaConverter. Other values, and bytes in base64, are shown as they are
+ * stored.
+ */
 async function jsonDecoder(schema: string): Promise<SchemaDecoder['read']> {
   const type = (await import('@ottla/schemas/connect-schema')).logicalTypeOf(schema)
   if (type === null) return jsonOf

@@ -1,6 +1,7 @@
 /**
- * Tracks the offset commits of groups during the last hour. When a group is requested, its commits are read incrementally from the offsets
- * topic. So the history is available on the first request, and there is no background work.
+ * Tracks the offset commits of groups during the last hour. When a group is requested, its commits are read
+ * incrementally from the offsets topic. So the history is available on the first request, and there is no background
+ * work.
  *
  * A user who is not authorized to read that topic gets no history.
  */
@@ -27,15 +28,18 @@ export type GroupCommits = ReadonlyMap<string, readonly Commit[]>
 
 const OFFSETS_TOPIC = '__consumer_offsets'
 const HISTORY_MS = 60 * 60_000
-/** The number of recent commits from which a group's health is evaluated. Older commits are downsampled to one per minute. */
+/**
+ * The number of recent commits from which a group's health is evaluated. Older commits are downsampled to one per
+ * minute.
+ */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
 /** The maximum number of commits to load when an offsets topic partition is first read. */
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
 /**
- * A partition that was not read for this long is reloaded. Compaction may have removed the commits of that time, and the cached ones would
- * then pass for a group's most recent.
+ * A partition that was not read for this long is reloaded. Compaction may have removed the commits of that time, and
+ * the cached ones would then pass for a group's most recent.
  */
 const UNREAD_MS_MAX = 5 * 60_000
 
@@ -125,7 +129,10 @@ export class CommitHistory {
   }
 }
 
-/** Drops expired commits, and downsamples older commits to the last of each minute, which gives the exact lag at whole minutes. */
+/**
+ * Drops expired commits, and downsamples older commits to the last of each minute, which gives the exact lag at whole
+ * minutes.
+ */
 export function thinned(commits: Commit[]): Commit[] {
   const newestMs = commits.at(-1)!.atMs
   while (commits[0]!.atMs < newestMs - HISTORY_MS) {

@@ -20,7 +20,10 @@ const SETTINGS = {
   'allow.everyone.if.no.acl.found': 'true',
 }
 
-/** Partitions 0 and 1 of `orders` have one record each, an hour old, and partition 2 has none. The group `billing` has these commits. */
+/**
+ * Partitions 0 and 1 of `orders` have one record each, an hour old, and partition 2 has none. The group `billing` has
+ * these commits.
+ */
 async function open(commits: Readonly<Record<number, number>>) {
   const stack = new AsyncDisposableStack()
   const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS }))

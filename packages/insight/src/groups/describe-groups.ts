@@ -48,8 +48,8 @@ export async function withoutStats(client: Client, options: { signal?: AbortSign
 }
 
 /**
- * Returns the statistics of the groups. Omits groups that do not exist, and groups whose coordinator does not respond, so that these groups
- * do not delay the rest.
+ * Returns the statistics of the groups. Omits groups that do not exist, and groups whose coordinator does not respond,
+ * so that these groups do not delay the rest.
  */
 export async function groupStats(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
   return (await readGroups(access, names)).map(({ summary }) => summary)
@@ -117,8 +117,8 @@ function byPartition(a: PartitionLag, b: PartitionLag): number {
 }
 
 /**
- * Whether the group's health could be evaluated. False if the group was not queried yet, its coordinator did not respond, or it has partitions
- * but no verdict.
+ * Whether the group's health could be evaluated. False if the group was not queried yet, its coordinator did not
+ * respond, or it has partitions but no verdict.
  */
 export function isHealthKnown({ members, lag, verdict, unknownPartitions }: GroupSummary): boolean {
   return members !== null && (verdict !== null || (!lag && unknownPartitions === undefined))
@@ -176,7 +176,10 @@ async function recordsInFlight({ client }: GroupAccess, name: string): Promise<R
   return new Map(records.map(({ topic, partition, ...counts }) => [`${partition} ${topic}`, counts]))
 }
 
-/** Separates the partitions that the group consumes from those of the topics that it has left, which say nothing about its progress. */
+/**
+ * Separates the partitions that the group consumes from those of the topics that it has left, which say nothing about
+ * its progress.
+ */
 function progressOf(
   group: GroupDescription,
   all: readonly PartitionLag[],
@@ -242,7 +245,8 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
 }
 
 /**
- * Returns the rate at which the total lag of all partitions with a leader decreases, or null if the rate is unknown for any such partition.
+ * Returns the rate at which the total lag of all partitions with a leader decreases, or null if the rate is unknown for
+ * any such partition.
  */
 function shrinkingOf(lags: readonly PartitionLag[]): number | null {
   return lags

@@ -16,7 +16,10 @@ const TREND_MS_MIN = 30_000
 /** The timeout for a group's requests, which is long enough for a coordinator or leader failover. */
 export const GROUP_MS_MAX = 5_000
 
-/** A running consumer of an idle partition does not commit past the markers of overlapping transactions, or past a short aborted one. */
+/**
+ * A running consumer of an idle partition does not commit past the markers of overlapping transactions, or past a short
+ * aborted one.
+ */
 const IDLE_MARKERS_MAX = 16
 
 /** The maximum number of (group, partition) pairs that are evaluated at once. */
@@ -47,7 +50,10 @@ export interface PartitionLag {
   readonly verdict: ReturnType<typeof verdictOf> | null
   /** Why the verdict is null. */
   readonly unknown?: UnknownReason
-  /** The rate at which the lag has decreased over the last minutes, in records per millisecond. Null if there is too little history. */
+  /**
+   * The rate at which the lag has decreased over the last minutes, in records per millisecond. Null if there is too
+   * little history.
+   */
   readonly shrinking: number | null
   /** How far the committed offset has advanced in the last minute. Absent without a commit history. */
   readonly consumedInMinute?: number
@@ -65,8 +71,8 @@ export interface LagQuery {
 }
 
 /**
- * Returns the lags by group. For a group whose offsets cannot be read, returns the error instead, so that callers do not mistake it for a
- * group without lag.
+ * Returns the lags by group. For a group whose offsets cannot be read, returns the error instead, so that callers do
+ * not mistake it for a group without lag.
  */
 export async function groupLags(
   access: GroupAccess,
@@ -90,7 +96,10 @@ export async function groupLags(
   )
 }
 
-/** Splits the groups into chunks, combining the rows of small groups. Processing all groups at once would block other requests. */
+/**
+ * Splits the groups into chunks, combining the rows of small groups. Processing all groups at once would block other
+ * requests.
+ */
 function* partsOf(groups: readonly (readonly CommittedRow[])[]): Generator<readonly CommittedRow[]> {
   let part: CommittedRow[] = []
   for (const rows of groups) {
@@ -111,7 +120,10 @@ interface CommittedRow {
   readonly commits: boolean
   readonly offset: number
   readonly endOffset: number
-  /** The lag in records. Negative if the committed offset is beyond the end offset, and null if the end offset is unknown. */
+  /**
+   * The lag in records. Negative if the committed offset is beyond the end offset, and null if the end offset is
+   * unknown.
+   */
   readonly lag: number | null
 }
 
@@ -154,7 +166,8 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
         groupCommitMs: lastCommits.get(row.group) ?? null,
         hasMembers: row.hasMembers,
       }
-      // A very recent oldest record needs no history. Neither does a share group without members, which nobody can consume.
+      // A very recent oldest record needs no history. Neither does a share group without members, which nobody can
+      // consume.
       const isKnown = verdictOf(progress) === 'fine' || (row.commits ? history !== null : !row.hasMembers)
       return [row, partitionHealthOf(progress, isKnown)]
     }),
@@ -185,8 +198,8 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
 }
 
 /**
- * The lag counts only retained records, so the rest of the distance to the end has been deleted. A single offset is no evidence: it is
- * usually the marker of the last transaction. The lag of a share group also omits completed records.
+ * The lag counts only retained records, so the rest of the distance to the end has been deleted. A single offset is no
+ * evidence: it is usually the marker of the last transaction. The lag of a share group also omits completed records.
  */
 function expiredOf({ offset, endOffset, lag, commits, hasMembers }: CommittedRow): number {
   const deleted = endOffset - offset - lag!
@@ -202,7 +215,10 @@ type PartitionHealth = Pick<PartitionLag, 'waitingMs' | 'verdict' | 'unknown'>
 
 const CAUGHT_UP: PartitionHealth = { waitingMs: 0, verdict: 'fine' }
 
-/** Returns the group's health status for a partition. If the commit history is unknown, the status is based on the offsets alone. */
+/**
+ * Returns the group's health status for a partition. If the commit history is unknown, the status is based on the
+ * offsets alone.
+ */
 function partitionHealthOf(progress: PartitionProgress, isHistoryKnown: boolean): PartitionHealth {
   const isAhead = progress.lag < 0
   if (!isHistoryKnown && !isAhead) return { waitingMs: progress.waitingMs, verdict: null, unknown: 'no-history' }
@@ -220,7 +236,10 @@ interface Trended {
   readonly nowMs: number
 }
 
-/** Computes the lag trend over all partitions of a lagging group, because a consumer may work on one partition while the others wait. */
+/**
+ * Computes the lag trend over all partitions of a lagging group, because a consumer may work on one partition while the
+ * others wait.
+ */
 async function trends(
   { client, memory }: GroupAccess,
   { rows, history, nowMs }: Trended,

@@ -1,4 +1,7 @@
-/** Decides which groups are a problem. deploy/monitoring/alerts.yml has the same two limits. This module has no side effects. */
+/**
+ * Decides which groups are a problem. deploy/monitoring/alerts.yml has the same two limits. This module has no side
+ * effects.
+ */
 import type { GroupDescription } from '@ottla/client/admin'
 import type { GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import type { PartitionLag } from './group-lag.ts'
@@ -12,8 +15,8 @@ export function isExpectedToLag(group: string): boolean {
 }
 
 /**
- * Returns the topics for which a running group has offsets, although no member is assigned one of their partitions, or commits there. The
- * assignments are complete only while the group is stable.
+ * Returns the topics for which a running group has offsets, although no member is assigned one of their partitions, or
+ * commits there. The assignments are complete only while the group is stable.
  */
 export function unconsumedTopics(
   { state, members }: Pick<GroupDescription, 'state' | 'members'>,
@@ -31,8 +34,8 @@ export function unconsumedTopics(
 const ROLLOUT_MS_MAX = 10 * 60_000
 
 /**
- * Returns the unconsumed topics that the group has left. If it consumed a topic beside one of its present ones, for longer than a rollout or
- * for most of that topic's history, then the topic's consumers are taken to be down.
+ * Returns the unconsumed topics that the group has left. If it consumed a topic beside one of its present ones, for
+ * longer than a rollout or for most of that topic's history, then the topic's consumers are taken to be down.
  */
 export function leftTopics(
   unconsumed: ReadonlySet<string>,
@@ -55,8 +58,9 @@ export function leftTopics(
 }
 
 /**
- * A consumer may work through a backlog one partition at a time. So while the group's total lag shrinks, the partitions that an advancing
- * member has not reached are catching up too. Java's consumer keeps committing their offsets, so they look stuck meanwhile.
+ * A consumer may work through a backlog one partition at a time. So while the group's total lag shrinks, the partitions
+ * that an advancing member has not reached are catching up too. Java's consumer keeps committing their offsets, so they
+ * look stuck meanwhile.
  */
 export function withBacklog(
   partitions: readonly PartitionLag[],
@@ -81,15 +85,18 @@ export function withBacklog(
   return partitions.map((one) => (waits(one) ? { ...one, verdict: 'catching-up' } : one))
 }
 
-/** Whether the group's offset does not advance, although a record has waited for longer than a restart or a rebalance takes. */
+/**
+ * Whether the group's offset does not advance, although a record has waited for longer than a restart or a rebalance
+ * takes.
+ */
 export function isStuck({ group, verdict, waitingMs }: Pick<PartitionLag, 'group' | 'verdict' | 'waitingMs'>): boolean {
   const standsStill = verdict === 'stuck' || verdict === 'stopped' || verdict === 'not-reached'
   return standsStill && (waitingMs ?? 0) > LATE_SECONDS * 1000 && !isExpectedToLag(group)
 }
 
 /**
- * Whether the group's oldest records are old, but no more than it has consumed in the last minute. Then either their timestamps are
- * old, which a first reading cannot see otherwise, or a backlog is about to end.
+ * Whether the group's oldest records are old, but no more than it has consumed in the last minute. Then either their
+ * timestamps are old, which a first reading cannot see otherwise, or a backlog is about to end.
  */
 export function keepsUpWithOldRecords(partitions: readonly PartitionLag[]): boolean {
   const old = partitions.filter(({ waitingMs }) => (waitingMs ?? 0) > LATE_SECONDS * 1000)

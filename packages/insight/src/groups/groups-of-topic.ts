@@ -1,6 +1,6 @@
 /**
- * Finds the groups that have committed offsets or assignments for a topic. This is expensive because it queries every group, so only one
- * console page calls it.
+ * Finds the groups that have committed offsets or assignments for a topic. This is expensive because it queries every
+ * group, so only one console page calls it.
  */
 
 import { describeGroups, type GroupListing, hasError, listGroupOffsets, listGroups } from '@ottla/client/admin'
@@ -11,8 +11,8 @@ import { GROUP_MS_MAX, type GroupAccess } from './group-lag.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 
 /**
- * Returns the groups that consume the topic. A group whose coordinator does not respond is listed as unconfirmed, and one that the user may
- * not describe is omitted.
+ * Returns the groups that consume the topic. A group whose coordinator does not respond is listed as unconfirmed, and
+ * one that the user may not describe is omitted.
  */
 export async function groupsOfTopic(access: GroupAccess, name: string): Promise<TopicGroup[]> {
   const { client, memory } = access

@@ -1,6 +1,6 @@
 /**
- * The lag of a group over the last hour, by minute. It is computed from the timestamps of commits and records, so it is available on the
- * first request.
+ * The lag of a group over the last hour, by minute. It is computed from the timestamps of commits and records, so it is
+ * available on the first request.
  */
 import { systemClock } from '@ottla/base/time'
 import { listGroupOffsets } from '@ottla/client/admin'
@@ -8,7 +8,10 @@ import type { Access } from '../cluster-memory.ts'
 import type { LagHistory } from '../views.ts'
 
 const MINUTE_MS = 60_000
-/** Each historical lag value requires an offset lookup on a broker. Above this number of values, the history uses larger steps. */
+/**
+ * Each historical lag value requires an offset lookup on a broker. Above this number of values, the history uses larger
+ * steps.
+ */
 const PAST_LAGS_MAX = 30_000
 const STEPS = [1, 2, 5, 10, 30, 60]
 
@@ -43,7 +46,10 @@ interface Past {
   readonly partitions: number
 }
 
-/** Returns the sample times. They are rounded, so that consecutive polls can reuse the end offsets cached for these times. */
+/**
+ * Returns the sample times. They are rounded, so that consecutive polls can reuse the end offsets cached for these
+ * times.
+ */
 export function pastTimes({ nowMs, minutes, partitions }: Past): number[] {
   const step = STEPS.find((one) => (partitions * minutes) / one <= PAST_LAGS_MAX) ?? STEPS.at(-1)!
   const stepMs = step * MINUTE_MS

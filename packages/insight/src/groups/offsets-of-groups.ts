@@ -1,6 +1,7 @@
 /**
- * Reads the committed offsets and lags of many groups. A leader confirms its leadership for each request for end offsets, so the groups
- * share these requests. They share neither a slow coordinator, which would add to their lags, nor the failure of a partition.
+ * Reads the committed offsets and lags of many groups. A leader confirms its leadership for each request for end
+ * offsets, so the groups share these requests. They share neither a slow coordinator, which would add to their lags,
+ * nor the failure of a partition.
  */
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -18,7 +19,10 @@ interface Committed {
   readonly positions: readonly GroupPosition[]
 }
 
-/** Returns the result or the error of each group, in the order of the names. A group's offsets are in no particular order. */
+/**
+ * Returns the result or the error of each group, in the order of the names. A group's offsets are in no particular
+ * order.
+ */
 export async function offsetsOfGroups(
   client: Client,
   names: readonly string[],
@@ -44,8 +48,8 @@ export async function offsetsOfGroups(
 }
 
 /**
- * Asks each leader once. If that fails, the leader's groups are left out, so that each asks alone and gets its own error. A timeout is
- * shared, because asking again would double the wait.
+ * Asks each leader once. If that fails, the leader's groups are left out, so that each asks alone and gets its own
+ * error. A timeout is shared, because asking again would double the wait.
  */
 async function sharedLags(
   client: Client,

@@ -1,6 +1,6 @@
 /**
- * Caches the end offsets that partitions had at past times. The end offset at a time is the offset of the first record after that time.
- * These values never change, so each offset is looked up only once.
+ * Caches the end offsets that partitions had at past times. The end offset at a time is the offset of the first record
+ * after that time. These values never change, so each offset is looked up only once.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import { dropOldest } from '../drop-oldest.ts'

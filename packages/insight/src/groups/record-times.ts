@@ -1,6 +1,6 @@
 /**
- * Finds out since when the records that groups consume next have been waiting. Each committed record is read once, so a stalled group causes
- * no further reads.
+ * Finds out since when the records that groups consume next have been waiting. Each committed record is read once, so a
+ * stalled group causes no further reads.
  */
 import { EndOffsets } from '@ottla/base/metrics'
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
@@ -25,7 +25,10 @@ const PARTITION_BYTES_MAX = 16_384
 /** The factor by which the read window grows. */
 const WINDOW_GROWTH = 16
 
-/** A timestamp, `none` if there is no record at or after the offset, or null if the user is not authorized to read the topic. */
+/**
+ * A timestamp, `none` if there is no record at or after the offset, or null if the user is not authorized to read the
+ * topic.
+ */
 export type RecordTime = number | 'none' | null
 
 interface NextRecord {
@@ -58,8 +61,8 @@ export class RecordTimes {
   }
 
   /**
-   * As `timesOf`, but corrects each timestamp by the observed end offsets. A producer may set any timestamp: a backfill's records have not
-   * waited for years, and those from a clock that is ahead do wait.
+   * As `timesOf`, but corrects each timestamp by the observed end offsets. A producer may set any timestamp: a
+   * backfill's records have not waited for years, and those from a clock that is ahead do wait.
    */
   async arrivalsOf(client: Client, positions: readonly GroupPosition[]): Promise<RecordTime[]> {
     await this.timesOf(client, positions)
@@ -76,15 +79,17 @@ export class RecordTimes {
   }
 
   /**
-   * Returns the timestamp of the next record at each position, in the order of `positions`. Transaction markers and aborted records are
-   * skipped although they occupy offsets, so a group that has committed the offset after the last real record has consumed everything.
+   * Returns the timestamp of the next record at each position, in the order of `positions`. Transaction markers and
+   * aborted records are skipped although they occupy offsets, so a group that has committed the offset after the last
+   * real record has consumed everything.
    */
   async timesOf(client: Client, positions: readonly GroupPosition[]): Promise<RecordTime[]> {
     for (const key of positions.map(keyOf)) if (this.#times.get(key)?.isStable === false) this.#times.delete(key)
     const unknown = new Map(
       positions.filter((position) => this.#known(position) === null).map((position) => [keyOf(position), position]),
     )
-    // Several rounds may be needed, because groups may be at different offsets and each round reads a partition from only one offset.
+    // Several rounds may be needed, because groups may be at different offsets and each round reads a partition from
+    // only one offset.
     while (unknown.size > 0) {
       const round = new Map<string, GroupPosition>()
       for (const [key, position] of unknown) {
@@ -103,7 +108,10 @@ export class RecordTimes {
     return this.#times.get(key)?.timestampMs ?? ((this.#empty.get(key) ?? -1) >= position.end ? 'none' : null)
   }
 
-  /** Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated as pending. */
+  /**
+   * Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated
+   * as pending.
+   */
   async #load(client: Client, positions: readonly GroupPosition[]): Promise<void> {
     const queries = positions.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
@@ -127,8 +135,9 @@ export class RecordTimes {
   }
 
   /**
-   * Finds the first record in each non-empty range. That record is usually at the first offset, but transaction markers or compaction gaps
-   * may precede it. A partition is not read beyond that record, because a group may lag by millions of records.
+   * Finds the first record in each non-empty range. That record is usually at the first offset, but transaction markers
+   * or compaction gaps may precede it. A partition is not read beyond that record, because a group may lag by millions
+   * of records.
    */
   async #read(client: Client, parts: readonly Part[], isolation: Isolation): Promise<void> {
     let all = parts

@@ -1,6 +1,6 @@
 /**
- * Describes an application of `ottla/streams` from its consumer group alone. The members' metadata has the topology, and the metadata of
- * the committed offsets has the watermarks and the counts of late records.
+ * Describes an application of `ottla/streams` from its consumer group alone. The members' metadata has the topology,
+ * and the metadata of the committed offsets has the watermarks and the counts of late records.
  */
 import { type Client, Coordinator } from '@ottla/client'
 import { type GroupDescription, type GroupOffset, listGroupOffsets } from '@ottla/client/admin'

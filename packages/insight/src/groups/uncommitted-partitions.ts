@@ -1,6 +1,6 @@
 /**
- * Finds the partitions that a group consumes but has no committed offset for. Its position in them is unknown: a member may have started at
- * the end, or may be stuck on the first record.
+ * Finds the partitions that a group consumes but has no committed offset for. Its position in them is unknown: a member
+ * may have started at the end, or may be stuck on the first record.
  */
 import { listOffsets } from '@ottla/client'
 import { describeTopics, type GroupDescription } from '@ottla/client/admin'
@@ -13,14 +13,18 @@ interface Place {
   readonly partition: number
 }
 
-/** Returns a row for each assigned partition that is not in `committed`. Only a partition without records has a lag, which is 0. */
+/**
+ * Returns a row for each assigned partition that is not in `committed`. Only a partition without records has a lag,
+ * which is 0.
+ */
 export async function uncommittedPartitions(
   { client, memory }: GroupAccess,
   { group, committed }: { group: Pick<GroupDescription, 'groupId' | 'members'>; committed: readonly Place[] },
 ): Promise<PartitionLag[]> {
   const known = new Set(committed.map(keyOf))
   const assigned = group.members.flatMap(({ assignment }) => assignment)
-  // The members of a classic group have no assignments while it rebalances, which a stuck member can prolong for minutes.
+  // The members of a classic group have no assignments while it rebalances, which a stuck member can prolong for
+  // minutes.
   const isRebalancing = group.members.length > 0 && assigned.length === 0
   const hints = isRebalancing ? committed : assigned.filter((place) => !known.has(keyOf(place)))
   const options = { timeoutMs: GROUP_MS_MAX }

@@ -6,7 +6,9 @@ import { groupVerdict, type PartitionProgress, verdictOf, worstOf } from './verd
 const SECOND = 1_000
 const NOW = 10_000_000
 
-/** Builds a history from pairs of offset and lag, with a commit every 40 seconds. The last commit is `agoMs` before now. */
+/**
+ * Builds a history from pairs of offset and lag, with a commit every 40 seconds. The last commit is `agoMs` before now.
+ */
 function progress(pairs: readonly (readonly [number, number])[], more: Partial<PartitionProgress> = {}, agoMs = 0) {
   const commits = pairs.map(([offset, lag], i) => {
     return { atMs: NOW - agoMs - (pairs.length - 1 - i) * 40 * SECOND, offset, lag }

@@ -1,15 +1,19 @@
 /**
  * Classifies a group's progress in one partition from its recent commits. This module has no side effects.
  *
- * It follows Burrow's rules, with three changes. The current lag is used rather than the lag at the last commit. The first records
- * after an idle period do not trigger an alert. A lagging group is never `fine`, even while its lag decreases.
+ * It follows Burrow's rules, with three changes. The current lag is used rather than the lag at the last commit. The
+ * first records after an idle period do not trigger an alert. A lagging group is never `fine`, even while its lag
+ * decreases.
  */
 import type { Verdict } from '../views.ts'
 import { RECENT_COMMITS } from './commit-history.ts'
 
 export interface PartitionProgress {
   readonly nowMs: number
-  /** The number of records after the committed offset. Negative if the committed offset is beyond the end of the partition. */
+  /**
+   * The number of records after the committed offset. Negative if the committed offset is beyond the end of the
+   * partition.
+   */
   readonly lag: number
   /** The age of the oldest unconsumed record, or null if unknown. */
   readonly waitingMs: number | null
@@ -18,8 +22,8 @@ export interface PartitionProgress {
   /** The time of the group's last commit in any partition. */
   readonly groupCommitMs?: number | null
   /**
-   * Whether the group has members. A consumer with manual partition assignment is not a member, and can be detected only through its
-   * commits.
+   * Whether the group has members. A consumer with manual partition assignment is not a member, and can be detected
+   * only through its commits.
    */
   readonly hasMembers?: boolean
 }
@@ -36,8 +40,8 @@ const OVERDUE_FACTOR = 2
 const OVERDUE_MS_MIN = 10_000
 
 /**
- * Returns the verdict for one partition. `not-reached` means that the group is busy with other partitions, because a consumer with a large
- * backlog processes one partition at a time.
+ * Returns the verdict for one partition. `not-reached` means that the group is busy with other partitions, because a
+ * consumer with a large backlog processes one partition at a time.
  */
 export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' {
   const { nowMs, lag, waitingMs, groupCommitMs = null, hasMembers = true } = progress
@@ -64,8 +68,8 @@ export function hasJustArrived(waitingMs: number): boolean {
 }
 
 /**
- * Returns the commits since the last offset reset, which is detected by a decrease in the committed offset. Earlier commits are irrelevant
- * to the current lag.
+ * Returns the commits since the last offset reset, which is detected by a decrease in the committed offset. Earlier
+ * commits are irrelevant to the current lag.
  */
 function sinceLastMove(commits: readonly PastCommit[]): readonly PastCommit[] {
   const at = commits.findLastIndex((commit, i) => i > 0 && commit.offset < commits[i - 1]!.offset)
@@ -87,8 +91,9 @@ function isReadWithoutMembers(commits: readonly PastCommit[], nowMs: number): bo
 const WORST: readonly Verdict[] = ['ahead', 'stopped', 'stuck', 'behind', 'catching-up', 'fine']
 
 /**
- * Derives the verdict of a group from the verdicts of its partitions. For partitions that the group has not reached, the verdict depends on
- * whether the group's total lag is decreasing. A partition without a verdict may be in any state, so it rules out a reassuring one.
+ * Derives the verdict of a group from the verdicts of its partitions. For partitions that the group has not reached,
+ * the verdict depends on whether the group's total lag is decreasing. A partition without a verdict may be in any
+ * state, so it rules out a reassuring one.
  */
 export function groupVerdict(
   verdicts: readonly (Verdict | 'not-reached' | null)[],

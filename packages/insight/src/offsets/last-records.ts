@@ -1,6 +1,7 @@
 /**
- * Finds the offset at which the last N records of each partition begin. Subtracting N from the end offset is not enough, because compaction
- * removes records and transaction markers occupy offsets. So the records are counted in growing windows, backwards from the end.
+ * Finds the offset at which the last N records of each partition begin. Subtracting N from the end offset is not
+ * enough, because compaction removes records and transaction markers occupy offsets. So the records are counted in
+ * growing windows, backwards from the end.
  */
 
 import type { Client } from '@ottla/client'
@@ -32,8 +33,8 @@ interface Window extends LastRecords {
 }
 
 /**
- * Returns, for each partition, the offset of the first of its last `count` records. If a partition has fewer records, all of them are
- * included.
+ * Returns, for each partition, the offset of the first of its last `count` records. If a partition has fewer records,
+ * all of them are included.
  */
 export async function startsOfLast(
   client: Client,
@@ -80,7 +81,10 @@ async function skipSurplus(windows: readonly Window[], read: ReadBatches): Promi
   }
 }
 
-/** Counts the records of the batch that lie in the window. A batch that lies entirely within the window is counted without decoding it. */
+/**
+ * Counts the records of the batch that lie in the window. A batch that lies entirely within the window is counted
+ * without decoding it.
+ */
 function countIn(batch: FetchedBatch, { from, to }: Window): number {
   const { baseOffset, lastOffset, recordCount } = batch.header
   return baseOffset >= from && lastOffset < to ? recordCount : batch.records().length

@@ -4,7 +4,10 @@ import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/
 import { ProtocolError } from '@ottla/protocol'
 import { inParallel } from '../in-parallel.ts'
 
-/** How long to wait for a partition that has no leader or an unresponsive leader, in ms. A leader election takes less time than this. */
+/**
+ * How long to wait for a partition that has no leader or an unresponsive leader, in ms. A leader election takes less
+ * time than this.
+ */
 const WAIT_MS_MAX = 10_000
 
 /** Each query is in exactly one of the lists. */
@@ -22,7 +25,8 @@ export async function offsetsWherePossible(
   const lookUp = (some: readonly OffsetQuery[]) => listOffsets(client, some, { timeoutMs: WAIT_MS_MAX, ...options })
   const leaderOf = ({ topic, partition }: OffsetQuery) => client.metadata.leader(topic, partition)?.leaderId
   const isLeaderless = (query: OffsetQuery): boolean => leaderOf(query) === undefined
-  // This request only waits for pending leader elections. The partitions that have a leader afterwards are queried below.
+  // This request only waits for pending leader elections. The partitions that have a leader afterwards are queried
+  // below.
   await lookUp(queries.filter(isLeaderless)).catch(() => {})
   const failed = queries.filter(isLeaderless).map((part): PartitionOffsets['failed'][number] => {
     const message = `Partition "${part.topic}-${part.partition}" has no leader`

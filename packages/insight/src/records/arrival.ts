@@ -1,7 +1,8 @@
 /**
- * Finds the highest timestamp among the records that a search has not read yet. Producers set the timestamps, so the last record of a
- * partition may be older than earlier records, for example if a phone was offline or the topic is a mirror. If a search used that timestamp
- * for the whole partition, the earlier records would appear too late in the results.
+ * Finds the highest timestamp among the records that a search has not read yet. Producers set the timestamps, so the
+ * last record of a partition may be older than earlier records, for example if a phone was offline or the topic is a
+ * mirror. If a search used that timestamp for the whole partition, the earlier records would appear too late in the
+ * results.
  */
 import { type Client, listOffsets } from '@ottla/client'
 
@@ -9,7 +10,10 @@ export interface Unread {
   readonly partition: number
   /** The exclusive end offset of the unread range. */
   readonly end: number
-  /** The timestamp of the record at this offset. If the partition's timestamps only increase, no earlier record is newer. */
+  /**
+   * The timestamp of the record at this offset. If the partition's timestamps only increase, no earlier record is
+   * newer.
+   */
   readonly lowMs: number
   /** The upper bound of the binary search. Later timestamps are considered invalid. */
   readonly highMs: number
@@ -20,7 +24,9 @@ const SLACK_MS = 1_000
 /** The maximum number of binary search steps. A range of half an hour needs 11 steps, and a year needs 25. */
 const STEPS_MAX = 25
 
-/** Returns the highest timestamp before the offset, by partition. Timestamps in the future are invalid, and are ignored. */
+/**
+ * Returns the highest timestamp before the offset, by partition. Timestamps in the future are invalid, and are ignored.
+ */
 export async function newestUnread(
   client: Client,
   topic: string,
@@ -39,7 +45,8 @@ export async function newestUnread(
     for (const [i, { offset, timestampMs }] of found.entries()) {
       const one = open[i]!
       const isNewer = offset >= 0 && offset < one.end
-      // A lookup by timestamp always stops at a record with a future timestamp, so end the binary search for this partition.
+      // A lookup by timestamp always stops at a record with a future timestamp, so end the binary search for this
+      // partition.
       if (isNewer && timestampMs > nowMs) bounds.set(one.partition, { ...one, highMs: one.lowMs })
       else if (isNewer) bounds.set(one.partition, { ...one, lowMs: Math.max(timestampMs, queries[i]!.at.timestampMs) })
       else bounds.set(one.partition, { ...one, highMs: step === 0 ? one.lowMs : queries[i]!.at.timestampMs })

@@ -2,7 +2,10 @@
 import type { FetchedBatch } from '@ottla/client/consumer'
 import { isMalformedRecords } from '@ottla/protocol/records'
 
-/** Returns the timestamp of the first or last requested record, or null if there is none. For malformed records, the header's counts. */
+/**
+ * Returns the timestamp of the first or last requested record, or null if there is none. For malformed records, the
+ * header's counts.
+ */
 export function timeIn(batch: FetchedBatch, which: 'first' | 'last'): number | null {
   try {
     return batch.records().at(which === 'first' ? 0 : -1)?.timestampMs ?? null

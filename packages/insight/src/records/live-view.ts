@@ -1,4 +1,7 @@
-/** Streams records as they arrive, indefinitely. If records arrive faster than a user can read them, some are skipped and counted. */
+/**
+ * Streams records as they arrive, indefinitely. If records arrive faster than a user can read them, some are skipped
+ * and counted.
+ */
 
 import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'

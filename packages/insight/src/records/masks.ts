@@ -1,12 +1,14 @@
 /**
- * Masks the values of the fields that the operator has configured. Masking precedes all other processing, so these values appear in no
- * response and match no search. The rest of the text is unchanged.
+ * Masks the values of the fields that the operator has configured. Masking precedes all other processing, so these
+ * values appear in no response and match no search. The rest of the text is unchanged.
  *
- * Content without fields, such as plain text, is treated as a single field whose name is `key`, `value` or the header name. If the fields
- * cannot be identified, the whole content is masked. This fallback applies to binary data without a schema, and to text that contains a
- * masked name along with other content, because there are too many name-value syntaxes to recognize them all.
+ * Content without fields, such as plain text, is treated as a single field whose name is `key`, `value` or the header
+ * name. If the fields cannot be identified, the whole content is masked. This fallback applies to binary data without a
+ * schema, and to text that contains a masked name along with other content, because there are too many name-value
+ * syntaxes to recognize them all.
  *
- * JSON may contain a field's name as a sibling of its value: `{"name":"password","value":"x"}`. All sibling values are then masked.
+ * JSON may contain a field's name as a sibling of its value: `{"name":"password","value":"x"}`. All sibling values are
+ * then masked.
  */
 import { getOrInsert, matchesWildcards } from '@ottla/base'
 
@@ -18,8 +20,8 @@ export interface MaskRules {
 }
 
 /**
- * Reads a list of field names from a setting. In a properties file, a trailing `#` comment is part of the value, and would leave the last
- * field unmasked if it became part of that field's name.
+ * Reads a list of field names from a setting. In a properties file, a trailing `#` comment is part of the value, and
+ * would leave the last field unmasked if it became part of that field's name.
  */
 export function fieldsIn(settings: { text(name: string): string | null }, name: string): string[] {
   const text = (settings.text(name) ?? '').replace(/(?<=[^,\s])\s+#.*$/s, '')
@@ -37,7 +39,8 @@ const PUNCTUATION = '{}[],:'
 /** The tokens that cannot begin a value. */
 const NO_VALUE = [']', '}', ',', ':']
 /**
- * The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it would block other requests.
+ * The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it would
+ * block other requests.
  */
 const TOKENS_MAX = 200_000
 /** Matches text that looks like JSON, possibly truncated or embedded in a JSON string, at any depth. */
@@ -63,7 +66,10 @@ type Pattern = (path: Path) => boolean
 
 /** The position of a value in a JSON document. The rules are evaluated once for all values with the same path. */
 class PathState {
-  /** The trailing segments of the value's path, up to the length of the longest rule. For the root, this is the root's name. */
+  /**
+   * The trailing segments of the value's path, up to the length of the longest rule. For the root, this is the root's
+   * name.
+   */
   readonly path: Path
   readonly isRoot: boolean
   /** Whether an enclosing field is shown with all its contents. */
@@ -80,7 +86,10 @@ class PathState {
     this.isShown = isShown
   }
 
-  /** Returns the position of a child. `name` is the field name, or null for an array element, which has the same path as its array. */
+  /**
+   * Returns the position of a child. `name` is the field name, or null for an array element, which has the same path as
+   * its array.
+   */
   within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): PathState {
     const make = (path: Path): PathState => new PathState(path, { isRoot: false, isShown })
     if (name === null) {
@@ -92,8 +101,8 @@ class PathState {
 }
 
 /**
- * Marks the values of an object or array that are the name of a masked field (`one`), or an array with such names, like a table header
- * (`some`).
+ * Marks the values of an object or array that are the name of a masked field (`one`), or an array with such names, like
+ * a table header (`some`).
  */
 type Named = Map<number, 'one' | 'some'>
 
@@ -101,8 +110,8 @@ export class Masks {
   readonly #hidden: readonly Pattern[]
   readonly #shown: readonly Pattern[]
   /**
-   * The last segment of each masked path. Only this segment is matched in non-JSON text, where the enclosing object of a field may not be
-   * apparent.
+   * The last segment of each masked path. Only this segment is matched in non-JSON text, where the enclosing object of
+   * a field may not be apparent.
    */
   readonly #hiddenWords: readonly HiddenWord[]
   /** The number of path segments in the longest rule. */
@@ -123,7 +132,10 @@ export class Masks {
     return rules === undefined || rules.hidden.length + rules.shown.length === 0 ? null : new Masks(rules)
   }
 
-  /** Applies the masks. `text` is null for binary data, and `name` is the field name to use if the content has no fields. */
+  /**
+   * Applies the masks. `text` is null for binary data, and `name` is the field name to use if the content has no
+   * fields.
+   */
   applied(text: string | null, name: string): { readonly text: string; readonly masked: boolean } {
     const hidden = { text: MASK_TEXT, masked: true }
     if (text === null) return hidden
@@ -145,13 +157,17 @@ export class Masks {
   }
 
   /**
-   * Whether a record key or header name identifies its value as a masked field. Always false for a key that itself has fields.
+   * Whether a record key or header name identifies its value as a masked field. Always false for a key that itself has
+   * fields.
    */
   names(label: string): boolean {
     return !LIKE_JSON.test(label) && this.#hiddenWordIn(label) !== null
   }
 
-  /** Masks non-JSON text, including any JSON in it, because applications embed JSON in strings and after other text, as in a log line. */
+  /**
+   * Masks non-JSON text, including any JSON in it, because applications embed JSON in strings and after other text, as
+   * in a log line.
+   */
   #inText(text: string, name: string): string {
     if (LIKE_JSON.test(text)) return this.json(text, name) ?? MASK_TEXT
     const at = text.indexOf('{')
@@ -258,7 +274,8 @@ export class Masks {
       const token = isObject ? (tokens.next() ?? '') : ''
       const colon = isObject ? tokens.next() : ''
       const name = isObject ? textOf(token) : null
-      // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could match such a name.
+      // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could
+      // match such a name.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
       tokens.containsMaskedNames = false
       const own = state.within(name, { isShown, namesMax: this.#namesMax })
@@ -283,7 +300,10 @@ export class Masks {
   }
 }
 
-/** If a value names a masked field, masks its siblings. If an array contains such names, masks its sibling arrays and objects. */
+/**
+ * If a value names a masked field, masks its siblings. If an array contains such names, masks its sibling arrays and
+ * objects.
+ */
 function withoutNamed(texts: readonly string[], named: Named): string[] {
   const hidesAll = named.values().some((names) => names === 'one')
   const isHidden = (value: string, i: number): boolean =>
@@ -356,7 +376,9 @@ function textOf(token: string): string | null {
   }
 }
 
-/** Whether the text consists only of this word and punctuation, such as `Password:`, and therefore contains no value. */
+/**
+ * Whether the text consists only of this word and punctuation, such as `Password:`, and therefore contains no value.
+ */
 function isAlone(word: string, text: string): boolean {
   return text.length < word.length + SIGNS_MAX && !/[\p{L}\p{N}]/u.test(text.toLowerCase().replace(word, ''))
 }
@@ -366,8 +388,9 @@ function unescaped(code: string): string {
 }
 
 /**
- * Returns the normalized forms of a path. Other applications write paths as `$.users[*].ssn`, `users.0.ssn` or `/users/0/ssn`. Array
- * elements have no name here, so all of these become `users.ssn`. The unmodified text is also returned.
+ * Returns the normalized forms of a path. Other applications write paths as `$.users[*].ssn`, `users.0.ssn` or
+ * `/users/0/ssn`. Array elements have no name here, so all of these become `users.ssn`. The unmodified text is also
+ * returned.
  */
 function formsOf(text: string): string[] {
   const plain = text.split(';').map((path) =>

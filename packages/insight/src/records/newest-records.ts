@@ -34,7 +34,8 @@ export class NewestRecords {
     const planKey = JSON.stringify([limit, plan])
     if (planKey === this.#planKey) return this.#rows
     const wanted = { topic: this.#topic, plan, filter: new RecordFilter({}), limit }
-    // No schemas or masks are used, because the console's settings belong to its broker, and this code reads as an ordinary client.
+    // No schemas or masks are used, because the console's settings belong to its broker, and this code reads as an
+    // ordinary client.
     const options = { ...wanted, reader: new RecordReader(new Schemas(null), null), timeMsMax: TIME_MS_MAX, signal }
     const rows: RecordRow[] = []
     for await (const line of new Search(this.#client, options).lines()) if (line.type === 'record') rows.push(line)

@@ -1,13 +1,14 @@
 /**
- * The state of one partition in a search: the unread offsets, and the matches that have not been emitted yet. This module has no side
- * effects.
+ * The state of one partition in a search: the unread offsets, and the matches that have not been emitted yet. This
+ * module has no side effects.
  *
- * Records are read in windows, forwards within each window. A newest-first search reads the last window first. A window is extended to
- * batch boundaries, so that no batch is read twice.
+ * Records are read in windows, forwards within each window. A newest-first search reads the last window first. A window
+ * is extended to batch boundaries, so that no batch is read twice.
  *
- * Partitions are merged by arrival time. Producers set the timestamps, so a record may have an older timestamp than records that arrived
- * before it. Records are therefore sorted by *rank*, the highest timestamp up to their offset. Timestamps in the future are invalid, and
- * are ignored. The *frontier* is the rank that the scan has reached: no unread record precedes it in the search order.
+ * Partitions are merged by arrival time. Producers set the timestamps, so a record may have an older timestamp than
+ * records that arrived before it. Records are therefore sorted by *rank*, the highest timestamp up to their offset.
+ * Timestamps in the future are invalid, and are ignored. The *frontier* is the rank that the scan has reached: no
+ * unread record precedes it in the search order.
  */
 
 import type { RecordRow } from '../views.ts'
@@ -51,7 +52,10 @@ interface ScanOptions {
 
 export class PartitionScan {
   readonly partition: number
-  /** 1 for newest first, otherwise −1. Ranks are timestamps multiplied by this sign, so that the search always runs from high to low. */
+  /**
+   * 1 for newest first, otherwise −1. Ranks are timestamps multiplied by this sign, so that the search always runs from
+   * high to low.
+   */
   readonly #sign: 1 | -1
   readonly #foundMax: number
   readonly #nowMs: number
@@ -127,7 +131,10 @@ export class PartitionScan {
     return { partition: this.partition, start: this.#windowStart, end: this.#windowEnd }
   }
 
-  /** Returns the part of the remaining range that is read next, which lies entirely on one side of the last stable offset. */
+  /**
+   * Returns the part of the remaining range that is read next, which lies entirely on one side of the last stable
+   * offset.
+   */
   #sidePart(): readonly [start: number, end: number] {
     const isBetween = this.#start < this.stable && this.stable < this.#end
     if (!isBetween) return [this.#start, this.#end]
@@ -164,7 +171,10 @@ export class PartitionScan {
     this.#firstMs = this.#inWindow[0]!.record.timestampMs
   }
 
-  /** For a newest-first search, the range that remains unread after this window. Null if nothing remains, or if the window was empty. */
+  /**
+   * For a newest-first search, the range that remains unread after this window. Null if nothing remains, or if the
+   * window was empty.
+   */
   get rest(): Unread | null {
     const end = Math.max(this.#windowStart, this.#droppedBelow)
     if (this.#sign === -1 || this.#firstMs === null || end <= this.#start) return null
@@ -173,7 +183,10 @@ export class PartitionScan {
     return { partition: this.partition, end, lowMs, highMs }
   }
 
-  /** Called when the window has been read. `newestUnreadMs` is the highest timestamp of the unread records, if `rest` was not null. */
+  /**
+   * Called when the window has been read. `newestUnreadMs` is the highest timestamp of the unread records, if `rest`
+   * was not null.
+   */
   endWindow(newestUnreadMs = Number.NEGATIVE_INFINITY): void {
     if (this.#sign === 1) this.#endBackwards(newestUnreadMs)
     else this.#endForwards()

@@ -1,6 +1,7 @@
 /**
- * Reads with an idle timeout. A consumer would wait indefinitely for a partition that has lost its leader, or whose last records were lost
- * in a leader change. That is unacceptable for an interactive read, or for a result that other requests share.
+ * Reads with an idle timeout. A consumer would wait indefinitely for a partition that has lost its leader, or whose
+ * last records were lost in a leader change. That is unacceptable for an interactive read, or for a result that other
+ * requests share.
  */
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { AssignedConsumer, FetchedBatch } from '@ottla/client/consumer'

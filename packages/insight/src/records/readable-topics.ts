@@ -1,7 +1,7 @@
 /**
- * Reads from many topics for a user who is authorized for only some of them. Apache Kafka does not say beforehand which they are. There, an
- * authorization error fails the whole read and names only one topic, so the topic list is split until the denied topics are found. They are
- * skipped for a while, and then retried in case access has been granted.
+ * Reads from many topics for a user who is authorized for only some of them. Apache Kafka does not say beforehand which
+ * they are. There, an authorization error fails the whole read and names only one topic, so the topic list is split
+ * until the denied topics are found. They are skipped for a while, and then retried in case access has been granted.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'

@@ -1,8 +1,9 @@
 /**
- * Decides which records match a search. A filter is data, never code: strings that a record must contain, and values of JSON fields.
+ * Decides which records match a search. A filter is data, never code: strings that a record must contain, and values of
+ * JSON fields.
  *
- * Before the records of a batch are examined individually, the whole batch is scanned for each string. For a rare search term, this
- * prefilter eliminates most batches.
+ * Before the records of a batch are examined individually, the whole batch is scanned for each string. For a rare
+ * search term, this prefilter eliminates most batches.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
@@ -91,8 +92,8 @@ function fieldOf(text: string): Field {
 }
 
 /**
- * Splits the path of a JSON field. The length is limited because each name may itself contain dots, so a long path has many
- * interpretations, and evaluating them would block other requests.
+ * Splits the path of a JSON field. The length is limited because each name may itself contain dots, so a long path has
+ * many interpretations, and evaluating them would block other requests.
  */
 export function pathOf(text: string): string[] {
   const names = text.split('.')
@@ -118,8 +119,8 @@ function mayHave(json: Buffer, wanted: string): boolean {
 }
 
 /**
- * Compares a field of a JSON value with a text. Numbers are compared digit by digit, because JSON.parse would round large ones. Array
- * elements are addressed by index. A number must match as written: `1.10` is not `1.1`.
+ * Compares a field of a JSON value with a text. Numbers are compared digit by digit, because JSON.parse would round
+ * large ones. Array elements are addressed by index. A number must match as written: `1.10` is not `1.1`.
  */
 export function fieldEquals(json: Buffer | null, path: readonly string[], wanted: string): boolean {
   if (json === null || !mayHave(json, wanted)) return false

@@ -1,6 +1,6 @@
 /**
- * Renders the keys, values and headers of records for display: decoded and masked. A search matches against the same rendered text, so it
- * finds displayed content and never matches masked content.
+ * Renders the keys, values and headers of records for display: decoded and masked. A search matches against the same
+ * rendered text, so it finds displayed content and never matches masked content.
  */
 import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
@@ -17,15 +17,21 @@ import type { ReadRecord } from './transactions.ts'
 /** The size limit for each key, value and header in a list. The detail view is not truncated. */
 const LIST_BYTES_MAX = 2_048
 /**
- * The maximum number of headers shown in a list, and in the detail view. A compressed record of a few kilobytes may have millions of
- * headers, which would need gigabytes of memory.
+ * The maximum number of headers shown in a list, and in the detail view. A compressed record of a few kilobytes may
+ * have millions of headers, which would need gigabytes of memory.
  */
 const HEADERS_MAX = [100, 100_000] as const
 /** The limit for the total length of header names in a list. */
 const HEADER_NAMES_LENGTH_MAX = 16_384
-/** The schema registry wire format starts with a zero byte and a four-byte schema id. Ids start at 1. The payload may be empty. */
+/**
+ * The schema registry wire format starts with a zero byte and a four-byte schema id. Ids start at 1. The payload may be
+ * empty.
+ */
 const SCHEMA_HEADER_BYTES = 5
-/** The size of a serialized Java long, which needs special handling: a large long can be mistaken for a schema id prefix. */
+/**
+ * The size of a serialized Java long, which needs special handling: a large long can be mistaken for a schema id
+ * prefix.
+ */
 const LONG_BYTES = 8
 /** Column fields are not extracted from values longer than this, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024
@@ -81,8 +87,8 @@ export class RecordReader {
   }
 
   /**
-   * Renders a record as a row. `columns` are paths of JSON fields. These fields are extracted here only if the value is truncated;
-   * otherwise the page extracts them.
+   * Renders a record as a row. `columns` are paths of JSON fields. These fields are extracted here only if the value is
+   * truncated; otherwise the page extracts them.
    */
   async rowOf(
     record: ReadRecord,
@@ -110,7 +116,10 @@ export class RecordReader {
     }
   }
 
-  /** Whether the key names a masked field. Configuration topics store a field's name as the key, and its content as the value. */
+  /**
+   * Whether the key names a masked field. Configuration topics store a field's name as the key, and its content as the
+   * value.
+   */
   #isNamedBy(key: Buffer | null, { topic, headers }: Origin): boolean {
     if (key === null || this.#masks === null) return false
     const decoded = this.#decoded(key, { topic, part: 'key', headers })
@@ -118,8 +127,8 @@ export class RecordReader {
   }
 
   /**
-   * Extracts the requested JSON fields. It is not called for a value that is masked because of its key: such a value is masked entirely,
-   * and is thus never truncated.
+   * Extracts the requested JSON fields. It is not called for a value that is masked because of its key: such a value is
+   * masked entirely, and is thus never truncated.
    */
   #columns(value: Buffer | null, { topic, headers }: Origin, paths: readonly string[]): Record<string, string | null> {
     const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, topic, headers })
@@ -145,7 +154,8 @@ export class RecordReader {
   }
 
   /**
-   * Whether these uncompressed records are displayed verbatim, so that their raw bytes can be searched. If not, each record is examined.
+   * Whether these uncompressed records are displayed verbatim, so that their raw bytes can be searched. If not, each
+   * record is examined.
    */
   isPlain(section: Buffer): boolean {
     if (this.#masks !== null || section.includes(SCHEMA_HEADER)) return false
@@ -237,7 +247,8 @@ export class RecordReader {
     }
     const { path, payload, head } = framed
     const idField = framed.schemaId === undefined ? {} : { schemaId: framed.schemaId }
-    // JSON is readable without its schema. The schema takes precedence, because a short Avro record can also be valid JSON.
+    // JSON is readable without its schema. The schema takes precedence, because a short Avro record can also be valid
+    // JSON.
     const asJson = (): Decoded | null =>
       isObject(payload) ? { as: 'json', text: payload.toString(), ...idField } : null
     const schema =
@@ -296,8 +307,8 @@ function framingOf(bytes: Buffer, part: Part, headers: Headers): SchemaIdAndBody
 }
 
 /**
- * Whether eight bytes are shown as a long, because the registry has no such schema. This cannot be determined while the registry is
- * unavailable.
+ * Whether eight bytes are shown as a long, because the registry has no such schema. This cannot be determined while the
+ * registry is unavailable.
  */
 function isLong(reasonCode: ReasonCode): boolean {
   return reasonCode === 'schema-unknown' || reasonCode === 'other-schema'
@@ -324,7 +335,10 @@ function truncate(content: Content, lengthMax: number): Content {
   return { ...content, text: truncatedText(text, isHalf ? lengthMax - 1 : lengthMax), cut: true }
 }
 
-/** Renders bytes for display. The text of a value is never parsed and serialized again, so numbers do not lose precision. */
+/**
+ * Renders bytes for display. The text of a value is never parsed and serialized again, so numbers do not lose
+ * precision.
+ */
 export function contentOf(all: Buffer | null, bytesMax: number = Number.POSITIVE_INFINITY): Content {
   if (all === null) return { as: 'null', text: '', bytes: 0, cut: false }
   const isTruncated = all.length > bytesMax
@@ -350,8 +364,8 @@ function characterStart(bytes: Buffer, at: number): number {
 }
 
 /**
- * Whether the content is a JSON object or array. Other JSON values are excluded, because a number or a word could be plain text. `shown` is
- * the text or a prefix of it.
+ * Whether the content is a JSON object or array. Other JSON values are excluded, because a number or a word could be
+ * plain text. `shown` is the text or a prefix of it.
  */
 function isJson(all: Buffer, shown: string): boolean {
   const first = /^\s*([{[])/.exec(shown)?.[1]

@@ -1,6 +1,6 @@
 /**
- * The offsets that a search has not read yet, and the cursor that encodes them in a URL so that another request can resume there: `n`
- * (newest first) or `o` (oldest first), then `_PARTITION.START.END` for each partition, in base 36.
+ * The offsets that a search has not read yet, and the cursor that encodes them in a URL so that another request can
+ * resume there: `n` (newest first) or `o` (oldest first), then `_PARTITION.START.END` for each partition, in base 36.
  */
 import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
 
@@ -45,8 +45,9 @@ export function planOfCursor(text: string): SearchPlan {
 }
 
 /**
- * Clamps the ranges of a cursor to the offsets that exist. The cursor may be stale: records may have been deleted since it was issued, or
- * the topic may have been recreated with fewer records. A search that waited for offsets beyond the end would never finish.
+ * Clamps the ranges of a cursor to the offsets that exist. The cursor may be stale: records may have been deleted since
+ * it was issued, or the topic may have been recreated with fewer records. A search that waited for offsets beyond the
+ * end would never finish.
  */
 export async function planFrom(
   client: Client,

@@ -1,6 +1,6 @@
 /**
- * A search term, in all the encodings in which a record may contain it. The pages show JSON's `\u674e` as 李, and binary data as hex and as
- * a number, so a search must match each of these forms.
+ * A search term, in all the encodings in which a record may contain it. The pages show JSON's `\u674e` as 李, and binary
+ * data as hex and as a number, so a search must match each of these forms.
  */
 import { plainText } from '@ottla/schemas/display'
 
@@ -11,9 +11,15 @@ const ESCAPED = /\\(?:u([0-9a-fA-F]{4})|(.))/gs
 const CONTROL: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 /** The maximum nesting depth of JSON that is embedded in JSON strings. */
 const LEVELS_MAX = 5
-/** The pattern covers at most this many characters, because V8 rejects a pattern that is built from thousands of characters. */
+/**
+ * The pattern covers at most this many characters, because V8 rejects a pattern that is built from thousands of
+ * characters.
+ */
 const PATTERN_LENGTH_MAX = 100
-/** Matches a hex search term. Without the prefix `0x`, it needs at least four bytes, because shorter terms match too often by chance. */
+/**
+ * Matches a hex search term. Without the prefix `0x`, it needs at least four bytes, because shorter terms match too
+ * often by chance.
+ */
 const HEX = /^(?:0x(?:[0-9a-f]{2})+|(?:[0-9a-f]{2}){4,})$/i
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
@@ -80,8 +86,8 @@ function numbersOf(text: string): Buffer[] {
 }
 
 /**
- * Finds a text even if some of its characters are escaped. Unescaping a whole value for the comparison is slow, so a pattern first checks
- * whether a part of the text can be present at all.
+ * Finds a text even if some of its characters are escaped. Unescaping a whole value for the comparison is slow, so a
+ * pattern first checks whether a part of the text can be present at all.
  */
 class EscapedText {
   readonly #text: string
@@ -104,7 +110,10 @@ class EscapedText {
   }
 }
 
-/** Builds the pattern. The text must not contain backslashes, because each backslash would double the number of ways to match. */
+/**
+ * Builds the pattern. The text must not contain backslashes, because each backslash would double the number of ways to
+ * match.
+ */
 function patternOf(text: string): RegExp {
   const forms = text.split('').map((character) => {
     const code = character.charCodeAt(0).toString(16).padStart(4, '0')

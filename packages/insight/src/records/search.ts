@@ -1,9 +1,10 @@
 /**
  * Scans the records of a topic in arrival order, across all partitions, and yields those that match the filter.
  *
- * Each round reads a window of the partitions that come first in the order of the search. A match is emitted once no partition can still
- * have a record that precedes it. Windows grow, so that the first results arrive quickly and a long search has high throughput. The search
- * stops at the end offsets that were looked up when it began, and ignores records that arrive later.
+ * Each round reads a window of the partitions that come first in the order of the search. A match is emitted once no
+ * partition can still have a record that precedes it. Windows grow, so that the first results arrive quickly and a long
+ * search has high throughput. The search stops at the end offsets that were looked up when it began, and ignores
+ * records that arrive later.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client, Isolation } from '@ottla/client'
@@ -60,7 +61,10 @@ const WHOLE_BYTES_MAX = 4 * 1024
 /** The memory overhead of a buffered header, in addition to its value. */
 const HEADER_BYTES = 100
 
-/** The minimum number of partitions that require merging. A single partition is already in arrival order, regardless of timestamps. */
+/**
+ * The minimum number of partitions that require merging. A single partition is already in arrival order, regardless of
+ * timestamps.
+ */
 const MERGED_MIN = 2
 
 export class Search {
@@ -218,7 +222,10 @@ export class Search {
     }
   }
 
-  /** Prepares a match for buffering. A large record is truncated first, because otherwise a few searches could exhaust memory. */
+  /**
+   * Prepares a match for buffering. A large record is truncated first, because otherwise a few searches could exhaust
+   * memory.
+   */
   async #foundRecord(record: ReadRecord): Promise<FoundRecord> {
     const { reader, columns = [] } = this.#options
     const { offset, timestampMs, transaction } = record
@@ -246,7 +253,9 @@ export class Search {
     return { type: 'progress', read: this.#read, found: this.#found, bytes: this.#bytes, share, cursor: this.#cursor() }
   }
 
-  /** Returns the final line of the response. Its cursor resumes the search at the current position, even after an error. */
+  /**
+   * Returns the final line of the response. Its cursor resumes the search at the current position, even after an error.
+   */
   end(reason: SearchEnd['reason']): SearchEnd {
     return { type: 'end', reason, read: this.#read, found: this.#found, cursor: this.#cursor() }
   }

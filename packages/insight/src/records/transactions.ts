@@ -1,6 +1,7 @@
 /**
- * Determines which records belong to an aborted or open transaction. The brokers report aborted transactions up to the last stable offset,
- * where the first open transaction begins. So records before and after that offset are read differently.
+ * Determines which records belong to an aborted or open transaction. The brokers report aborted transactions up to the
+ * last stable offset, where the first open transaction begins. So records before and after that offset are read
+ * differently.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer'
@@ -27,8 +28,8 @@ export async function stableOffsets(
 }
 
 /**
- * Returns the transaction state of a record, which is empty if the record is committed or non-transactional. `stable` is the partition's
- * last stable offset.
+ * Returns the transaction state of a record, which is empty if the record is committed or non-transactional. `stable`
+ * is the partition's last stable offset.
  */
 export function transactionOf(
   { isAborted, header }: Pick<FetchedBatch, 'isAborted' | 'header'>,

@@ -1,4 +1,6 @@
-/** The entry point for planned restarts: whether brokers may stop, whether they have stopped, and whether they are back. */
+/**
+ * The entry point for planned restarts: whether brokers may stop, whether they have stopped, and whether they are back.
+ */
 
 export { ProcessWatch } from './process-watch.ts'
 export { HiddenTopicsError, readReplication, storeWarnings } from './read-replication.ts'

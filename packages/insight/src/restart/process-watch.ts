@@ -1,6 +1,6 @@
 /**
- * Notices that a broker's process has ended, by a connection that was opened beforehand. The metadata cannot show that: a restart may be
- * over between two readings, and a command may return before the broker has begun to stop.
+ * Notices that a broker's process has ended, by a connection that was opened beforehand. The metadata cannot show that:
+ * a restart may be over between two readings, and a command may return before the broker has begun to stop.
  */
 import { type Client, isRetriable, type Lane } from '@ottla/client'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -22,7 +22,10 @@ export class ProcessWatch implements Disposable {
     this.#connections.set(nodeId, await this.#client.connections.to(nodeId, this.#lane, { signal }))
   }
 
-  /** Returns the brokers whose process still responds. The request also keeps a broker from closing the connection as idle. */
+  /**
+   * Returns the brokers whose process still responds. The request also keeps a broker from closing the connection as
+   * idle.
+   */
   async running(signal: AbortSignal): Promise<number[]> {
     for (const connection of this.#connections.values()) {
       await connection.request(Metadata, { topics: [] }, { signal }).catch((error) => {

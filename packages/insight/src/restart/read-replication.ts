@@ -1,6 +1,7 @@
 /**
- * Reads the input of stop-rule.ts from Ottla or Apache Kafka. One broker's metadata may be stale, and lists a broker that has just died as
- * in sync. A confirmed reading therefore asks every broker, and counts a replica only if it responds and all brokers list it in the ISR.
+ * Reads the input of stop-rule.ts from Ottla or Apache Kafka. One broker's metadata may be stale, and lists a broker
+ * that has just died as in sync. A confirmed reading therefore asks every broker, and counts a replica only if it
+ * responds and all brokers list it in the ISR.
  */
 import { type Client, isRetriable } from '@ottla/client'
 import {
@@ -72,7 +73,8 @@ export async function readReplication(
     })
   })
   const voters = quorum?.voters ?? null
-  // A voter that has just stopped still looks caught up. Before Kafka 4.0, only its replicas show that a fenced broker exists.
+  // A voter that has just stopped still looks caught up. Before Kafka 4.0, only its replicas show that a fenced broker
+  // exists.
   const registered = voters === null ? [] : (await listBrokers(client, signal)).map(({ nodeId }) => nodeId)
   const isBroker = (id: number): boolean =>
     registered.includes(id) || partitions.some(({ replicas }) => replicas.includes(id))
@@ -127,8 +129,8 @@ async function rejectHidden(client: Client, unlisted: ReadonlySet<string>, call:
 }
 
 /**
- * With KRaft, only this request names the active controller. It fails while the cluster has no controller or no metadata store, when no
- * broker could hand over its leaderships. Returns null if the cluster does not support it.
+ * With KRaft, only this request names the active controller. It fails while the cluster has no controller or no
+ * metadata store, when no broker could hand over its leaderships. Returns null if the cluster does not support it.
  */
 async function readQuorum(client: Client, call: Call): Promise<{ leaderId: number; voters: Replicated | null } | null> {
   const request = { topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }] }

@@ -1,6 +1,7 @@
 /**
- * Pure functions that decide whether brokers may stop: each partition with a replica on them must keep its minimum of in-sync replicas on
- * other brokers. Kafka's KRaft quorum counts as one more partition, whose minimum is the majority of its voters.
+ * Pure functions that decide whether brokers may stop: each partition with a replica on them must keep its minimum of
+ * in-sync replicas on other brokers. Kafka's KRaft quorum counts as one more partition, whose minimum is the majority
+ * of its voters.
  */
 
 export interface Replicated {
@@ -39,8 +40,8 @@ export interface Shortfall {
 }
 
 /**
- * Returns the partitions that forbid the brokers to stop now. With `allowsUnavailable`, a partition with too few other replicas only needs
- * all of those in sync.
+ * Returns the partitions that forbid the brokers to stop now. With `allowsUnavailable`, a partition with too few other
+ * replicas only needs all of those in sync.
  */
 export function shortfallsOf(
   { partitions, quorum }: Replication,
@@ -64,8 +65,8 @@ export function unavoidableShortfalls(replication: Replication, stopping: readon
 }
 
 /**
- * Returns the partitions in which one of the brokers has yet to catch up. Left out are a replica that is being moved, which may take days,
- * and a partition without a leader, which may wait for another broker.
+ * Returns the partitions in which one of the brokers has yet to catch up. Left out are a replica that is being moved,
+ * which may take days, and a partition without a leader, which may wait for another broker.
  */
 export function laggingOn({ partitions, quorum }: Replication, brokers: readonly number[]): Replicated[] {
   return [...(quorum === null ? [] : [quorum]), ...partitions].filter(

@@ -49,7 +49,10 @@ export function parseCompression(id: number | undefined): Codec {
   return codec
 }
 
-/** A registered codec gets a copy, and its result is copied, because the client reuses the one memory and frees the other. */
+/**
+ * A registered codec gets a copy, and its result is copied, because the client reuses the one memory and frees the
+ * other.
+ */
 export function newCompress(codec: Compression, level: number | undefined): Compress {
   const own = compressInThreads(codec, level)
   const through = async (create: () => ProgramCodec, records: Buffer): Promise<Buffer[]> => [

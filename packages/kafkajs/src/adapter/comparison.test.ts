@@ -1,4 +1,7 @@
-/** Runs each scenario on real kafkajs and on the adapter, each with its own broker, and compares what they have observed. */
+/**
+ * Runs each scenario on real kafkajs and on the adapter, each with its own broker, and compares what they have
+ * observed.
+ */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { inspect } from 'node:util'

@@ -27,7 +27,9 @@ export interface ConnectionOptions {
 }
 
 const NAMESPACES = { producer: 'Producer', consumer: 'Consumer', admin: 'Admin' }
-/** The client gives each of several brokers a third of its timeout, whereas `connectionTimeout` applies to each broker. */
+/**
+ * The client gives each of several brokers a third of its timeout, whereas `connectionTimeout` applies to each broker.
+ */
 const TIMEOUT_SHARES = 3
 /** The client's own limit for each connection, which `maxInFlightRequests` can only lower. */
 const REQUESTS_IN_FLIGHT_MAX = 100
@@ -94,7 +96,10 @@ export class Connection {
     return this.#opening
   }
 
-  /** If a later `disconnect` overtakes this call, it resolves without a connection, because kafkajs does not reject it either. */
+  /**
+   * If a later `disconnect` overtakes this call, it resolves without a connection, because kafkajs does not reject it
+   * either.
+   */
   async connect(onConnected?: (client: Client) => void): Promise<void> {
     const disconnectCount = this.#disconnectCount
     const isOvertaken = (): boolean => this.#disconnectCount !== disconnectCount

@@ -31,7 +31,10 @@ export function protocolError({ error, code, retriable, message }: ProtocolError
   return new KafkaJSProtocolError({ type: EARLIER_NAMES[error] ?? error, code, retriable, message })
 }
 
-/** Returns the kafkajs error for an error of the client. Any other value, such as an error of the application, is returned unchanged. */
+/**
+ * Returns the kafkajs error for an error of the client. Any other value, such as an error of the application, is
+ * returned unchanged.
+ */
 export function mappedError(error: unknown): unknown {
   // An application may also use the package `ottla`, whose errors kafkajs would treat as the application's.
   if (isOfOtherCopy(error)) return error
@@ -78,7 +81,10 @@ export function checkArray(list: unknown, what: string, { lengthMin = 0 } = {}):
   check(list.length >= lengthMin, `Invalid ${what}: the array is empty`)
 }
 
-/** Parses an offset, which may be a string, a number, a bigint or an object that prints as one. `least` admits −1 and −2. */
+/**
+ * Parses an offset, which may be a string, a number, a bigint or an object that prints as one. `least` admits −1 and
+ * −2.
+ */
 export function parseOffset(offset: unknown, { least = 0 } = {}): number {
   const parsed = /^-?\d+$/.test(String(offset)) ? Number(String(offset)) : Number.NaN
   check(

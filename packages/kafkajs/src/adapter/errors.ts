@@ -1,6 +1,6 @@
 /**
- * The error classes, with the names, fields and hierarchy that programs test for. Some are never thrown, and exist so that imports and
- * `instanceof` keep working. Names are literals, because an application's minifier may rename classes.
+ * The error classes, with the names, fields and hierarchy that programs test for. Some are never thrown, and exist so
+ * that imports and `instanceof` keep working. Names are literals, because an application's minifier may rename classes.
  */
 import { isError } from '@ottla/base'
 

@@ -1,6 +1,6 @@
 /**
- * Generates programs of calls, bad values, network cuts and stalls, runs each on real kafkajs and on the adapter, and compares what was stored,
- * handled and committed. The package's README lists the differences that are allowed.
+ * Generates programs of calls, bad values, network cuts and stalls, runs each on real kafkajs and on the adapter, and
+ * compares what was stored, handled and committed. The package's README lists the differences that are allowed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -42,7 +42,8 @@ test('a generated consumer that blocks its event loop handles and commits the sa
   )
 })
 
-// Allowed difference: kafkajs times out a request that was in flight. It then fails an admin call, and may store a message again.
+// Allowed difference: kafkajs times out a request that was in flight. It then fails an admin call, and may store a
+// message again.
 test('a generated process that is frozen during its calls completes each once', async () => {
   await eachSeed(SEEDS, async (seed) => {
     const program = frozenProgram(new Choices(seededRandom(seed)))

@@ -1,4 +1,7 @@
-/** The class from which programs start. Tracing libraries replace methods of its prototype, and of the plain objects that it returns. */
+/**
+ * The class from which programs start. Tracing libraries replace methods of its prototype, and of the plain objects
+ * that it returns.
+ */
 import type * as Api from '../../types/index.js'
 import { createAdmin } from './admin/admin.ts'
 import { Connection, type ConnectionOptions, checkSupported } from './connection.ts'
@@ -9,7 +12,10 @@ import { createProducer } from './producer.ts'
 import { traceableConsumer, traceableProducer } from './tracers.ts'
 import type { OnCommitted } from './transaction.ts'
 
-/** The key of the state. A #private field would fail in the proxies of dependency injection, and a name could clash with a subclass. */
+/**
+ * The key of the state. A #private field would fail in the proxies of dependency injection, and a name could clash with
+ * a subclass.
+ */
 const STATE = Symbol('state')
 
 interface State extends Pick<ConnectionOptions, 'config' | 'logger' | 'ports'> {

@@ -1,4 +1,7 @@
-/** Tests a rollout between kafkajs and the adapter, and the cases in which kafkajs loses or stalls records and the adapter must not. */
+/**
+ * Tests a rollout between kafkajs and the adapter, and the cases in which kafkajs loses or stalls records and the
+ * adapter must not.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'

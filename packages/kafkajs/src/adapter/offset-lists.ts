@@ -14,7 +14,10 @@ export function partitionOffset({ partition, offset }: { partition: number; offs
   return { partition, offset: `${offset}` }
 }
 
-/** For processed offsets, kafkajs has the partition as a string, although its types promise a number. Programs may depend on that. */
+/**
+ * For processed offsets, kafkajs has the partition as a string, although its types promise a number. Programs may
+ * depend on that.
+ */
 export function processedOffset({ partition, offset }: NewOffset): PartitionOffset {
   return { partition: `${partition}` as never, offset: `${offset}` }
 }

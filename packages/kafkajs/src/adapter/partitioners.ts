@@ -6,7 +6,9 @@ import { type ErrorName, errorCode } from '@ottla/protocol'
 import { partitionForKey } from '@ottla/protocol/records'
 import type { ICustomPartitioner, PartitionMetadata } from '../../types/index.js'
 
-/** The number of values that a topic's counter starts from, so that producers do not all start with the same partition. */
+/**
+ * The number of values that a topic's counter starts from, so that producers do not all start with the same partition.
+ */
 const COUNTER_STARTS = 2 ** 20
 
 const DefaultPartitioner = partitionerWith(partitionForKey)

@@ -1,6 +1,6 @@
 /**
- * The producer. kafkajs sets acks and compression for each call, and Ottla's client for each producer, so there is one of the client's
- * producers for each combination in use, and one for transactions.
+ * The producer. kafkajs sets acks and compression for each call, and Ottla's client for each producer, so there is one
+ * of the client's producers for each combination in use, and one for transactions.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Client } from '@ottla/client'

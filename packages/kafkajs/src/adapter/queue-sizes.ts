@@ -1,6 +1,7 @@
 /**
- * The event REQUEST_QUEUE_SIZE, which programs use to measure their backlog for each broker. kafkajs has one request for each send, whereas
- * the client merges sends and so rarely queues a request. The unfinished sends beyond `maxInFlightRequests` therefore count as queued.
+ * The event REQUEST_QUEUE_SIZE, which programs use to measure their backlog for each broker. kafkajs has one request
+ * for each send, whereas the client merges sends and so rarely queues a request. The unfinished sends beyond
+ * `maxInFlightRequests` therefore count as queued.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Events } from './events.ts'

@@ -20,7 +20,10 @@ export function nodeTlsOptions(ssl: true | ConnectionOptions): ConnectionOptions
   return { rejectUnauthorized: verifiesCertificates(), ...(typeof ssl === 'object' ? ssl : {}) }
 }
 
-/** A missing mechanism fails only at `connect`, because programs construct clients that they never use with empty settings. */
+/**
+ * A missing mechanism fails only at `connect`, because programs construct clients that they never use with empty
+ * settings.
+ */
 export function checkSasl(sasl: Sasl): void {
   const isKnown = !sasl.mechanism || hasProvider(sasl) || BUILT_IN.includes(sasl.mechanism.toLowerCase())
   check(

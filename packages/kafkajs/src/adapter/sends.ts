@@ -1,6 +1,7 @@
 /**
- * Turns the `send` and `sendBatch` calls of one producer into calls of the client: checks, partitions, results and errors. As in kafkajs, a
- * call sends nothing until all its topics are found and all its messages are valid, and a partition stores all its messages or none.
+ * Turns the `send` and `sendBatch` calls of one producer into calls of the client: checks, partitions, results and
+ * errors. As in kafkajs, a call sends nothing until all its topics are found and all its messages are valid, and a
+ * partition stores all its messages or none.
  */
 import { deferred, getOrInsert } from '@ottla/base'
 import { addressText, type Client, type TopicMetadata } from '@ottla/client'
@@ -38,7 +39,10 @@ export class Sends {
   readonly #connection: Connection
   readonly #partitioner: ReturnType<ICustomPartitioner>
   readonly #createsTopics: boolean
-  /** For each topic, the last call that waits for metadata. Later calls wait for it, so that their messages stay in order. */
+  /**
+   * For each topic, the last call that waits for metadata. Later calls wait for it, so that their messages stay in
+   * order.
+   */
   readonly #waiting = new Map<string, Promise<unknown>>()
   readonly #lookups = new Map<string, Promise<TopicMetadata>>()
   readonly #partitionLists = new WeakMap<TopicMetadata, PartitionMetadata[]>()

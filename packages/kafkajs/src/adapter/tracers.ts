@@ -1,6 +1,6 @@
 /**
- * Passes producers and consumers through the files of kafkajs that tracers instrument. Tracers find these files by their paths, so the build
- * leaves them out of the bundle.
+ * Passes producers and consumers through the files of kafkajs that tracers instrument. Tracers find these files by
+ * their paths, so the build leaves them out of the bundle.
  */
 import type * as Api from '../../types/index.js'
 import exposeConsumer from '../consumer/index.js'

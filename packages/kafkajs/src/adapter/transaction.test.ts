@@ -1,4 +1,7 @@
-/** Tests what a transaction of the adapter leaves behind: the messages that a reader of committed data sees, and the group's offsets. */
+/**
+ * Tests what a transaction of the adapter leaves behind: the messages that a reader of committed data sees, and the
+ * group's offsets.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type * as Api from '../../types/index.js'
@@ -14,7 +17,10 @@ async function open(stage: Stage) {
     send: (transaction: Api.Transaction, value: string) => transaction.send({ topic, messages: [{ value }] }),
     sendOffset: (transaction: Api.Transaction, offset: string) =>
       transaction.sendOffsets({ consumerGroupId: topic, topics: [{ topic, partitions: [{ partition: 0, offset }] }] }),
-    /** Returns the committed messages, and the group's offset. It reads up to a message of its own, so all transactions have ended. */
+    /**
+     * Returns the committed messages, and the group's offset. It reads up to a message of its own, so all transactions
+     * have ended.
+     */
     async outcome(): Promise<{ values: string[]; offset: string }> {
       await (await stage.producer()).send({ topic, messages: [{ value: 'end' }] })
       const values: string[] = []

@@ -1,4 +1,7 @@
-/** A transaction with `commit` and `abort`. The client runs a transaction as a function, so that function waits here for the decision. */
+/**
+ * A transaction with `commit` and `abort`. The client runs a transaction as a function, so that function waits here for
+ * the decision.
+ */
 import { deferred } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { NewOffset } from '@ottla/client/consumer'
@@ -12,7 +15,10 @@ import type { PendingCalls } from './pending-calls.ts'
 import { checkBatch, type Sends } from './sends.ts'
 import { sendMethods } from './tracers.ts'
 
-/** Reports the offsets that a transaction has committed, so that the group's consumers in this process treat them as committed. */
+/**
+ * Reports the offsets that a transaction has committed, so that the group's consumers in this process treat them as
+ * committed.
+ */
 export type OnCommitted = (groupId: string, offsets: readonly NewOffset[]) => void
 
 interface TransactionOptions {
@@ -72,7 +78,8 @@ class OpenTransaction {
     checkBatch(batch, { isIdempotent: true })
     const { sends, client } = this.#options
     const codec = parseCompression(batch.compression)
-    // The codec is set only when the records are written, because other sends may overtake this one while it looks up its topic.
+    // The codec is set only when the records are written, because other sends may overtake this one while it looks up
+    // its topic.
     const target = (): Transaction => {
       this.#producer.setCompression(codec)
       return this.#target

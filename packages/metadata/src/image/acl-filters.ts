@@ -8,7 +8,10 @@ export function findAcls({ acls }: Pick<MetadataImage, 'acls'>, filter: AclFilte
   return [...acls.values().filter((acl) => matches(filter, acl))]
 }
 
-/** Whether the ACL matches the filter. The wildcards `all` (operation), `User:*` (principal) and `*` (host) are compared literally. */
+/**
+ * Whether the ACL matches the filter. The wildcards `all` (operation), `User:*` (principal) and `*` (host) are compared
+ * literally.
+ */
 function matches(filter: AclFilter, acl: Acl): boolean {
   return (
     (filter.resourceType === 'any' || filter.resourceType === acl.resourceType) &&

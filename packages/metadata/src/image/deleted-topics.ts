@@ -1,6 +1,7 @@
 /**
- * Tracks the names of deleted topics that no client has requested since their deletion. An application that deletes a topic often verifies
- * the deletion with a Metadata request that allows auto-creation. That request must report the topic as unknown, rather than recreate it.
+ * Tracks the names of deleted topics that no client has requested since their deletion. An application that deletes a
+ * topic often verifies the deletion with a Metadata request that allows auto-creation. That request must report the
+ * topic as unknown, rather than recreate it.
  */
 
 import { BoundedMap } from '@ottla/base'
@@ -25,7 +26,9 @@ export class DeletedTopics {
     }
   }
 
-  /** Returns whether the topic was recently deleted, and stops tracking it, so that only the first call returns true. */
+  /**
+   * Returns whether the topic was recently deleted, and stops tracking it, so that only the first call returns true.
+   */
   take(name: string): boolean {
     return this.#names.delete(name)
   }

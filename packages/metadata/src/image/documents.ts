@@ -1,6 +1,6 @@
 /**
- * The documents of the metadata store: their keys, their JSON and their schema versions. `image-builder.ts` builds an image
- * from them.
+ * The documents of the metadata store: their keys, their JSON and their schema versions. `image-builder.ts` builds an
+ * image from them.
  *
  *   key                        document (JSON, compact; `v` is the schema version, 1 unless stated)
  *   cluster                    { v, clusterId }                    written once, by the first broker
@@ -66,18 +66,19 @@
  *                                                                  has not yet, and that broker has chosen the location
  *   producer-ids               { v, next }                         the first id not yet allocated to a broker
  *
- * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is sized for PARTITIONS_BYTES_MAX bytes,
- * and never has more than PARTITIONS_BYTES_LIMIT, even after reassignments. Together the documents of a topic hold its
- * partitions without gaps.
+ * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is sized for PARTITIONS_BYTES_MAX
+ * bytes, and never has more than PARTITIONS_BYTES_LIMIT, even after reassignments. Together the documents of a topic
+ * hold its partitions without gaps.
  *
- * Mixed versions: a broker stops when it reads a schema version that it does not support. So a format that earlier versions
- * cannot read, or would corrupt when they write the document, gets a new `v`. It is written only when the level of
- * `ottla.metadata` shows that every broker supports it (`features.ts`). A field may be added without a new `v` only if its loss does
- * no harm: a broker ignores unknown fields, and drops them when it writes the document. It never modifies unknown keys.
+ * Mixed versions: a broker stops when it reads a schema version that it does not support. So a format that earlier
+ * versions cannot read, or would corrupt when they write the document, gets a new `v`. It is written only when the
+ * level of `ottla.metadata` shows that every broker supports it (`features.ts`). A field may be added without a new `v`
+ * only if its loss does no harm: a broker ignores unknown fields, and drops them when it writes the document. It never
+ * modifies unknown keys.
  *
- * Crash rule: a topic that does not fit into one commit is written with its partitions documents first and the topic document
- * last. It is removed in the opposite order. So a topic exists completely or not at all. Partitions documents without a topic,
- * or beyond its number of partitions, are garbage; the next controller removes them.
+ * Crash rule: a topic that does not fit into one commit is written with its partitions documents first and the topic
+ * document last. It is removed in the opposite order. So a topic exists completely or not at all. Partitions documents
+ * without a topic, or beyond its number of partitions, are garbage; the next controller removes them.
  */
 import { assert } from '@ottla/base'
 import {
@@ -130,11 +131,14 @@ const MOVING_SCHEMA_VERSION = 2
 export const DOCUMENT_PARTITIONS_MAX = 64
 export const PARTITIONS_BYTES_MAX = 16 * 1024
 /**
- * The hard size limit of a partitions document. It matters when a reassignment gives partitions more replicas than their document was sized
- * for.
+ * The hard size limit of a partitions document. It matters when a reassignment gives partitions more replicas than
+ * their document was sized for.
  */
 const PARTITIONS_BYTES_LIMIT = 64 * 1024
-/** The size limit of one partition's row. A document that is full of maximum-size rows stays within PARTITIONS_BYTES_LIMIT. */
+/**
+ * The size limit of one partition's row. A document that is full of maximum-size rows stays within
+ * PARTITIONS_BYTES_LIMIT.
+ */
 export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its replica lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
@@ -172,7 +176,10 @@ export const tombstoneKey = (id: Uuid): string => `deleted/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
 
-/** Whether the key is attached to a lease. Such a document describes a running process, so no copy of the metadata includes it. */
+/**
+ * Whether the key is attached to a lease. Such a document describes a running process, so no copy of the metadata
+ * includes it.
+ */
 export function isLeasedKey(key: string): boolean {
   return key === CONTROLLER_KEY || LEASED_PREFIXES.some((prefix) => key.startsWith(prefix))
 }
@@ -200,7 +207,8 @@ export function quotasKey(entity: QuotaEntity): string {
 
 /** The number of partitions with this replication factor that fit into a document. */
 export function partitionsPerDocument(replicationFactor: number): number {
-  // Each broker id takes up to 10 digits and a comma. The replica, ISR and ELR lists can double in size during a reassignment.
+  // Each broker id takes up to 10 digits and a comma. The replica, ISR and ELR lists can double in size during a
+  // reassignment.
   const bytesMax = ROW_BYTES_MAX + replicationFactor * 2 * (11 + 11 + 11)
   return Math.max(1, Math.min(DOCUMENT_PARTITIONS_MAX, Math.floor(PARTITIONS_BYTES_MAX / bytesMax)))
 }
@@ -216,8 +224,8 @@ export interface TopicDocument {
   readonly partitionCount: number
   readonly configs: ReadonlyMap<string, string>
   /**
-   * The revision at which the topic was created. Omitted when the document is first written, because the value then equals the document's
-   * own revision.
+   * The revision at which the topic was created. Omitted when the document is first written, because the value then
+   * equals the document's own revision.
    */
   readonly createdRevision?: number | undefined
   /** See `TopicImage`. */
@@ -367,7 +375,10 @@ export function decodeSession(key: string, text: string): SessionDocument {
   return fields['cannotWrite'] === true ? { ...session, cannotWrite: true } : session
 }
 
-/** Encodes a report of an unresponsive broker. It includes the session key's revision, so the report cannot apply to a later session. */
+/**
+ * Encodes a report of an unresponsive broker. It includes the session key's revision, so the report cannot apply to a
+ * later session.
+ */
 export function encodeUnresponsiveReport(sessionRevision: number): string {
   return encode({ sign: sessionRevision })
 }
@@ -467,8 +478,8 @@ function rowOf(partition: PartitionImage): readonly unknown[] {
 }
 
 /**
- * Returns the maximum encoded size of a partition with these replicas. Each replica may also appear in the ISR or ELR, and in the adding or
- * removing list.
+ * Returns the maximum encoded size of a partition with these replicas. Each replica may also appear in the ISR or ELR,
+ * and in the adding or removing list.
  */
 export function partitionBytesMax(replicas: readonly number[]): number {
   return ROW_BYTES_MAX + 3 * JSON.stringify(replicas).length

@@ -1,7 +1,7 @@
 /**
- * The features that this Ottla version implements, and their supported levels (KIP-584). A level is finalized only when every registered
- * broker supports it, and a broker that does not support a finalized level does not start. Kafka features that Ottla does not implement are
- * not listed.
+ * The features that this Ottla version implements, and their supported levels (KIP-584). A level is finalized only when
+ * every registered broker supports it, and a broker that does not support a finalized level does not start. Kafka
+ * features that Ottla does not implement are not listed.
  */
 import type { FeaturesImage, MetadataImage } from './metadata-image.ts'
 
@@ -21,32 +21,34 @@ export interface SupportedFeature {
 export type FeatureRange = readonly [min: number, max: number]
 
 /**
- * Ottla's own feature, which versions the document formats in the metadata store (`documents.ts`). A format that earlier versions cannot
- * read gets a new level, and is written only once the cluster is at that level. Every broker version that can join supports levels 1 and 2.
+ * Ottla's own feature, which versions the document formats in the metadata store (`documents.ts`). A format that
+ * earlier versions cannot read gets a new level, and is written only once the cluster is at that level. Every broker
+ * version that can join supports levels 1 and 2.
  */
 export const METADATA_FEATURE = 'ottla.metadata'
 
 /**
- * The first level with cluster links and tiered storage. Earlier versions would let producers write to mirror topics, and would not find
- * records that exist only in the object store.
+ * The first level with cluster links and tiered storage. Earlier versions would let producers write to mirror topics,
+ * and would not find records that exist only in the object store.
  */
 const LINKS_LEVEL = 3
 
 /**
- * The first level with paged manifests (`packages/storage/src/remote/manifest.ts`) and diskless topics. Earlier versions cannot read such
- * manifests, and would mistake the diskless references in their logs for records.
+ * The first level with paged manifests (`packages/storage/src/remote/manifest.ts`) and diskless topics. Earlier
+ * versions cannot read such manifests, and would mistake the diskless references in their logs for records.
  */
 const MANIFEST_PAGES_LEVEL = 4
 
 /**
- * The first level at which the metadata records its own history, so that a restore is detected. Earlier versions would change the metadata
- * without advancing the history.
+ * The first level at which the metadata records its own history, so that a restore is detected. Earlier versions would
+ * change the metadata without advancing the history.
  */
 const HISTORY_LEVEL = 5
 
 /**
- * The first level with stored TLS and listener settings, ACLs for `Group:` principals, auditing, and offline replicas in the metadata.
- * Earlier versions would serve old certificates, ignore a group's ACLs, audit nothing, and store a process's offline replicas in their copy.
+ * The first level with stored TLS and listener settings, ACLs for `Group:` principals, auditing, and offline replicas
+ * in the metadata. Earlier versions would serve old certificates, ignore a group's ACLs, audit nothing, and store a
+ * process's offline replicas in their copy.
  */
 export const SECURITY_LEVEL = 6
 
@@ -57,7 +59,8 @@ const SHARE_FEATURE = 'share.version'
 const STREAMS_FEATURE = 'streams.version'
 
 export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
-  // KIP-966: a replica that left the ISR with all acknowledged records may be elected leader. Requires metadata.version 4.0-IV1.
+  // KIP-966: a replica that left the ISR with all acknowledged records may be elected leader. Requires metadata.version
+  // 4.0-IV1.
   {
     name: 'eligible.leader.replicas.version',
     minVersion: 0,
@@ -95,28 +98,41 @@ export class UnsupportedFeatureError extends Error {
   override readonly name = 'UnsupportedFeatureError'
 }
 
-/** The transaction protocol version. It is 0 in clusters that predate transactions, until an operator upgrades the feature. */
+/**
+ * The transaction protocol version. It is 0 in clusters that predate transactions, until an operator upgrades the
+ * feature.
+ */
 export function transactionVersion({ levels }: Pick<FeaturesImage, 'levels'>): 0 | 1 | 2 {
   const level = levels.get(TRANSACTION_FEATURE) ?? 0
   return level >= 2 ? 2 : level === 1 ? 1 : 0
 }
 
-/** Whether share groups (KIP-932) are enabled. In an older cluster, an operator must upgrade the feature level first. */
+/**
+ * Whether share groups (KIP-932) are enabled. In an older cluster, an operator must upgrade the feature level first.
+ */
 export function hasShareGroups({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(SHARE_FEATURE) ?? 0) >= 1
 }
 
-/** Whether streams groups (KIP-1071) are enabled. In an older cluster, an operator must upgrade the feature level first. */
+/**
+ * Whether streams groups (KIP-1071) are enabled. In an older cluster, an operator must upgrade the feature level first.
+ */
 export function hasStreamsGroups({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(STREAMS_FEATURE) ?? 0) >= 1
 }
 
-/** Returns the feature level that must be finalized before the cluster can have links; null if that level is already finalized. */
+/**
+ * Returns the feature level that must be finalized before the cluster can have links; null if that level is already
+ * finalized.
+ */
 export function levelForLinks(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, LINKS_LEVEL)
 }
 
-/** Returns the argument of `ottla cluster features --set` that finalizes this level of `ottla.metadata`; null if the cluster has it. */
+/**
+ * Returns the argument of `ottla cluster features --set` that finalizes this level of `ottla.metadata`; null if the
+ * cluster has it.
+ */
 export function levelToRaise({ levels }: Pick<FeaturesImage, 'levels'>, level: number): string | null {
   return (levels.get(METADATA_FEATURE) ?? 1) < level ? `${METADATA_FEATURE}=${level}` : null
 }
@@ -127,14 +143,17 @@ export function hasManifestPages({ levels }: Pick<FeaturesImage, 'levels'>): boo
 }
 
 /**
- * Whether every broker version that can join supports the journal (`packages/storage/src/journal/`), and so can recover a log directory
- * after a crash. At lower levels, earlier versions would reject the directory.
+ * Whether every broker version that can join supports the journal (`packages/storage/src/journal/`), and so can recover
+ * a log directory after a crash. At lower levels, earlier versions would reject the directory.
  */
 export function supportsJournal({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(METADATA_FEATURE) ?? 0) >= MANIFEST_PAGES_LEVEL
 }
 
-/** Whether the cluster is at level 5 of `ottla.metadata` or above, so that every broker can read the formats of that level. */
+/**
+ * Whether the cluster is at level 5 of `ottla.metadata` or above, so that every broker can read the formats of that
+ * level.
+ */
 export function hasHistory({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(METADATA_FEATURE) ?? 0) >= HISTORY_LEVEL
 }
@@ -143,7 +162,9 @@ export function featureRanges(features: readonly SupportedFeature[]): ReadonlyMa
   return new Map(features.map(({ name, minVersion, maxVersion }) => [name, [minVersion, maxVersion]]))
 }
 
-/** Returns the feature levels that a registered broker supports. The broker writes them together with its registration. */
+/**
+ * Returns the feature levels that a registered broker supports. The broker writes them together with its registration.
+ */
 export function rangesOf(image: MetadataImage, brokerId: number): ReadonlyMap<string, FeatureRange> {
   return image.supports.get(brokerId)?.ranges ?? new Map()
 }

@@ -1,6 +1,6 @@
 /**
- * The history of the metadata, which lets a broker detect that the store has gone back in time. Store revisions cannot show that, because a
- * restored store reuses them or skips ahead.
+ * The history of the metadata, which lets a broker detect that the store has gone back in time. Store revisions cannot
+ * show that, because a restored store reuses them or skips ahead.
  *
  *   key               document
  *   history/terms     { v, terms: [[id, timeline, first]], revisionOffset,    the latest controller terms, oldest first
@@ -8,8 +8,8 @@
  *   history/counter   { v, counter }                                          incremented by each commit of a controller
  *   history/hold      { v, id, reason, isOverwritten? }                       exists while the cluster is on hold
  *
- * A controller adds its term, with a random id, in its first commit. Two stores that continue from the same snapshot therefore have
- * different terms, even if their counters are equal.
+ * A controller adds its term, with a random id, in its first commit. Two stores that continue from the same snapshot
+ * therefore have different terms, even if their counters are equal.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
@@ -49,8 +49,8 @@ export interface History {
   /** Brokers add this to each revision of the store (`store/shifted-store.ts`). */
   readonly revisionOffset: number
   /**
-   * The revision since which every controller has marked its unclean elections, or null. A controller of 0.6.0 or earlier marks none, and
-   * drops this field with its first commit.
+   * The revision since which every controller has marked its unclean elections, or null. A controller of 0.6.0 or
+   * earlier marks none, and drops this field with its first commit.
    */
   readonly markedSince: number | null
   readonly counter: number
@@ -117,14 +117,17 @@ export function containsPosition({ terms, counter }: History, position: Position
 }
 
 /**
- * Whether a broker at this position proves that the store has gone back in time. A position of an earlier timeline does not, because the
- * recovery that ended that timeline has given it up.
+ * Whether a broker at this position proves that the store has gone back in time. A position of an earlier timeline does
+ * not, because the recovery that ended that timeline has given it up.
  */
 export function isAheadOf(position: Position | null, history: History): boolean {
   return position !== null && position.timeline >= timelineOf(history) && !containsPosition(history, position)
 }
 
-/** Returns the writes that record one more commit of a term. They conflict unless the store is at the history's latest position. */
+/**
+ * Returns the writes that record one more commit of a term. They conflict unless the store is at the history's latest
+ * position.
+ */
 export function advanceHistory(history: History, term: Pick<Term, 'id' | 'timeline'>): ChangeSet {
   assert(term.timeline >= timelineOf(history), 'The timeline must not decrease')
   const counter = history.counter + 1

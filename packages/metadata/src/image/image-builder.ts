@@ -1,6 +1,6 @@
 /**
- * Builds images from documents, without I/O. `applyRevision` builds every image, both from the snapshot at startup and from each watched
- * revision. The plans in `controller/` write the documents.
+ * Builds images from documents, without I/O. `applyRevision` builds every image, both from the snapshot at startup and
+ * from each watched revision. The plans in `controller/` write the documents.
  */
 import { assert, LayeredMap } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
@@ -31,8 +31,9 @@ export function imageOf(snapshot: Snapshot): MetadataImage {
 }
 
 /**
- * Returns the image after applying `changes`, which cover everything after the image's revision up to `revision`. Throws DocumentError for
- * a document with a newer schema version, because this broker must not act on a document that it cannot read.
+ * Returns the image after applying `changes`, which cover everything after the image's revision up to `revision`.
+ * Throws DocumentError for a document with a newer schema version, because this broker must not act on a document that
+ * it cannot read.
  */
 export function applyRevision(image: MetadataImage, revision: number, changes: readonly Change[]): MetadataImage {
   assert(revision >= image.revision, `Cannot apply revision ${revision} to an image of revision ${image.revision}`)
@@ -44,8 +45,8 @@ export function applyRevision(image: MetadataImage, revision: number, changes: r
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /**
- * An image under construction. Each map of the previous image is copied on first write, and `finish` assembles the topics from their
- * documents.
+ * An image under construction. Each map of the previous image is copied on first write, and `finish` assembles the
+ * topics from their documents.
  */
 class Draft {
   readonly #before: MetadataImage
@@ -152,8 +153,8 @@ class Draft {
         set(this.#writable('quotas'), change.key, quotasOf(change))
         return
       default:
-        // The image ignores all other keys: `names/…` only prevents duplicate topic names, and a later version may write keys that are
-        // unknown here.
+        // The image ignores all other keys: `names/…` only prevents duplicate topic names, and a later version may
+        // write keys that are unknown here.
         return
     }
   }
@@ -242,7 +243,10 @@ function set<Key, Value extends object>(map: LayeredMap<Key, Value>, key: Key, v
   else map.set(key, value)
 }
 
-/** Returns the first `count` partitions. Any further partitions belong to a partition count increase that has not completed. */
+/**
+ * Returns the first `count` partitions. Any further partitions belong to a partition count increase that has not
+ * completed.
+ */
 function joinPartitions(
   partitionsDocuments: readonly PartitionsDocument[],
   topic: { id: Uuid; count: number },

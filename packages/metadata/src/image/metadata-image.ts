@@ -1,7 +1,7 @@
 /**
- * The state of the cluster at one revision of the metadata store, as an immutable value with pure lookups. `image-builder.ts` builds it
- * from the store's documents. Images of successive revisions share everything that did not change, so `before.topicsById.get(id) ===
- * after.topicsById.get(id)` means that the topic is unchanged.
+ * The state of the cluster at one revision of the metadata store, as an immutable value with pure lookups.
+ * `image-builder.ts` builds it from the store's documents. Images of successive revisions share everything that did not
+ * change, so `before.topicsById.get(id) === after.topicsById.get(id)` means that the topic is unchanged.
  */
 import type { Acl, QuotaEntity, Uuid } from '@ottla/protocol'
 import type { ScramMechanism } from '@ottla/protocol/sasl'
@@ -32,23 +32,29 @@ export interface BrokerRegistration {
   /** The ids of the broker's log directories. Empty if it was registered by a version that did not record them. */
   readonly directories: readonly Uuid[]
   /**
-   * Whether the broker restarted with a missing log directory, or with an outdated copy of its data, and so may have lost records
-   * (KIP-858). Cleared when the broker is unfenced.
+   * Whether the broker restarted with a missing log directory, or with an outdated copy of its data, and so may have
+   * lost records (KIP-858). Cleared when the broker is unfenced.
    */
   readonly lostData: boolean
   /**
-   * Whether `lostData` is due to an outdated copy. Only then does `intactLogs` cover the partitions with a single replica. Cleared with
-   * `lostData`. Absent means false.
+   * Whether `lostData` is due to an outdated copy. Only then does `intactLogs` cover the partitions with a single
+   * replica. Cleared with `lostData`. Absent means false.
    */
   readonly staleData?: boolean
-  /** If `lostData` is set, the partitions whose logs are intact, by topic id. All other logs are lost. Absent means none. */
+  /**
+   * If `lostData` is set, the partitions whose logs are intact, by topic id. All other logs are lost. Absent means
+   * none.
+   */
   readonly intactLogs?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /**
-   * Whether the broker's previous process had an unclean shutdown, so that its logs may lack their last records. Cleared when the broker is
-   * unfenced. Absent means false.
+   * Whether the broker's previous process had an unclean shutdown, so that its logs may lack their last records.
+   * Cleared when the broker is unfenced. Absent means false.
    */
   readonly stoppedUncleanly?: boolean
-  /** Whether the machine may also have rebooted, so that all writes without an fsync may be lost. Cleared with `stoppedUncleanly`. */
+  /**
+   * Whether the machine may also have rebooted, so that all writes without an fsync may be lost. Cleared with
+   * `stoppedUncleanly`.
+   */
   readonly lostPageCache?: boolean
   /** The document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
@@ -68,13 +74,19 @@ export interface SupportsImage {
   readonly incarnation: Uuid
   /** The minimum and maximum level of each feature that the broker supports. */
   readonly ranges: ReadonlyMap<string, readonly [min: number, max: number]>
-  /** Whether the broker has an authorizer, in which case other brokers must identify themselves to it. Absent means false. */
+  /**
+   * Whether the broker has an authorizer, in which case other brokers must identify themselves to it. Absent means
+   * false.
+   */
   readonly controlsAccess?: boolean
   /** The broker's security settings, with their values. Absent for earlier versions and in tests. */
   readonly protection?: ReadonlyMap<string, string>
   /** A host identifier, shared by all brokers on the same machine. Absent if unknown. */
   readonly machine?: string
-  /** The log directories that are cordoned in the broker's static configuration (cordoned-brokers.ts). Absent means none. */
+  /**
+   * The log directories that are cordoned in the broker's static configuration (cordoned-brokers.ts). Absent means
+   * none.
+   */
   readonly cordoned?: readonly string[]
 }
 
@@ -110,15 +122,18 @@ export interface SessionImage {
   /** Whether the broker is in controlled shutdown, and so must no longer lead partitions. */
   readonly stopping: boolean
   /**
-   * Whether a disk of the broker is below its reserve or hangs, so that it leads only where no other in-sync replica can write. Versions up
-   * to 0.3.0 neither write nor read this field.
+   * Whether a disk of the broker is below its reserve or hangs, so that it leads only where no other in-sync replica
+   * can write. Versions up to 0.3.0 neither write nor read this field.
    */
   readonly cannotWrite?: boolean
   /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
 
-/** The replicas of a running broker whose logs have failed, or whose disks are impaired. Versions up to 0.7.0 read only `replicas`. */
+/**
+ * The replicas of a running broker whose logs have failed, or whose disks are impaired. Versions up to 0.7.0 read only
+ * `replicas`.
+ */
 export interface OfflineReplicasImage {
   /** The epoch of the broker that wrote the document. It does not apply to a later registration. */
   readonly epoch: number
@@ -126,7 +141,10 @@ export interface OfflineReplicasImage {
   readonly replicas: ReadonlyMap<Uuid, ReadonlySet<number>>
   /** The logs with a batch that only other replicas can read. Absent if there are none. */
   readonly damaged?: ReadonlyMap<Uuid, ReadonlySet<number>>
-  /** The logs that are open, but are to be fetched again, or are in a directory that has failed or hangs. Absent if there are none. */
+  /**
+   * The logs that are open, but are to be fetched again, or are in a directory that has failed or hangs. Absent if
+   * there are none.
+   */
   readonly failing?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /** The logs that ask to be demoted because their disk is slow, and the revision since which there are any. */
   readonly slow?: { readonly since: number; readonly replicas: ReadonlyMap<Uuid, ReadonlySet<number>> }
@@ -136,8 +154,8 @@ export interface OfflineReplicasImage {
 export interface PartitionImage {
   readonly index: number
   /**
-   * The replicas in order of preference: the first is the preferred leader. Never empty, and without duplicates. During a reassignment, the
-   * target replicas come first, followed by the replicas being removed.
+   * The replicas in order of preference: the first is the preferred leader. Never empty, and without duplicates. During
+   * a reassignment, the target replicas come first, followed by the replicas being removed.
    */
   readonly replicas: readonly number[]
   /** The in-sync replicas, a subset of `replicas`. */
@@ -148,16 +166,19 @@ export interface PartitionImage {
   readonly leaderEpoch: number
   /** Incremented on each change to the partition. */
   readonly partitionEpoch: number
-  /** The eligible leader replicas (KIP-966), while the ISR is smaller than `min.insync.replicas`. Disjoint from `isr`. */
+  /**
+   * The eligible leader replicas (KIP-966), while the ISR is smaller than `min.insync.replicas`. Disjoint from `isr`.
+   */
   readonly elr?: readonly number[]
   /**
-   * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all committed records but may
-   * have lost the most recent records, so they are elected only after their logs have been compared. Absent means none.
+   * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all
+   * committed records but may have lost the most recent records, so they are elected only after their logs have been
+   * compared. Absent means none.
    */
   readonly lastKnownElr?: readonly number[]
   /**
-   * The last candidate, while the partition has no leader and no candidate because this replica may have lost some of its records. The logs
-   * of all replicas are then compared, and the election is unclean.
+   * The last candidate, while the partition has no leader and no candidate because this replica may have lost some of
+   * its records. The logs of all replicas are then compared, and the election is unclean.
    */
   readonly damagedReplica?: number
   /** Members of `replicas` that the ongoing reassignment is adding (KIP-455). Absent means none. */
@@ -174,8 +195,9 @@ export interface TopicImage {
   /** The topic's overrides. See `packages/config/src/topic-config.ts` for the effective values. */
   readonly configs: ReadonlyMap<string, string>
   /**
-   * The safeguards that the cluster has chosen for this topic, and what a mirror inherits from its source. They are kept apart from the
-   * overrides, because tools such as Terraform remove every override that their user did not write, and MirrorMaker copies it.
+   * The safeguards that the cluster has chosen for this topic, and what a mirror inherits from its source. They are
+   * kept apart from the overrides, because tools such as Terraform remove every override that their user did not write,
+   * and MirrorMaker copies it.
    */
   readonly defaults?: ReadonlyMap<string, string> | undefined
   /** The partitions in index order, without gaps: `partitions[i].index === i`. */
@@ -185,8 +207,8 @@ export interface TopicImage {
   /** See `createdRevisionOf`. */
   readonly createdRevision?: number
   /**
-   * A random id for the last time that tiering was enabled on the existing topic, from level 5 of `ottla.metadata` on. Two enablings
-   * therefore share no objects, even if a restore has made the cluster forget the first one.
+   * A random id for the last time that tiering was enabled on the existing topic, from level 5 of `ottla.metadata` on.
+   * Two enablings therefore share no objects, even if a restore has made the cluster forget the first one.
    */
   readonly tierId?: Uuid
 }
@@ -197,17 +219,18 @@ export function folderOf({ id, tierId }: Pick<TopicImage, 'id' | 'tierId'>): Uui
 }
 
 /**
- * Returns the revision at which the topic was created. If an earlier release has modified the topic, returns the revision of the last such
- * change instead.
+ * Returns the revision at which the topic was created. If an earlier release has modified the topic, returns the
+ * revision of the last such change instead.
  */
 export function createdRevisionOf(topic: TopicImage): number {
-  // Cap the creation revision, because a document that was copied from another store may contain a revision from the original store.
+  // Cap the creation revision, because a document that was copied from another store may contain a revision from the
+  // original store.
   return Math.min(topic.createdRevision ?? topic.revision, topic.revision)
 }
 
 /**
- * A document that holds a consecutive range of a topic's partitions. Its topic may not exist yet, or may have been deleted: see
- * `documents.ts`.
+ * A document that holds a consecutive range of a topic's partitions. Its topic may not exist yet, or may have been
+ * deleted: see `documents.ts`.
  */
 export interface PartitionsDocument {
   readonly first: number
@@ -245,7 +268,10 @@ export interface ProducerIdsImage {
 
 /** The object store of the cluster. Earlier versions ignore this document. */
 export interface ObjectStoreImage {
-  /** The value of `object.store` on the broker that wrote the document. Others may reach the same store under another name. */
+  /**
+   * The value of `object.store` on the broker that wrote the document. Others may reach the same store under another
+   * name.
+   */
   readonly location: string
   /** Set until the store is initialized: the broker that chose the location. */
   readonly proposedBy?: number
@@ -255,7 +281,10 @@ export interface ObjectStoreImage {
 export interface FeaturesImage {
   /** The finalized level of each feature. A feature that is missing has level 0. */
   readonly levels: ReadonlyMap<string, number>
-  /** The revision of the document, which ApiVersions returns as the finalized features epoch. -1 if nothing is finalized. */
+  /**
+   * The revision of the document, which ApiVersions returns as the finalized features epoch. -1 if nothing is
+   * finalized.
+   */
   readonly epoch: number
 }
 
@@ -291,8 +320,9 @@ export interface MetadataImage {
   /** The last store revision that this image includes, or 0 if nothing has been read yet. */
   readonly revision: number
   /**
-   * Whether this image was read in full because the watch could not continue from the previous image. A missing topic or replica then does
-   * not prove a deletion: an etcd snapshot that was restored with a bumped revision looks like a compaction.
+   * Whether this image was read in full because the watch could not continue from the previous image. A missing topic
+   * or replica then does not prove a deletion: an etcd snapshot that was restored with a bumped revision looks like a
+   * compaction.
    */
   readonly isReloaded: boolean
   /** The cluster id. Empty until the first broker has registered. */
@@ -300,8 +330,8 @@ export interface MetadataImage {
   /** The controller's broker id, or NO_CONTROLLER if none is elected. */
   readonly controllerId: number
   /**
-   * The revision at which the controller was elected. Each commit of the controller is conditional on this revision, which fences earlier
-   * controllers.
+   * The revision at which the controller was elected. Each commit of the controller is conditional on this revision,
+   * which fences earlier controllers.
    */
   readonly controllerEpoch: number
   /** The name of the controller's inter-broker listener. Null if the controller's version does not record it. */
@@ -426,9 +456,10 @@ export function isReassigned({ addingReplicas = [], removingReplicas = [] }: Par
 }
 
 /**
- * The ISR size required for `acks=all`: `min.insync.replicas`, capped at the number of replicas. Replicas being added by a reassignment are
- * excluded until all target replicas are in sync and the reassignment completes. Otherwise raising a topic's replication factor would block
- * writes until the new replicas had caught up. The leader and the controller must agree on this number, because the ELR depends on it.
+ * The ISR size required for `acks=all`: `min.insync.replicas`, capped at the number of replicas. Replicas being added
+ * by a reassignment are excluded until all target replicas are in sync and the reassignment completes. Otherwise
+ * raising a topic's replication factor would block writes until the new replicas had caught up. The leader and the
+ * controller must agree on this number, because the ELR depends on it.
  */
 export function requiredInSync(
   { replicas, addingReplicas }: Pick<PartitionImage, 'replicas' | 'addingReplicas'>,
@@ -437,7 +468,10 @@ export function requiredInSync(
   return Math.min(minInSyncReplicas, replicas.length - (addingReplicas?.length ?? 0))
 }
 
-/** Whether the partition has an active leader. A fenced broker remains the `leader` of a partition that has no other replicas. */
+/**
+ * Whether the partition has an active leader. A fenced broker remains the `leader` of a partition that has no other
+ * replicas.
+ */
 export function hasLeader(image: MetadataImage, { leader }: Pick<PartitionImage, 'leader'>): boolean {
   return isAlive(image, leader)
 }

@@ -1,6 +1,6 @@
 /**
- * This broker's view of the metadata: reads the store once, then watches its revisions, and publishes each new image in order. Reloads
- * everything if the store's history has been compacted past the last image.
+ * This broker's view of the metadata: reads the store once, then watches its revisions, and publishes each new image in
+ * order. Reloads everything if the store's history has been compacted past the last image.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Scheduler } from '@ottla/base/time'
@@ -25,11 +25,20 @@ export interface MetadataKeeper {
 export interface MetadataWatcherOptions {
   readonly store: MetadataStore
   readonly keeper?: MetadataKeeper | null
-  /** Lets the watcher yield to the event loop between revisions. Without it, all revisions that have arrived are published in one turn. */
+  /**
+   * Lets the watcher yield to the event loop between revisions. Without it, all revisions that have arrived are
+   * published in one turn.
+   */
   readonly scheduler?: Scheduler
-  /** Called with the first image by `open`, then with each later image. It is synchronous, so that no component sees a partial change. */
+  /**
+   * Called with the first image by `open`, then with each later image. It is synchronous, so that no component sees a
+   * partial change.
+   */
   readonly onImage: (image: MetadataImage) => void
-  /** Called when the watcher cannot continue: a document has a newer schema version, the store is broken, or `onImage` threw. */
+  /**
+   * Called when the watcher cannot continue: a document has a newer schema version, the store is broken, or `onImage`
+   * threw.
+   */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -49,12 +58,15 @@ interface Waiter {
 }
 
 /**
- * The maximum number of callers that may wait for an image concurrently. Exceeding it is a bug: components that wait on behalf of clients
- * must limit their own waits.
+ * The maximum number of callers that may wait for an image concurrently. Exceeding it is a bug: components that wait on
+ * behalf of clients must limit their own waits.
  */
 export const IMAGE_WAITERS_MAX = 10_000
 
-/** The maximum number of revisions that are read ahead while the keeper is busy. They are then passed to the keeper together. */
+/**
+ * The maximum number of revisions that are read ahead while the keeper is busy. They are then passed to the keeper
+ * together.
+ */
 const BATCH_REVISIONS_MAX = 1000
 
 export class MetadataWatcher implements AsyncDisposable {
@@ -100,7 +112,9 @@ export class MetadataWatcher implements AsyncDisposable {
     return this.until((image) => image.revision >= revision, options)
   }
 
-  /** Resolves with the current image, or the first later one, for which `isReady` is true. Rejects with WatcherClosed. */
+  /**
+   * Resolves with the current image, or the first later one, for which `isReady` is true. Rejects with WatcherClosed.
+   */
   async until(isReady: (image: MetadataImage) => boolean, { signal }: WaitOptions = {}): Promise<MetadataImage> {
     if (isReady(this.#image)) return this.#image
     if (this.#stop.signal.aborted || signal?.aborted) throw new WatcherClosed('The broker is stopping')
@@ -141,7 +155,10 @@ export class MetadataWatcher implements AsyncDisposable {
     }
   }
 
-  /** Reads a full snapshot, or returns null if the store is unavailable. The next watch then reports `compacted`, causing a retry. */
+  /**
+   * Reads a full snapshot, or returns null if the store is unavailable. The next watch then reports `compacted`,
+   * causing a retry.
+   */
   async #reload(): Promise<Snapshot | null> {
     try {
       return await this.#options.store.read('', { signal: this.#stop.signal })
@@ -185,7 +202,10 @@ export class MetadataWatcher implements AsyncDisposable {
     return this.#options.scheduler?.pace('replication')
   }
 
-  /** Publishes the image even if its revision is unchanged, because a full read may contain changes that an interrupted watch missed. */
+  /**
+   * Publishes the image even if its revision is unchanged, because a full read may contain changes that an interrupted
+   * watch missed.
+   */
   #publish(image: MetadataImage): void {
     if (this.#stop.signal.aborted || image.revision < this.#image.revision) return
     this.#image = image
@@ -213,7 +233,10 @@ export class MetadataWatcher implements AsyncDisposable {
   }
 }
 
-/** Yields the events that have arrived while the caller was busy with the previous batch. The caller ends the watch through its signal. */
+/**
+ * Yields the events that have arrived while the caller was busy with the previous batch. The caller ends the watch
+ * through its signal.
+ */
 async function* inBatches(events: AsyncIterable<WatchEvent>): AsyncIterable<readonly WatchEvent[]> {
   let waiting: WatchEvent[] = []
   let arrived = deferred<void>()

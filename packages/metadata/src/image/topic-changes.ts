@@ -1,6 +1,6 @@
 /**
- * Computes the topics that differ between two images. The result is shared by all callers, because otherwise each of a coordinator's
- * fifty partitions would compare all topics on every change.
+ * Computes the topics that differ between two images. The result is shared by all callers, because otherwise each of a
+ * coordinator's fifty partitions would compare all topics on every change.
  */
 import { LayeredMap } from '@ottla/base'
 import type { MetadataImage, TopicImage } from './metadata-image.ts'
@@ -20,7 +20,8 @@ export interface ImageChange {
 }
 
 /**
- * Computes the changes between two images. Images of consecutive revisions share their unchanged parts, so those parts need no comparison.
+ * Computes the changes between two images. Images of consecutive revisions share their unchanged parts, so those parts
+ * need no comparison.
  */
 export function imageChange(before: MetadataImage, image: MetadataImage): ImageChange {
   const [known, now] = [before.topicsByName, image.topicsByName]

@@ -14,14 +14,17 @@ export function topicNameProblem(name: string): string | null {
   return null
 }
 
-/** Returns the collision key of a name. Two names collide if their keys are equal, because Kafka's metrics turn '.' into '_'. */
+/**
+ * Returns the collision key of a name. Two names collide if their keys are equal, because Kafka's metrics turn '.' into
+ * '_'.
+ */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }
 
 /**
- * Returns the name of another topic that collides with this name. There are usually few possible collisions (four for a name with two
- * dots), so each is looked up directly. Only a name with very many dots is compared with all topics.
+ * Returns the name of another topic that collides with this name. There are usually few possible collisions (four for a
+ * name with two dots), so each is looked up directly. Only a name with very many dots is compared with all topics.
  */
 export function collidingName(name: string, topics: ReadonlyMap<string, unknown>): string | undefined {
   const [first = '', ...parts] = name.split(/[._]/)

@@ -1,6 +1,7 @@
 /**
- * Asserts the invariants of an image built from documents written by this version, for tests and the simulator. A running broker does not
- * use these checks, because its store may hold documents written by other versions, and because the checks visit every partition.
+ * Asserts the invariants of an image built from documents written by this version, for tests and the simulator. A
+ * running broker does not use these checks, because its store may hold documents written by other versions, and because
+ * the checks visit every partition.
  */
 import { assert } from '@ottla/base'
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from './metadata-image.ts'

@@ -1,20 +1,20 @@
 /**
- * A metadata store backed by etcd 3.4 or later. Owns the keys under its prefix, and translates each MetadataStore call into etcd
- * requests. Its components are in `etcd/`.
+ * A metadata store backed by etcd 3.4 or later. Owns the keys under its prefix, and translates each MetadataStore call
+ * into etcd requests. Its components are in `etcd/`.
  *
  *   <prefix>/<key>           one document
  *   <prefix>/~leases/<id>    one key per lease, attached to that lease; its revision is the lease's epoch
  *   <prefix>/~mark           written when a new revision is needed and the commit has no other put
  *
  * Rules, learned from incidents of other etcd users (ARCHITECTURE.md, decision 6):
- * - A commit is one transaction that compares revisions, with at most 128 operations and 1.5 MiB. It is sent once. Without a response its
- *   outcome is `unknown`.
+ * - A commit is one transaction that compares revisions, with at most 128 operations and 1.5 MiB. It is sent once.
+ *   Without a response its outcome is `unknown`.
  * - Reads are linearizable. All pages of a read have the revision of the first page.
- * - A watch resumes after the last revision that it delivered, on any member. The store also polls the latest revision to detect a stalled
- *   watch (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last revision, the watch reloads everything, because etcd
- *   drops the delete events of that revision.
- * - The store rejects an etcd cluster whose revision has regressed, or whose name has moved to another cluster (`etcd/revisions.ts`), and
- *   logs etcd's alarms (`etcd/permanent-errors.ts`).
+ * - A watch resumes after the last revision that it delivered, on any member. The store also polls the latest revision
+ *   to detect a stalled watch (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last revision, the
+ *   watch reloads everything, because etcd drops the delete events of that revision.
+ * - The store rejects an etcd cluster whose revision has regressed, or whose name has moved to another cluster
+ *   (`etcd/revisions.ts`), and logs etcd's alarms (`etcd/permanent-errors.ts`).
  */
 
 import { assert } from '@ottla/base'
@@ -51,7 +51,10 @@ export { readPassword } from './etcd/authentication.ts'
 export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tls' | 'account'> {
   /** The key prefix, without a trailing '/'. */
   readonly prefix: string
-  /** Whether this store compacts etcd's history. Other applications that share the etcd cluster may need that history for their watches. */
+  /**
+   * Whether this store compacts etcd's history. Other applications that share the etcd cluster may need that history
+   * for their watches.
+   */
   readonly compacts: boolean
   readonly clock: Clock
   readonly timers: Timers
@@ -203,7 +206,8 @@ export class EtcdStore implements MetadataStore {
     try {
       await this.#requests.call(api.COMPACT, { revision: before })
     } catch (error) {
-      // Ignore the error if this revision has already been compacted by another controller or by etcd's auto-compaction.
+      // Ignore the error if this revision has already been compacted by another controller or by etcd's
+      // auto-compaction.
       if (isCompacted(error) || this.#disposed.signal.aborted) return
       if (isForbidden(error))
         return this.#options.logger.error(CANNOT_COMPACT, {
@@ -321,7 +325,8 @@ export class EtcdStore implements MetadataStore {
       const { id } = await this.#requests.during(this.#channel.sendOnce(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
-      // No cleanup is needed if etcd granted the lease despite the error: the lease has no keys attached, and simply expires.
+      // No cleanup is needed if etcd granted the lease despite the error: the lease has no keys attached, and simply
+      // expires.
       const isPast = signal.aborted || isTransientError(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
       throw new StoreUnavailable(`Cannot acquire a lease: ${(error as Error).message}`, { cause: error })
@@ -335,7 +340,10 @@ export class EtcdStore implements MetadataStore {
   }
 }
 
-/** Converts a permanent error, such as a missing permission, an unknown host name or a bad certificate, into StoreBroken. */
+/**
+ * Converts a permanent error, such as a missing permission, an unknown host name or a bad certificate, into
+ * StoreBroken.
+ */
 function explained(error: unknown): unknown {
   if (!(error instanceof EtcdError)) return error
   if (error.isTransient) return unavailable(error)

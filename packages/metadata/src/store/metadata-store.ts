@@ -1,15 +1,17 @@
 /**
- * The interface to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by
- * `sqlite-store.ts` (one machine), `etcd-store.ts` and `postgres-store.ts` (several machines), `thread/shared-store.ts` (a proxy for the
- * process that owns the store) and `memory-store.ts` (embedded brokers, tests, the simulator).
+ * The interface to the metadata store: a small consistent key-value store with revisions, watches and leases.
+ * Implemented by `sqlite-store.ts` (one machine), `etcd-store.ts` and `postgres-store.ts` (several machines),
+ * `thread/shared-store.ts` (a proxy for the process that owns the store) and `memory-store.ts` (embedded brokers,
+ * tests, the simulator).
  * `store-contract.ts` tests their common guarantees.
  *
  * Rules for callers (ARCHITECTURE.md, decision 6):
  * - Leases are only for failure detection. Writes are fenced by the revisions that each commit compares.
- * - After the outcome `unknown`, the commit may have been applied, or may still be applied. Read before the next write, and make that write
- *   conditional.
+ * - After the outcome `unknown`, the commit may have been applied, or may still be applied. Read before the next write,
+ *   and make that write conditional.
  * - A watch may end with `compacted` at any time. The caller must then read everything again.
- * - After a process pause (SIGSTOP, a suspended machine), a lease may have expired. Call `lease.isLive()` before acting on it.
+ * - After a process pause (SIGSTOP, a suspended machine), a lease may have expired. Call `lease.isLive()` before acting
+ *   on it.
  * - After `StoreUnavailable` a later call may succeed. After `StoreBroken` no call succeeds.
  */
 import { assert } from '@ottla/base'
@@ -17,38 +19,46 @@ import { assert } from '@ottla/base'
 export interface MetadataStore extends AsyncDisposable {
   /** Whether several brokers may use the store, each through its own view. */
   readonly isShared: boolean
-  /** Whether the store is apart from the brokers' disks, so that it can be lost or restored without them. Default: false. */
+  /**
+   * Whether the store is apart from the brokers' disks, so that it can be lost or restored without them. Default:
+   * false.
+   */
   readonly isExternal?: boolean
   /**
-   * Reads all entries whose keys start with the prefix, in key order, at one revision. That revision includes every commit that any process
-   * completed before the call. Rejects with StoreUnavailable.
+   * Reads all entries whose keys start with the prefix, in key order, at one revision. That revision includes every
+   * commit that any process completed before the call. Rejects with StoreUnavailable.
    */
   read(prefix: string, options?: { signal?: AbortSignal }): Promise<Snapshot>
-  /** Applies the changes atomically, as one new revision. They are durable once the promise resolves with `committed`. */
+  /**
+   * Applies the changes atomically, as one new revision. They are durable once the promise resolves with `committed`.
+   */
   commit(request: CommitRequest): Promise<CommitOutcome>
   /**
-   * Yields every revision after `after` that changed this store's keys, complete and in order, then waits for more, even while the store is
-   * unavailable. Ends after `compacted` if the history since `after` is no longer retained, when the signal aborts, and when the store is
-   * disposed. Throws StoreBroken.
+   * Yields every revision after `after` that changed this store's keys, complete and in order, then waits for more,
+   * even while the store is unavailable. Ends after `compacted` if the history since `after` is no longer retained,
+   * when the signal aborts, and when the store is disposed. Throws StoreBroken.
    */
   watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent>
   /**
-   * Acquires a lease that ends when it is released, when this process has not renewed it for `ttlMs`, or when the store is disposed. When
-   * the lease ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable. The signal ends the wait for a
-   * store that does not respond.
+   * Acquires a lease that ends when it is released, when this process has not renewed it for `ttlMs`, or when the store
+   * is disposed. When the lease ends, the keys attached to it are deleted in one revision. Rejects with
+   * StoreUnavailable. The signal ends the wait for a store that does not respond.
    */
   lease(ttlMs: number, options?: { signal?: AbortSignal }): Promise<Lease>
   /**
-   * Allows the store to drop the history before this revision. A no-op for stores that bound their own history. Does not reject if the
-   * store is unavailable.
+   * Allows the store to drop the history before this revision. A no-op for stores that bound their own history. Does
+   * not reject if the store is unavailable.
    */
   compact(before: number): Promise<void>
   /**
-   * Declares that this process serves on the store's content, because that continues its own history. Only then may the store fence the
-   * servers that its server has replaced.
+   * Declares that this process serves on the store's content, because that continues its own history. Only then may the
+   * store fence the servers that its server has replaced.
    */
   adopt?(): void
-  /** Whether the server was fenced until this store was opened to `recover`. The caller must put the cluster on hold at once. */
+  /**
+   * Whether the server was fenced until this store was opened to `recover`. The caller must put the cluster on hold at
+   * once.
+   */
   readonly wasFenced?: boolean
 }
 
@@ -63,18 +73,24 @@ export interface MetadataStore extends AsyncDisposable {
 export type StorePurpose = 'start' | 'restart' | 'inspect' | 'recover'
 
 /**
- * Thrown if the store is unreachable, or temporarily rejects requests. Nothing was changed. The message names the servers and the reason.
+ * Thrown if the store is unreachable, or temporarily rejects requests. Nothing was changed. The message names the
+ * servers and the reason.
  */
 export class StoreUnavailable extends Error {
   override readonly name = 'StoreUnavailable'
 }
 
-/** Thrown if the store's content or one of its responses is unusable, so that the broker must stop. The message suggests a fix. */
+/**
+ * Thrown if the store's content or one of its responses is unusable, so that the broker must stop. The message suggests
+ * a fix.
+ */
 export class StoreBroken extends Error {
   override readonly name = 'StoreBroken'
 }
 
-/** Thrown if the store lacks a revision that this process has seen, because it was restored from a backup or replaced. */
+/**
+ * Thrown if the store lacks a revision that this process has seen, because it was restored from a backup or replaced.
+ */
 export class StoreRolledBack extends StoreBroken {}
 
 export interface StoreEntry {
@@ -125,8 +141,8 @@ export interface Lease extends AsyncDisposable {
   /** Aborts when the lease is released, has expired, or may have expired in the store. */
   readonly lost: AbortSignal
   /**
-   * Whether the lease is guaranteed to be live in the store, according to the current clock. If not, `lost` is already aborted. After a
-   * process pause this is correct immediately, whereas timers may abort `lost` only later.
+   * Whether the lease is guaranteed to be live in the store, according to the current clock. If not, `lost` is already
+   * aborted. After a process pause this is correct immediately, whereas timers may abort `lost` only later.
    */
   isLive(): boolean
   /** Releases the lease. This method is idempotent. */
@@ -136,9 +152,14 @@ export interface Lease extends AsyncDisposable {
 /** The number of revisions that stores retain. A watch that lags by more must reload a full snapshot. */
 export const HISTORY_REVISIONS_MAX = 1000
 
-/** etcd's default limits. Every store enforces them, so that a commit that works on a single broker also works in a cluster. */
+/**
+ * etcd's default limits. Every store enforces them, so that a commit that works on a single broker also works in a
+ * cluster.
+ */
 export const COMMIT_OPERATIONS_MAX = 128
-/** The maximum size of a commit. It is well below etcd's limit of 1.5 MiB, which also includes etcd's framing overhead. */
+/**
+ * The maximum size of a commit. It is well below etcd's limit of 1.5 MiB, which also includes etcd's framing overhead.
+ */
 export const COMMIT_BYTES_MAX = 1024 * 1024
 
 /** This key and all keys after it, in byte order, are reserved for the store itself. */
@@ -166,8 +187,8 @@ export function changeSetBytes(changes: ChangeSet): number {
 }
 
 /**
- * Returns the number of operations in a commit. The store adds up to two: it compares the lease, and writes a dummy key if there are no
- * other puts.
+ * Returns the number of operations in a commit. The store adds up to two: it compares the lease, and writes a dummy key
+ * if there are no other puts.
  */
 export function changeSetOperations(changes: ChangeSet & { readonly lease?: Lease }): number {
   const { ifRevision, puts, deletes, lease } = changes

@@ -1,6 +1,6 @@
 /**
- * A metadata store backed by PostgreSQL 14 or later. Owns the tables in one schema, and translates each MetadataStore call into one call of
- * a function on the server. Its components and its invariants are in `postgres/`.
+ * A metadata store backed by PostgreSQL 14 or later. Owns the tables in one schema, and translates each MetadataStore
+ * call into one call of a function on the server. Its components and its invariants are in `postgres/`.
  */
 import { assert, deferred, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -49,30 +49,44 @@ export interface PostgresStoreOptions {
   /** Default: `start`. */
   readonly purpose?: StorePurpose
   readonly historyRevisionsMax?: number
-  /** How long the opening and each read are retried while the server is unavailable. Default: 60 s for a broker's opening, otherwise 10 s. */
+  /**
+   * How long the opening and each read are retried while the server is unavailable. Default: 60 s for a broker's
+   * opening, otherwise 10 s.
+   */
   readonly retryMsMax?: number
 }
 
-/** A watch polls soon after a change, because changes come in series, and doubles the interval while nothing changes. */
+/**
+ * A watch polls soon after a change, because changes come in series, and doubles the interval while nothing changes.
+ */
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 100
 /** The backoff after a failed request. */
 const RETRY_MS = 250
 const RETRY_MS_MAX = 10_000
-/** A serverless database that has paused wakes with the first connection. Aurora takes 15 s, and 30 s or more after a day. */
+/**
+ * A serverless database that has paused wakes with the first connection. Aurora takes 15 s, and 30 s or more after a
+ * day.
+ */
 const START_MS_MAX = 60_000
 const SWEEP_INTERVAL_MS = 500
 /** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
 const SURVEY_INTERVAL_MS = 5_000
 /** The timeout for revoking a lease. A revocation that fails is repeated in the background. */
 const REVOKE_MS_MAX = 2_000
-/** How long a restarting broker leaves an empty schema alone. A restore that has just created it fills it within this time. */
+/**
+ * How long a restarting broker leaves an empty schema alone. A restore that has just created it fills it within this
+ * time.
+ */
 const RESTORE_GAP_MS = 3_000
 /** Matches the SQLSTATEs for a missing schema, table or function, and for an empty `ottla_state`. */
 const NOT_INSTALLED = /^(3F000|42P01|42883|P0002)$/
 const DENIED = '42501'
 
-/** Checks the server and the role, and then creates the tables if they are missing. Rejects with StoreUnavailable or StoreBroken. */
+/**
+ * Checks the server and the role, and then creates the tables if they are missing. Rejects with StoreUnavailable or
+ * StoreBroken.
+ */
 export async function openPostgresStore(options: PostgresStoreOptions): Promise<PostgresStore> {
   const store = new PostgresStore(options)
   try {
@@ -272,7 +286,8 @@ export class PostgresStore implements MetadataStore {
       `PostgreSQL at ${this.#channel.address} ${isOther ? 'is' : 'has restarted, or is'} a different server; moving all connections to it. If this is unexpected, check what the host in metadata.store resolves to`,
       { event: 'postgres.server-changed', from: from.lineage, to: to.lineage },
     )
-    // What a process on hold has seen on a clone is no loss, and must not restart the brokers that have stayed on the original.
+    // What a process on hold has seen on a clone is no loss, and must not restart the brokers that have stayed on the
+    // original.
     if (isOther && !this.#channel.fences && this.#seen !== null) this.#break('rolled-back')
   }
 
@@ -302,7 +317,10 @@ export class PostgresStore implements MetadataStore {
     return response
   }
 
-  /** A recovery removes the mark of a former primary before each request, because a broker that arrives late writes it once more. */
+  /**
+   * A recovery removes the mark of a former primary before each request, because a broker that arrives late writes it
+   * once more.
+   */
   async #send(request: Request, options: RequestOptions): Promise<Response> {
     const { purpose, target } = this.#options
     if (purpose === 'recover' && (this.#seen === null || this.wasFenced))
@@ -348,7 +366,10 @@ export class PostgresStore implements MetadataStore {
     return null
   }
 
-  /** Polls until there may be a revision after `at`, or an error to report. A peek verifies nothing, but the sweep of the leases does. */
+  /**
+   * Polls until there may be a revision after `at`, or an error to report. A peek verifies nothing, but the sweep of
+   * the leases does.
+   */
   async #untilChanged(at: number, signal: AbortSignal): Promise<void> {
     const hasNews = (): boolean =>
       signal.aborted || this.#seen!.mark.revision > at || this.#hasLastRequestFailed || this.#broken !== null
@@ -392,7 +413,9 @@ export class PostgresStore implements MetadataStore {
     }
   }
 
-  /** Open connections stay with a former primary that still answers. Only new ones show where the hosts' names lead now. */
+  /**
+   * Open connections stay with a former primary that still answers. Only new ones show where the hosts' names lead now.
+   */
   async #followPrimary(): Promise<void> {
     const { signal } = this.#disposed
     let reason: string | null = null
@@ -410,7 +433,10 @@ export class PostgresStore implements MetadataStore {
     }
   }
 
-  /** Never rejects. Without the repetition, a controller that has resigned during an outage would keep its key for a TTL after it. */
+  /**
+   * Never rejects. Without the repetition, a controller that has resigned during an outage would keep its key for a TTL
+   * after it.
+   */
   async #revoke(id: bigint): Promise<void> {
     const operation = { op: 'end', lease: `${id}`, renewals: null, retained: this.#retained } as const
     await this.#request(operation, { timeoutMs: REVOKE_MS_MAX }).then(

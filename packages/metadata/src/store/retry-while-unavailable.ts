@@ -1,6 +1,6 @@
 /**
- * Retries a request until the metadata store responds. This is meant for background work; requests on behalf of a client use a timeout
- * instead.
+ * Retries a request until the metadata store responds. This is meant for background work; requests on behalf of a
+ * client use a timeout instead.
  */
 import type { LogFields, Logger } from '@ottla/base/logging'
 import { retry, type Timers } from '@ottla/base/time'

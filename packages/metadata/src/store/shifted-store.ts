@@ -1,8 +1,9 @@
 /**
  * A view of a store in which every revision is higher by a fixed offset.
  *
- * Revisions outlive the store: broker epochs and data generations are on the brokers' disks, and groups record revisions in their topic.
- * A recovery into an empty or restored store chooses an offset above all of them, so that revisions never decrease.
+ * Revisions outlive the store: broker epochs and data generations are on the brokers' disks, and groups record
+ * revisions in their topic. A recovery into an empty or restored store chooses an offset above all of them, so that
+ * revisions never decrease.
  */
 import type { CommitOutcome, CommitRequest, Lease, MetadataStore, Snapshot, WatchEvent } from './metadata-store.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The metadata store for brokers on a single machine: an SQLite file in their data directory. Each write blocks on the disk, so a
- * broker runs it in a thread (thread/threaded-store.ts).
+ * The metadata store for brokers on a single machine: an SQLite file in their data directory. Each write blocks on the
+ * disk, so a broker runs it in a thread (thread/threaded-store.ts).
  *
  *   entries(key TEXT PRIMARY KEY, value TEXT, revision INTEGER, lease INTEGER)   the content; lease null: not leased
  *   history(revision INTEGER, seq INTEGER, key TEXT, value TEXT)                 the last revisions, for watches; value
@@ -8,10 +8,12 @@
  *   counters(name TEXT PRIMARY KEY, value INTEGER)                               revision, lease (the last epoch)
  *
  * Durability: WAL with synchronous=FULL, so a commit is durable when its transaction returns; SQLite itself recovers
- * after a crash. The process holds the lock of the data directory, so it has exclusive access to the file, and the leases of earlier
- * processes have ended: their keys are removed when the file is opened. A lease lasts as long as its store, regardless of `ttlMs`.
+ * after a crash. The process holds the lock of the data directory, so it has exclusive access to the file, and the
+ * leases of earlier processes have ended: their keys are removed when the file is opened. A lease lasts as long as its
+ * store, regardless of `ttlMs`.
  *
- * Only the owner of the files can read them, because their content allows impersonating a broker (commands/introduction.ts).
+ * Only the owner of the files can read them, because their content allows impersonating a broker
+ * (commands/introduction.ts).
  */
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import { DatabaseSync, type StatementSync } from 'node:sqlite'
@@ -33,13 +35,14 @@ import {
 /** The preallocated size of the write-ahead log. Larger changes extend it. */
 const RESERVED_BYTES = 1024 * 1024
 /**
- * The checkpoint threshold, in 4 KiB pages: at this size, the write-ahead log is copied to the database file and reset. This is half of the
- * reserved size, so that the log can continue in the other half if the disk is full and the database file cannot grow.
+ * The checkpoint threshold, in 4 KiB pages: at this size, the write-ahead log is copied to the database file and reset.
+ * This is half of the reserved size, so that the log can continue in the other half if the disk is full and the
+ * database file cannot grow.
  */
 const CHECKPOINT_PAGES = 128
 /**
- * The number of free pages reserved in the database file, into which a checkpoint copies committed pages. If the file had to grow on a full
- * disk, the checkpoint would fail, and the write-ahead log would fill up.
+ * The number of free pages reserved in the database file, into which a checkpoint copies committed pages. If the file
+ * had to grow on a full disk, the checkpoint would fail, and the write-ahead log would fill up.
  */
 const FREE_PAGES = CHECKPOINT_PAGES
 const PAGE_BYTES = 4096
@@ -89,8 +92,8 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
 }
 
 /**
- * Restricts the files to their owner. SQLite creates its auxiliary files with the main file's permissions, but earlier versions of Ottla
- * left world-readable files behind.
+ * Restricts the files to their owner. SQLite creates its auxiliary files with the main file's permissions, but earlier
+ * versions of Ottla left world-readable files behind.
  */
 function makePrivate({ disk, path }: SqliteStoreOptions): void {
   disk.makePrivate(path, { create: true })
@@ -106,9 +109,9 @@ function prepareSchema(database: DatabaseSync): void {
 }
 
 /**
- * Preallocates the write-ahead log. If records have filled the disk, an operator deletes topics or lowers their retention, and that change
- * must be written to this store before any space is freed. Preallocation is safe because SQLite overwrites whatever follows the last valid
- * frame.
+ * Preallocates the write-ahead log. If records have filled the disk, an operator deletes topics or lowers their
+ * retention, and that change must be written to this store before any space is freed. Preallocation is safe because
+ * SQLite overwrites whatever follows the last valid frame.
  */
 function reserveSpace({ disk, path }: SqliteStoreOptions): void {
   const log = disk.open(`${path}-wal`, { create: true })
@@ -124,9 +127,10 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
 }
 
 /**
- * Reserves free pages, which SQLite reuses before it grows its file. This takes two transactions, because a single transaction that
- * allocates and frees the pages would never write them. The first transaction exceeds the write-ahead log's limit, so a checkpoint copies
- * its pages to the file immediately. That transaction needs no fsync, because its content is never used.
+ * Reserves free pages, which SQLite reuses before it grows its file. This takes two transactions, because a single
+ * transaction that allocates and frees the pages would never write them. The first transaction exceeds the write-ahead
+ * log's limit, so a checkpoint copies its pages to the file immediately. That transaction needs no fsync, because its
+ * content is never used.
  */
 function reservePages(database: DatabaseSync): void {
   if (numberAt(database.prepare('PRAGMA freelist_count').get(), 'freelist_count') >= FREE_PAGES / 2) return
@@ -241,8 +245,9 @@ export class SqliteStore implements MetadataStore {
   }
 
   /**
-   * Removes the keys of ended leases. When a broker dies, the process that owns the store ends that broker's lease, and must not crash if
-   * the file cannot be written, as on a full disk. The next commit then retries the removal, and reports the error.
+   * Removes the keys of ended leases. When a broker dies, the process that owns the store ends that broker's lease, and
+   * must not crash if the file cannot be written, as on a full disk. The next commit then retries the removal, and
+   * reports the error.
    */
   #removeEnded(): void {
     for (const epoch of this.#ended) {

@@ -1,4 +1,6 @@
-/** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
+/**
+ * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
+ */
 export { decodeTopic } from '../image/documents.ts'
 export type { Account } from '../store/etcd/authentication.ts'
 export { type ChannelOptions, EtcdChannel } from '../store/etcd/etcd-channel.ts'

@@ -1,4 +1,6 @@
-/** Contract tests for the guarantees that every metadata store must provide. Each implementation's test file runs them. */
+/**
+ * Contract tests for the guarantees that every metadata store must provide. Each implementation's test file runs them.
+ */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { ChangeSet, Lease, MetadataStore, WatchEvent } from '../store/metadata-store.ts'
@@ -12,7 +14,9 @@ export interface StoreFixture {
   loseNextResponse?(store: MetadataStore): Promise<void>
   /** Expires the lease, as if its holder had stopped renewing it. Present only if the store's leases can expire. */
   endLease?(store: MetadataStore, lease: Lease): Promise<void>
-  /** The TTL of each lease. A store that runs in real time needs one that a busy machine does not reach. Default: 1000. */
+  /**
+   * The TTL of each lease. A store that runs in real time needs one that a busy machine does not reach. Default: 1000.
+   */
   readonly leaseTtlMs?: number
   /** Waits briefly for asynchronous effects. */
   settle?(): Promise<void>

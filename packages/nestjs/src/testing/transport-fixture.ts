@@ -1,6 +1,6 @@
 /**
- * A NestJS application for tests: a controller with handlers for events and requests, and a client that calls them. Node cannot run
- * TypeScript decorators, so the decorators are called as plain functions.
+ * A NestJS application for tests: a controller with handlers for events and requests, and a client that calls them.
+ * Node cannot run TypeScript decorators, so the decorators are called as plain functions.
  */
 import 'reflect-metadata'
 import { Controller, type DynamicModule, type INestMicroservice, Module } from '@nestjs/common'

@@ -1,7 +1,9 @@
 /**
- * Fetch (1). Reads record batches from partitions, for consumers and followers. Fetches are incremental within a fetch session (KIP-227).
+ * Fetch (1). Reads record batches from partitions, for consumers and followers. Fetches are incremental within a fetch
+ * session (KIP-227).
  *
- * Some fields are Ottla extensions that are sent only between brokers. Releases that do not support these fields skip them.
+ * Some fields are Ottla extensions that are sent only between brokers. Releases that do not support these fields skip
+ * them.
  */
 import { api } from '../codec.ts'
 import { array, bigint64, bool, int8, int16, int32, int64, int64Saturating, records, string, struct, uuid } from '../types.ts'
@@ -33,7 +35,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         // An Ottla extension: see `FetchPosition`.
         cleanOffset:        int64.tag(10_000, 12).default(-1).ignorable(),
         firstOpenOffset:    int64.tag(10_001, 12).default(-1).ignorable(),
-        // An Ottla extension: where the leader reads, if the follower is still fsyncing the records from `fetchOffset` on.
+        // An Ottla extension: where the leader reads, if the follower is still fsyncing the records from `fetchOffset`
+        // on.
         readOffset:         int64.tag(10_002, 12).default(-1).ignorable(),
       }),
     }),
@@ -43,8 +46,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
       partitions: array(int32),
     }).since(7).default([]),
     rackId:              string.since(11).default('').ignorable(),
-    // An Ottla extension: adds these partitions to the follower's previous fetch, which is still waiting for data, or reports their
-    // fsyncs. Sent only to leaders that have reported `isExtensible`.
+    // An Ottla extension: adds these partitions to the follower's previous fetch, which is still waiting for data, or
+    // reports their fsyncs. Sent only to leaders that have reported `isExtensible`.
     extendsLast:         bool.tag(10_000, 12).default(false).ignorable(),
   },
   response: {

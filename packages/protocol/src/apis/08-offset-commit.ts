@@ -23,7 +23,10 @@ export const OffsetCommit = api(8, 'OffsetCommit', {
         committedMetadata:    string.nullable(),
       }),
     }),
-    /** An Ottla extension for cluster links: commit even if the group has members, unless a member subscribes to these topics. */
+    /**
+     * An Ottla extension for cluster links: commit even if the group has members, unless a member subscribes to these
+     * topics.
+     */
     unlessSubscribed:          bool.tag(10_000, 8).default(false).ignorable(),
   },
   response: {

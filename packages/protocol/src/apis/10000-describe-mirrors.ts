@@ -1,6 +1,6 @@
 /**
- * DescribeMirrors (10000), an Ottla extension. Returns the replication progress of the mirror partitions that a broker leads. Kafka has no
- * such request, so it is advertised only to Ottla's own client.
+ * DescribeMirrors (10000), an Ottla extension. Returns the replication progress of the mirror partitions that a broker
+ * leads. Kafka has no such request, so it is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'

@@ -1,6 +1,6 @@
 /**
- * DescribeShareRecords (10001), an Ottla extension. Counts a share group's in-flight records in the partitions that a broker leads. Kafka
- * has no such request, so it is advertised only to Ottla's own client.
+ * DescribeShareRecords (10001), an Ottla extension. Counts a share group's in-flight records in the partitions that a
+ * broker leads. Kafka has no such request, so it is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
@@ -24,7 +24,10 @@ export const DescribeShareRecords = api(10_001, 'DescribeShareRecords', {
       waiting:   int64,
       /** The number of delayed records that are not due yet. */
       delayed:   int64,
-      /** The number of records that were rejected or exceeded the delivery limit since the group began consuming from this broker. */
+      /**
+       * The number of records that were rejected or exceeded the delivery limit since the group began consuming from
+       * this broker.
+       */
       archived:   int64,
     }),
   },

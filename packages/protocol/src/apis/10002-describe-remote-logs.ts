@@ -1,6 +1,6 @@
 /**
- * DescribeRemoteLogs (10002), an Ottla extension. Describes the remote storage of the tiered partitions that a broker leads. Kafka reports
- * these sizes only in its metrics, so the request is advertised only to Ottla's own client.
+ * DescribeRemoteLogs (10002), an Ottla extension. Describes the remote storage of the tiered partitions that a broker
+ * leads. Kafka reports these sizes only in its metrics, so the request is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'

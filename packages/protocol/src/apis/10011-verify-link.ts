@@ -1,6 +1,6 @@
 /**
- * VerifyLink (10011), an Ottla extension. Compares this cluster with the source cluster of a link. The comparison runs on a broker, because
- * the broker has the link's credentials.
+ * VerifyLink (10011), an Ottla extension. Compares this cluster with the source cluster of a link. The comparison runs
+ * on a broker, because the broker has the link's credentials.
  */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, string } from '../types.ts'
@@ -16,9 +16,15 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 1], flexible
     timeoutMs:  int32,
     /** Whether the response should list, in `unverified`, the start positions for a full batch-by-batch comparison. */
     records:    bool,
-    /** The `unverified` positions of the previous response. If not empty, the broker only resumes comparing batches, for a few seconds. */
+    /**
+     * The `unverified` positions of the previous response. If not empty, the broker only resumes comparing batches, for
+     * a few seconds.
+     */
     resumeFrom: array(position),
-    /** The settings of a link that does not exist yet, which the broker uses for this request only. Empty for an existing link. */
+    /**
+     * The settings of a link that does not exist yet, which the broker uses for this request only. Empty for an
+     * existing link.
+     */
     proposed:   array({ name: string, value: string }).since(1).default([]),
   },
   response: {

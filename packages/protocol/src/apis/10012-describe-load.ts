@@ -1,4 +1,7 @@
-/** DescribeLoad (10012), an Ottla extension. Returns how long a broker has been busy, and its traffic counters. Two responses give rates. */
+/**
+ * DescribeLoad (10012), an Ottla extension. Returns how long a broker has been busy, and its traffic counters. Two
+ * responses give rates.
+ */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, string } from '../types.ts'
 

@@ -1,6 +1,6 @@
 /**
- * PrepareLeaderTransfer (10022), an Ottla extension between brokers. The controller sends it to a leader before a planned change of leader.
- * The leader holds new batches, and responds when the earlier ones are committed.
+ * PrepareLeaderTransfer (10022), an Ottla extension between brokers. The controller sends it to a leader before a
+ * planned change of leader. The leader holds new batches, and responds when the earlier ones are committed.
  */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, uuid } from '../types.ts'

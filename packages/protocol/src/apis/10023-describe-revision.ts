@@ -1,4 +1,7 @@
-/** DescribeRevision (10023), an Ottla extension between brokers. Returns how far a broker has applied the cluster metadata. */
+/**
+ * DescribeRevision (10023), an Ottla extension between brokers. Returns how far a broker has applied the cluster
+ * metadata.
+ */
 import { api } from '../codec.ts'
 import { int16, int32, int64 } from '../types.ts'
 

@@ -1,6 +1,6 @@
 /**
- * DescribeListener (10024), an Ottla extension between brokers. Before a broker changes or removes a listener, it asks the others what they
- * present and trust on that listener.
+ * DescribeListener (10024), an Ottla extension between brokers. Before a broker changes or removes a listener, it asks
+ * the others what they present and trust on that listener.
  */
 import { api } from '../codec.ts'
 import { bool, bytes, int16, int32, string } from '../types.ts'

@@ -1,4 +1,7 @@
-/** DescribeBalancer (10040), an Ottla extension. Returns the status of the continuous balancer, if the broker's process hosts it. */
+/**
+ * DescribeBalancer (10040), an Ottla extension. Returns the status of the continuous balancer, if the broker's process
+ * hosts it.
+ */
 import { api } from '../codec.ts'
 import { bool, bytes, int16, int32 } from '../types.ts'
 

@@ -1,4 +1,6 @@
-/** DescribeStrays (10050), an Ottla extension. Lists the partition directories on a broker's disks that no replica uses. */
+/**
+ * DescribeStrays (10050), an Ottla extension. Lists the partition directories on a broker's disks that no replica uses.
+ */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
 

@@ -1,4 +1,7 @@
-/** RemoveStrays (10051), an Ottla extension. Removes directories that DescribeStrays has listed. A name that is no stray is ignored. */
+/**
+ * RemoveStrays (10051), an Ottla extension. Removes directories that DescribeStrays has listed. A name that is no stray
+ * is ignored.
+ */
 import { api } from '../codec.ts'
 import { array, int16, int32, string } from '../types.ts'
 

@@ -1,4 +1,7 @@
-/** ProbeReplica (10061), an Ottla extension between brokers. A replica that cannot read a batch asks whether another replica can. */
+/**
+ * ProbeReplica (10061), an Ottla extension between brokers. A replica that cannot read a batch asks whether another
+ * replica can.
+ */
 import { api } from '../codec.ts'
 import { int16, int32, int64, uuid } from '../types.ts'
 

@@ -1,4 +1,6 @@
-/** ApiVersions (18). Returns the APIs and versions that a broker supports. The response uses header v0 in every version. */
+/**
+ * ApiVersions (18). Returns the APIs and versions that a broker supports. The response uses header v0 in every version.
+ */
 import { api } from '../codec.ts'
 import { array, bool, bytes, int16, int32, int64, string } from '../types.ts'
 

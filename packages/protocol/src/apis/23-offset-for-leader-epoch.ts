@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch (23). Returns the end offset of a leader epoch, which determines the truncation offset after a leader change
- * (KIP-101).
+ * OffsetForLeaderEpoch (23). Returns the end offset of a leader epoch, which determines the truncation offset after a
+ * leader change (KIP-101).
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'

@@ -1,6 +1,6 @@
 /**
- * AddPartitionsToTxn (24). Adds partitions to a transaction. From v4 on, requests are batched, and brokers send them to verify
- * transactions.
+ * AddPartitionsToTxn (24). Adds partitions to a transaction. From v4 on, requests are batched, and brokers send them to
+ * verify transactions.
  */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, string } from '../types.ts'

@@ -1,7 +1,7 @@
 /**
- * WriteTxnMarkers (27). Sent by a transaction coordinator to write commit or abort markers to partitions. `hasNextBegun` is an Ottla
- * extension. It means that the partition already has the marker, followed by records of the producer's next transaction, which a broker on
- * an earlier release began but did not record.
+ * WriteTxnMarkers (27). Sent by a transaction coordinator to write commit or abort markers to partitions.
+ * `hasNextBegun` is an Ottla extension. It means that the partition already has the marker, followed by records of the
+ * producer's next transaction, which a broker on an earlier release began but did not record.
  */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, int64, string } from '../types.ts'

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupHeartbeat (68). The only request of the consumer group protocol (KIP-848). Members use it to join, heartbeat, leave, and
- * receive their assignment.
+ * ConsumerGroupHeartbeat (68). The only request of the consumer group protocol (KIP-848). Members use it to join,
+ * heartbeat, leave, and receive their assignment.
  */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, string, struct, uuid } from '../types.ts'
@@ -32,7 +32,8 @@ export const ConsumerGroupHeartbeat = api(68, 'ConsumerGroupHeartbeat', {
     memberEpoch:         int32,
     heartbeatIntervalMs: int32,
     assignment:          struct({ topicPartitions: array(topicPartitions) }).nullable().default(null),
-    // An Ottla extension: the group's `consumer.session.timeout.ms`, so that a member can tell when its session may have expired.
+    // An Ottla extension: the group's `consumer.session.timeout.ms`, so that a member can tell when its session may
+    // have expired.
     groupSessionTimeoutMs: int32.tag(10_000, 0).default(-1).ignorable(),
   },
 })

@@ -34,8 +34,8 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     errorCode:                int16,
     errorMessage:             string.nullable().default(null),
     acquisitionLockTimeoutMs: int32,
-    // An Ottla extension that is sent only if the client requests it. A broker that sends it also accepts acknowledge type 100, which
-    // releases a record without increasing its delivery count.
+    // An Ottla extension that is sent only if the client requests it. A broker that sends it also accepts acknowledge
+    // type 100, which releases a record without increasing its delivery count.
     deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
     responses:                array({
       topicId:    uuid,

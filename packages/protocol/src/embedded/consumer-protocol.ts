@@ -1,6 +1,6 @@
 /**
- * The subscription (in JoinGroup) and assignment (in SyncGroup) of classic consumer groups. Each is preceded by an int16 version. No
- * version is flexible.
+ * The subscription (in JoinGroup) and assignment (in SyncGroup) of classic consumer groups. Each is preceded by an
+ * int16 version. No version is flexible.
  */
 import { data } from '../codec.ts'
 import { array, bytes, int32, string } from '../types.ts'

@@ -4,8 +4,8 @@ import { assert } from '@ottla/base'
 const INT32_MIN = -2147483648
 
 /**
- * The absolute value of Java's `String.hashCode`, which uses UTF-16 units, modulo the partition count. The smallest int32 has no absolute
- * value and is treated as 0.
+ * The absolute value of Java's `String.hashCode`, which uses UTF-16 units, modulo the partition count. The smallest
+ * int32 has no absolute value and is treated as 0.
  */
 export function partitionOfKey(key: string, partitionCount: number): number {
   assert(partitionCount > 0, 'The partition count must be positive')

@@ -18,12 +18,13 @@ export const ShareSnapshotValue = data('ShareSnapshotValue', { versions: [0, 0],
   leaderEpoch:           int32,
   startOffset:           int64,
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
-  // An Ottla extension: the epoch of the leader that wrote the start offset, or -1 if no leader wrote it or the epoch is unknown.
+  // An Ottla extension: the epoch of the leader that wrote the start offset, or -1 if no leader wrote it or the epoch
+  // is unknown.
   writerEpoch:           int32.tag(10_000, 0).default(-1),
   // The leader's index of delayed records. Opaque to the coordinator.
   dueIndex:              bytes.nullable().tag(10_001, 0).default(null),
-  // The completed offsets not covered by a state batch, as a slice of an OffsetSet. They are merged with those from earlier records. Null
-  // if there are none.
+  // The completed offsets not covered by a state batch, as a slice of an OffsetSet. They are merged with those from
+  // earlier records. Null if there are none.
   finished:              bytes.nullable().tag(10_002, 0).default(null),
   // The start offset of the next slice, or -1 for the last slice.
   nextSliceOffset:       int64.tag(10_003, 0).default(-1),

@@ -3,8 +3,8 @@
  * Key: int16 `type`, then the key message in version 0. Value: int16 version, then the value message. A null value is a
  * tombstone.
  *
- * `lastProducerEpoch` is an Ottla extension: a tagged field that Kafka's readers skip, with a tag far from those that Kafka
- * uses.
+ * `lastProducerEpoch` is an Ottla extension: a tagged field that Kafka's readers skip, with a tag far from those that
+ * Kafka uses.
  */
 import { data } from '../codec.ts'
 import { array, int8, int16, int32, int64, string } from '../types.ts'

@@ -1,6 +1,6 @@
 /**
- * Builds record batches. Each record is encoded into one growing buffer, which has space for the header at its start. `build`
- * compresses the records if necessary, and writes the header. batch.ts and record.ts describe the formats.
+ * Builds record batches. Each record is encoded into one growing buffer, which has space for the header at its start.
+ * `build` compresses the records if necessary, and writes the header. batch.ts and record.ts describe the formats.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import { BATCH_OVERHEAD, CONTROL_FLAG, LOG_APPEND_TIME_FLAG, TRANSACTIONAL_FLAG, writeBatchHeader } from './batch.ts'
@@ -50,7 +50,10 @@ const BUFFER_BYTES_START = 1024
 const LOOP_COPY_BYTES_MAX = 12
 /** The size of a record's only fixed-size field, the attributes byte. */
 const RECORD_FIXED_BYTES = 1
-/** The buffer for compressed batches is rounded up to a multiple of this size, so that most later batches fit into it too. */
+/**
+ * The buffer for compressed batches is rounded up to a multiple of this size, so that most later batches fit into it
+ * too.
+ */
 const MEMORY_STEP_BYTES = 16 * 1024
 /** Space for the header before the compressed records. */
 const HEADER_SPACE = Buffer.alloc(BATCH_OVERHEAD)
@@ -99,8 +102,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always added: if that record
-   * is too large, the broker rejects the batch and reports the limit.
+   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always
+   * added: if that record is too large, the broker rejects the batch and reports the limit.
    */
   append({ timestampMs, key, value, headers = NO_HEADERS }: NewRecord): boolean {
     assert(this.#compressed === null, 'No record may be appended after the batch was compressed')
@@ -136,8 +139,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Copies the compressed `records`, given as consecutive chunks, and frees the chunks. `build` then returns a view of the builder's
-   * memory. Without this call, `build` compresses the records.
+   * Copies the compressed `records`, given as consecutive chunks, and frees the chunks. `build` then returns a view of
+   * the builder's memory. Without this call, `build` compresses the records.
    */
   takeCompressed(pieces: readonly Buffer[]): void {
     const bytes = pieces.reduce((sum, { length }) => sum + length, BATCH_OVERHEAD)
@@ -153,8 +156,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Returns the finished batch. Without compression it is a view of the builder's memory, so send or copy it before `reset`. May be called
-   * again with different header fields, which modifies the previously returned batch.
+   * Returns the finished batch. Without compression it is a view of the builder's memory, so send or copy it before
+   * `reset`. May be called again with different header fields, which modifies the previously returned batch.
    */
   build(fields: BatchFields = {}): Buffer {
     assert(this.#count > 0, 'A batch must contain at least one record')

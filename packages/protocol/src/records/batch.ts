@@ -1,6 +1,6 @@
 /**
- * The header of a version 2 record batch. Records are sent, stored, replicated and fetched in batches. This file reads and
- * modifies headers in place. record.ts reads the records, batch-builder.ts builds batches.
+ * The header of a version 2 record batch. Records are sent, stored, replicated and fetched in batches. This file reads
+ * and modifies headers in place. record.ts reads the records, batch-builder.ts builds batches.
  *
  * | offset | bytes | field                                                                             |
  * | ------ | ----- | --------------------------------------------------------------------------------- |
@@ -20,13 +20,13 @@
  * | 57     | 4     | recordCount (below lastOffsetDelta + 1, even 0, after compaction)                 |
  * | 61     | –     | records, compressed as one blob if the attributes specify it                      |
  *
- * All integers are big-endian. A batch is valid if it is complete, its size is at least 61, its magic is 2 and its crc is
- * correct. The crc does not cover the offset, the length, the leader epoch and the magic. So a leader can assign the offset and
- * the leader epoch without recomputing the crc. After a crash, the last batch of a log may be incomplete or damaged. That batch and
- * everything after it were never acknowledged, and are removed.
+ * All integers are big-endian. A batch is valid if it is complete, its size is at least 61, its magic is 2 and its crc
+ * is correct. The crc does not cover the offset, the length, the leader epoch and the magic. So a leader can assign the
+ * offset and the leader epoch without recomputing the crc. After a crash, the last batch of a log may be incomplete or
+ * damaged. That batch and everything after it were never acknowledged, and are removed.
  *
- * The functions take the buffer and the position of the batch, and allocate nothing. The 61 bytes of the header must be in the
- * buffer; nextBatchAt checks that. See int64.ts for int64 values outside the safe integer range.
+ * The functions take the buffer and the position of the batch, and allocate nothing. The 61 bytes of the header must be
+ * in the buffer; nextBatchAt checks that. See int64.ts for int64 values outside the safe integer range.
  */
 import { assert } from '@ottla/base'
 import { crc32c } from './crc32c.ts'
@@ -63,7 +63,9 @@ const NO_TIMESTAMP = -1
 /** The size of the sequence number space: 2147483647 wraps around to 0. */
 const SEQUENCES = 0x8000_0000
 
-/** Result of nextBatchAt: the buffer ends before the batch does. Normal at the end of a fetch response or after a crash. */
+/**
+ * Result of nextBatchAt: the buffer ends before the batch does. Normal at the end of a fetch response or after a crash.
+ */
 export const BATCH_INCOMPLETE = -1
 /** Result of nextBatchAt: there is no valid v2 batch at this position, so later batches cannot be located either. */
 export const BATCH_MALFORMED = -2
@@ -279,8 +281,8 @@ export function writeBatchHeader(buffer: Buffer, at: number, header: NewBatchHea
 }
 
 /**
- * Returns the batch without its records. The offsets, producer epoch and sequence are preserved, and the given attributes are
- * cleared.
+ * Returns the batch without its records. The offsets, producer epoch and sequence are preserved, and the given
+ * attributes are cleared.
  */
 export function emptiedBatch(batch: Buffer, attributes = 0): Buffer {
   const header = headerToRewrite(batch, 0)
@@ -296,9 +298,9 @@ export function emptiedBatch(batch: Buffer, attributes = 0): Buffer {
 }
 
 /**
- * Returns the position after the batch at `at`, or BATCH_INCOMPLETE or BATCH_MALFORMED, which are negative. At the end of the buffer
- * the result is BATCH_INCOMPLETE. So `for (let next; (next = nextBatchAt(b, at)) > 0; at = next)` visits all complete batches.
- * Does not check the checksum.
+ * Returns the position after the batch at `at`, or BATCH_INCOMPLETE or BATCH_MALFORMED, which are negative. At the end
+ * of the buffer the result is BATCH_INCOMPLETE. So `for (let next; (next = nextBatchAt(b, at)) > 0; at = next)` visits
+ * all complete batches. Does not check the checksum.
  */
 export function nextBatchAt(buffer: Buffer, at: number): number {
   const available = buffer.length - at

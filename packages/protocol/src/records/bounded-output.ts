@@ -1,17 +1,20 @@
 /**
- * The buffer for decompressed data of unknown size. The buffer doubles in size when it is full, up to a maximum. While it grows, the old
- * and the new buffer coexist, so peak memory use is at most twice the maximum.
+ * The buffer for decompressed data of unknown size. The buffer doubles in size when it is full, up to a maximum. While
+ * it grows, the old and the new buffer coexist, so peak memory use is at most twice the maximum.
  */
 
 import { freeBuffer } from '@ottla/base'
 import { checkSizeLimit } from './decompression-error.ts'
 
-/** The maximum memory that a Scratch retains. The largest batch that brokers accept by default decompresses to about this size. */
+/**
+ * The maximum memory that a Scratch retains. The largest batch that brokers accept by default decompresses to about
+ * this size.
+ */
 const RETAINED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * Reusable memory for decompressed records that are needed only briefly, as when the broker validates a batch. Allocating memory of
- * this size costs more than the decompression. The next use overwrites the content.
+ * Reusable memory for decompressed records that are needed only briefly, as when the broker validates a batch.
+ * Allocating memory of this size costs more than the decompression. The next use overwrites the content.
  */
 export class Scratch {
   #buffer: Buffer = Buffer.alloc(0)
@@ -33,8 +36,8 @@ export class Scratch {
   }
 
   /**
-   * Schedules the result to be freed at the next use of this Scratch. That may be much later, so a very large result is left to the garbage
-   * collector instead.
+   * Schedules the result to be freed at the next use of this Scratch. That may be much later, so a very large result is
+   * left to the garbage collector instead.
    */
   freeLater(result: Buffer): void {
     if (result.length <= RETAINED_BYTES_MAX) this.#result = result
@@ -81,7 +84,10 @@ export class BoundedOutput {
     return this.#bytes
   }
 
-  /** Returns how many bytes a decoder may write, at least one. There is room for one byte above the limit, which reveals an excess. */
+  /**
+   * Returns how many bytes a decoder may write, at least one. There is room for one byte above the limit, which reveals
+   * an excess.
+   */
   makeRoom(): number {
     if (this.#bytes === this.#buffer.length) this.#grow(this.#bytes + 1)
     return Math.min(this.#buffer.length, this.#maxBytes + 1) - this.#bytes

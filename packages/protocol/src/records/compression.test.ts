@@ -149,7 +149,10 @@ const BOMBS: Record<string, { codec: Codec; make: () => Buffer; maxBytes: number
   'lz4 blocks of zeros': { codec: 'lz4', make: lz4Bomb, maxBytes: 32 * MEBI },
 }
 const BLOCKED_MS_MAX = 500
-/** The memory limit as a multiple of maxBytes, allowing for buffers that await garbage collection. Bombs expand to 30 times this limit. */
+/**
+ * The memory limit as a multiple of maxBytes, allowing for buffers that await garbage collection. Bombs expand to 30
+ * times this limit.
+ */
 const HELD_SHARE_MAX = 4
 
 /** This thread's CPU time, which excludes other processes. */
@@ -158,7 +161,9 @@ function busyMs(): number {
   return (user + system) / 1000
 }
 
-/** Returns this thread's off-heap memory use (buffers and native allocations), which excludes the test's own objects. */
+/**
+ * Returns this thread's off-heap memory use (buffers and native allocations), which excludes the test's own objects.
+ */
 function heldBytes(): number {
   return process.memoryUsage().external
 }
@@ -381,7 +386,8 @@ test('decompressing into a Scratch buffer frees a previous result that had its o
   const content = Buffer.alloc(32 * 1024, 'Ottla ')
   // A window of 64 MiB, and one block that repeats a byte 32,768 times.
   const largeWindow = Buffer.from('28b52ffd' + '0080' + '030004' + '07', 'hex')
-  // Some clients send snappy as a raw block, which is equivalent to a single-chunk xerial stream without its header and chunk size.
+  // Some clients send snappy as a raw block, which is equivalent to a single-chunk xerial stream without its header and
+  // chunk size.
   const bareBlock = compress('snappy', content).subarray(20)
   const inputs = [
     ['zstd', largeWindow, Buffer.alloc(32 * 1024, 7)],

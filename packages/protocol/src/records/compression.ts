@@ -1,12 +1,13 @@
 /**
- * Compresses and decompresses the records of a batch. The batch attributes specify the codec. The batch header is never compressed.
+ * Compresses and decompresses the records of a batch. The batch attributes specify the codec. The batch header is never
+ * compressed.
  *
- * Decompression bounds the broker's memory use: the result never exceeds maxBytes. If the data itself declares a larger size, it is
- * rejected before memory is allocated. While pieces are joined, at most twice maxBytes are in use. Each thread keeps one decoder for gzip,
- * zstd and lz4, so decompression into a Scratch allocates no buffers.
+ * Decompression bounds the broker's memory use: the result never exceeds maxBytes. If the data itself declares a larger
+ * size, it is rejected before memory is allocated. While pieces are joined, at most twice maxBytes are in use. Each
+ * thread keeps one decoder for gzip, zstd and lz4, so decompression into a Scratch allocates no buffers.
  *
- * - gzip: several members are read as one stream. Zero bytes after them are ignored. Other bytes are rejected, although Java ignores
- *   them, so that every client can decompress any batch that Ottla accepts.
+ * - gzip: several members are read as one stream. Zero bytes after them are ignored. Other bytes are rejected, although
+ *   Java ignores them, so that every client can decompress any batch that Ottla accepts.
  * - zstd: several frames and skippable frames are accepted. Other bytes after them are rejected, as in Kafka.
  * - snappy and lz4: see snappy-stream.ts and lz4-frame.ts.
  */
@@ -36,11 +37,19 @@ export type Codec = (typeof CODECS)[number]
 
 export type Compression = Exclude<Codec, 'none'>
 
-/** The maximum number of zstd frames in a batch, because each is decompressed separately. All known clients write a single frame. */
+/**
+ * The maximum number of zstd frames in a batch, because each is decompressed separately. All known clients write a
+ * single frame.
+ */
 const FRAMES_MAX = 1000
-/** A context retains the memory of its window, so a larger window gets a new context. Only the levels above 19 need one. */
+/**
+ * A context retains the memory of its window, so a larger window gets a new context. Only the levels above 19 need one.
+ */
 const KEPT_WINDOW_BYTES_MAX = 8 * 1024 * 1024
-/** The blocks of gzip cannot be counted without decompressing them. If all of them are empty, a step covers about this many bytes. */
+/**
+ * The blocks of gzip cannot be counted without decompressing them. If all of them are empty, a step covers about this
+ * many bytes.
+ */
 const GZIP_BYTES_PER_STEP_MIN = 1.5
 
 const gzipDecoder = new ZlibDecoder('gzip')
@@ -57,8 +66,8 @@ export function compressionNumber(codec: Codec): number {
 }
 
 /**
- * Compresses the input. `level` is −1 to 9 for gzip, and −131072 to 22 for zstd; the other codecs ignore it. It defaults to the codec's own
- * default.
+ * Compresses the input. `level` is −1 to 9 for gzip, and −131072 to 22 for zstd; the other codecs ignore it. It
+ * defaults to the codec's own default.
  */
 export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
   if (codec === 'none') return input
@@ -69,7 +78,9 @@ export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
   return result
 }
 
-/** Like `compress`, but returns consecutive chunks. The caller owns their memory, and can free them after copying them. */
+/**
+ * Like `compress`, but returns consecutive chunks. The caller owns their memory, and can free them after copying them.
+ */
 export function compressInPieces(codec: Compression, input: Buffer, level?: number): readonly Buffer[] {
   switch (codec) {
     case 'gzip':
@@ -102,8 +113,8 @@ export async function compressInPool(codec: Compression, input: Buffer, level?: 
 }
 
 /**
- * Throws DecompressionError; its kind is 'too-large' if the result would exceed maxBytes. The input may be changed during the
- * call, but is restored before it returns.
+ * Throws DecompressionError; its kind is 'too-large' if the result would exceed maxBytes. The input may be changed
+ * during the call, but is restored before it returns.
  */
 export function decompress(codec: Codec, input: Buffer, options: OutputLimits): Buffer {
   const { maxBytes, scratch } = options
@@ -127,8 +138,8 @@ export function decompress(codec: Codec, input: Buffer, options: OutputLimits): 
 }
 
 /**
- * Like `decompress`, for the validation of a produced batch. The result is valid only until the next decompression in this thread, which
- * saves every copy of it. lz4 is checked more strictly: see lz4-frame.ts.
+ * Like `decompress`, for the validation of a produced batch. The result is valid only until the next decompression in
+ * this thread, which saves every copy of it. lz4 is checked more strictly: see lz4-frame.ts.
  */
 export function decompressBriefly(codec: Codec, input: Buffer, maxBytes: number): Buffer {
   if (codec === 'lz4') return decompressProducedLz4(input, maxBytes)
@@ -142,8 +153,8 @@ export function decompressInPieces(codec: Codec, input: Buffer, options: OutputL
 }
 
 /**
- * Charges the frames and blocks of the input, before it is decompressed. Throws if the budget is spent. If the input is corrupt, only its
- * valid beginning is charged, because decompression stops there too.
+ * Charges the frames and blocks of the input, before it is decompressed. Throws if the budget is spent. If the input is
+ * corrupt, only its valid beginning is charged, because decompression stops there too.
  */
 export function chargeDecompression(codec: Codec, input: Buffer, steps: StepBudget): void {
   try {
@@ -165,8 +176,8 @@ function gzipOptions(input: Buffer, level?: number): Zlib.ZlibOptions {
 }
 
 /**
- * Puts the content size into the frame header, so that readers allocate no more than they need. Node does not set it automatically when it
- * compresses in the thread pool.
+ * Puts the content size into the frame header, so that readers allocate no more than they need. Node does not set it
+ * automatically when it compresses in the thread pool.
  */
 function zstdOptions(input: Buffer, level?: number): Zlib.ZstdOptions {
   const { ZSTD_c_compressionLevel } = zlibFor('zstd').constants

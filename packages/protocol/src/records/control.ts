@@ -1,5 +1,6 @@
 /**
- * The format of control batches. Each has one uncompressed record, which occupies one offset and is not returned by consumers.
+ * The format of control batches. Each has one uncompressed record, which occupies one offset and is not returned by
+ * consumers.
  *
  * | part  | bytes                                                                                                   |
  * | ----- | ------------------------------------------------------------------------------------------------------- |
@@ -26,7 +27,10 @@ import { RecordFormatError } from './record-cursor.ts'
 
 const CONTROL_ABORT = 0
 const CONTROL_COMMIT = 1
-/** Marks the end of the records mirrored from another cluster, whose producer ids may collide with those of this cluster. */
+/**
+ * Marks the end of the records mirrored from another cluster, whose producer ids may collide with those of this
+ * cluster.
+ */
 const CONTROL_MIRROR_END = 100
 
 const KEY_BYTES_MIN = 4
@@ -79,8 +83,8 @@ export function mirrorEndValue(topicId: string): Buffer {
 }
 
 /**
- * Returns the id of the mirror topic from the mirror end marker at the start of the buffer. Returns null if the batch has no id, and
- * undefined if it is not a mirror end marker. Throws like `readControlRecord`.
+ * Returns the id of the mirror topic from the mirror end marker at the start of the buffer. Returns null if the batch
+ * has no id, and undefined if it is not a mirror end marker. Throws like `readControlRecord`.
  */
 export function endedMirrorOf(batch: Buffer): string | null | undefined {
   const record = readControlRecord(batch)
@@ -89,15 +93,17 @@ export function endedMirrorOf(batch: Buffer): string | null | undefined {
 }
 
 /**
- * Whether the control batch at the start of the buffer is a mirror end marker (see `buildMirrorEndBatch`). Throws like `readControlRecord`.
+ * Whether the control batch at the start of the buffer is a mirror end marker (see `buildMirrorEndBatch`). Throws like
+ * `readControlRecord`.
  */
 export function isMirrorEnd(batch: Buffer): boolean {
   return endedMirrorOf(batch) !== undefined
 }
 
 /**
- * Replaces each mirror end marker with an empty batch, or returns the buffer unchanged if it contains no marker. Some clients, such as
- * kafka-go, deliver control records to the application. Outside of transactions, a topic has no other control batches.
+ * Replaces each mirror end marker with an empty batch, or returns the buffer unchanged if it contains no marker. Some
+ * clients, such as kafka-go, deliver control records to the application. Outside of transactions, a topic has no other
+ * control batches.
  */
 export function withoutMirrorEnds(batches: Buffer): Buffer {
   for (let at = 0, next = nextBatchAt(batches, 0); next > 0; at = next, next = nextBatchAt(batches, at)) {

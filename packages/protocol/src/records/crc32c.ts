@@ -1,7 +1,7 @@
 /**
- * Computes CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), the checksum of record batches and producer snapshots.
- * The native module is faster above a few hundred bytes. For smaller inputs, or if that module is missing, JavaScript lookup tables are
- * used.
+ * Computes CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), the checksum of record batches and producer
+ * snapshots. The native module is faster above a few hundred bytes. For smaller inputs, or if that module is missing,
+ * JavaScript lookup tables are used.
  */
 import { LazyModule } from '@ottla/base'
 
@@ -10,8 +10,8 @@ interface Crc32Module {
 }
 
 /**
- * A WebAssembly module with one 128-bit SIMD instruction. V8 rejects it on x64 processors without SSE 4.1, such as the oldest virtual CPU
- * models.
+ * A WebAssembly module with one 128-bit SIMD instruction. V8 rejects it on x64 processors without SSE 4.1, such as the
+ * oldest virtual CPU models.
  */
 const SIMD_MODULE = Uint8Array.from([
   ...[0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00, 0x01, 0x04, 0x01, 0x60, 0x00, 0x00, 0x03, 0x02, 0x01, 0x00],
@@ -25,8 +25,8 @@ const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
 const TABLES = buildTables()
 /**
- * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on such processors, but is five
- * times slower on all other processors, so package.json pins 1.10.7.
+ * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on such
+ * processors, but is five times slower on all other processors, so package.json pins 1.10.7.
  */
 const crc32Module = new LazyModule<Crc32Module>('@node-rs/crc32', () => WebAssembly.validate(SIMD_MODULE))
 
@@ -40,8 +40,8 @@ export function crc32c(buffer: Buffer, start = 0, end = buffer.length): number {
 }
 
 /**
- * Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). `previous` is the CRC of
- * the preceding bytes, for a running checksum.
+ * Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8").
+ * `previous` is the CRC of the preceding bytes, for a running checksum.
  */
 export function crc32cPlain(buffer: Buffer, start: number, end: number, previous = 0): number {
   let crc = ~previous

@@ -1,6 +1,9 @@
 /** The error that all codecs throw if they reject the input or cannot decompress it. */
 
-/** 'too-large': the actual or declared decompressed size exceeds the limit. 'corrupt': the input is not valid for its codec. */
+/**
+ * 'too-large': the actual or declared decompressed size exceeds the limit. 'corrupt': the input is not valid for its
+ * codec.
+ */
 export type DecompressionErrorKind = 'too-large' | 'corrupt'
 
 export class DecompressionError extends Error {

@@ -1,9 +1,10 @@
 /**
- * Reads and writes int64 fields as JavaScript numbers. Valid offsets, timestamps and producer ids are safe integers, but a hostile client
- * may send any 64 bits. Other values are clamped to the safe integers, and the normal range checks then reject the batch.
+ * Reads and writes int64 fields as JavaScript numbers. Valid offsets, timestamps and producer ids are safe integers,
+ * but a hostile client may send any 64 bits. Other values are clamped to the safe integers, and the normal range checks
+ * then reject the batch.
  *
- * Timestamps are an exception. Some producers write nanoseconds, which exceed 2^53. Such values lose precision as numbers, but are still
- * precise enough for comparisons. Code that rewrites a batch copies all 64 bits.
+ * Timestamps are an exception. Some producers write nanoseconds, which exceed 2^53. Such values lose precision as
+ * numbers, but are still precise enough for comparisons. Code that rewrites a batch copies all 64 bits.
  */
 
 const TWO_TO_32 = 0x1_0000_0000
@@ -15,8 +16,8 @@ const INT64_MIN = -(2 ** 63)
 const INT64_MAX = 2 ** 63 - 1024
 
 /**
- * Equivalent to `buffer.readInt32BE`, but without its argument validation, which is so large that V8 stops inlining the callers. This
- * matters because the broker reads about 40 header fields for each batch.
+ * Equivalent to `buffer.readInt32BE`, but without its argument validation, which is so large that V8 stops inlining the
+ * callers. This matters because the broker reads about 40 header fields for each batch.
  */
 export function readInt32(buffer: Buffer, at: number): number {
   const first = buffer[at]
@@ -46,7 +47,10 @@ export function readTimestamp(buffer: Buffer, at: number): number {
   return Math.min(readInt32(buffer, at) * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0), INT64_MAX)
 }
 
-/** Writes a big-endian int64. A number must be an integer, and is clamped to the int64 range. A bigint is written exactly. */
+/**
+ * Writes a big-endian int64. A number must be an integer, and is clamped to the int64 range. A bigint is written
+ * exactly.
+ */
 export function writeTimestamp(buffer: Buffer, value: number | bigint, at: number): void {
   if (typeof value === 'bigint') buffer.writeBigInt64BE(BigInt.asIntN(64, value), at)
   else writeInt64(buffer, Math.max(INT64_MIN, Math.min(value, INT64_MAX)), at)

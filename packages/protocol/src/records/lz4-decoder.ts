@@ -1,9 +1,10 @@
 /**
- * Decompresses LZ4 blocks without allocating, with a WebAssembly build of the reference library. The native module is slower, and
- * allocates each block. The package's own loader is asynchronous and copies each result, so this file instantiates the
- * WebAssembly itself. That depends on the minified names of one version, which package.json pins.
+ * Decompresses LZ4 blocks without allocating, with a WebAssembly build of the reference library. The native module is
+ * slower, and allocates each block. The package's own loader is asynchronous and copies each result, so this file
+ * instantiates the WebAssembly itself. That depends on the minified names of one version, which package.json pins.
  *
- * The library reads only whole frames, and checks more of a frame than Kafka does. So each block gets a frame of its own.
+ * The library reads only whole frames, and checks more of a frame than Kafka does. So each block gets a frame of its
+ * own.
  */
 import { assert, readPackageFile } from '@ottla/base'
 
@@ -39,7 +40,10 @@ export interface BlockFraming {
 /** Nothing of a frame affects the next one, so all users in a thread can share one decoder. */
 export class Lz4Decoder {
   readonly #readWasm: () => Uint8Array
-  /** Null if the library cannot run here, as in a bundled application or without WebAssembly. Undefined before the first use. */
+  /**
+   * Null if the library cannot run here, as in a bundled application or without WebAssembly. Undefined before the first
+   * use.
+   */
   #instance: Instance | null | undefined
 
   constructor(readWasm: () => Uint8Array = () => readPackageFile('@foxglove/wasm-lz4/dist/wasm-lz4.wasm')) {
@@ -47,8 +51,9 @@ export class Lz4Decoder {
   }
 
   /**
-   * Decompresses a block that begins with its size field. The result begins with the last `keptBytes` of the previous result, which must
-   * have had the same framing, and is valid until the next call. Returns null if the library rejects the block, has no room, or cannot run here.
+   * Decompresses a block that begins with its size field. The result begins with the last `keptBytes` of the previous
+   * result, which must have had the same framing, and is valid until the next call. Returns null if the library rejects
+   * the block, has no room, or cannot run here.
    */
   decode(sizedBlock: Buffer, framing: BlockFraming, keptBytes = 0): Buffer | null {
     return keptBytes <= KEPT_BYTES_MAX && this.canRun ? this.#instance!.decode(sizedBlock, framing, keptBytes) : null
@@ -68,13 +73,19 @@ export class Lz4Decoder {
   }
 }
 
-/** The library's memory, which holds a context and two buffers. It has 6 MiB, and grows to about 26 MiB for the largest block maximum. */
+/**
+ * The library's memory, which holds a context and two buffers. It has 6 MiB, and grows to about 26 MiB for the largest
+ * block maximum.
+ */
 class Instance {
   readonly #exports: Exports
   readonly #context: number
   /** The next allocation after the context. */
   readonly #contextEnd: number
-  /** The context's bytes between two frames. A rejected frame leaves it in the middle of a block, and the package exports no reset. */
+  /**
+   * The context's bytes between two frames. A rejected frame leaves it in the middle of a block, and the package
+   * exports no reset.
+   */
   #idleContext: Buffer = Buffer.alloc(0)
   #view: Buffer = Buffer.alloc(0)
   #frameAt = 0
@@ -120,7 +131,8 @@ class Instance {
     this.#exports.f(this.#frameAt)
     this.#frameAt = this.#exports.e(FRAMING_BYTES_MAX + 2 * this.#capacity + KEPT_BYTES_MAX)
     this.#outputAt = this.#frameAt + FRAMING_BYTES_MAX + this.#capacity
-    // An empty frame makes the context allocate its own buffers for this block maximum, so that their addresses do not change later.
+    // An empty frame makes the context allocate its own buffers for this block maximum, so that their addresses do not
+    // change later.
     const bytes = this.#decodeFrame(Buffer.alloc(0), framing, this.#outputAt)
     assert(bytes === 0, 'The LZ4 library must accept an empty frame')
     this.#idleContext = Buffer.from(this.#memory.subarray(this.#context, this.#contextEnd))

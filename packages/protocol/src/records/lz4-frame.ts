@@ -12,13 +12,14 @@
  * | blocks | each: uint32 size (high bit: uncompressed), bytes, uint32 xxh32 of these bytes if enabled in FLG   |
  * | 4      | end mark 0, then the content's uint32 xxh32 if enabled in FLG                                      |
  *
- * Integers are little-endian. Like Kafka's reader, this reader requires version 1 and independent blocks. It checks the checksums of the
- * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
- * dictionary are rejected, because Kafka has no way to transmit the dictionary.
+ * Integers are little-endian. Like Kafka's reader, this reader requires version 1 and independent blocks. It checks the
+ * checksums of the header and the blocks, but not the size and the checksum of the content. It ignores bytes after the
+ * frame. Frames with a dictionary are rejected, because Kafka has no way to transmit the dictionary.
  *
- * lz4-decoder.ts decompresses the blocks. Like Kafka, it uses the reference library, which reads a match with the offset 0 as zeros. If it
- * cannot run or rejects a block, the compressor's library decides. That library accepts a block that ends with too few literals, and
- * earlier releases have stored whatever it accepts. Java and librdkafka cannot read such a block, so `decompressProducedLz4` rejects it.
+ * lz4-decoder.ts decompresses the blocks. Like Kafka, it uses the reference library, which reads a match with the
+ * offset 0 as zeros. If it cannot run or rejects a block, the compressor's library decides. That library accepts a
+ * block that ends with too few literals, and earlier releases have stored whatever it accepts. Java and librdkafka
+ * cannot read such a block, so `decompressProducedLz4` rejects it.
  */
 import { LazyModule, MissingModuleError } from '@ottla/base'
 import { BoundedOutput, type Scratch, threadScratch } from './bounded-output.ts'
@@ -65,7 +66,10 @@ const WORD_BYTES = 4
 /** The size of the header that this module writes: magic, FLG, BD and HC. */
 const HEADER_BYTES = 7
 const WRITTEN_BLOCK_BYTES_MAX = 64 * 1024
-/** One byte of an LZ4 block expands to at most 255 bytes. This limit prevents a tiny block from causing a large allocation. */
+/**
+ * One byte of an LZ4 block expands to at most 255 bytes. This limit prevents a tiny block from causing a large
+ * allocation.
+ */
 const EXPANSION_MAX = 255
 const EXPECTED_EXPANSION = 4
 
@@ -82,7 +86,9 @@ interface FrameHeader {
   readonly hasContentChecksum: boolean
 }
 
-/** Writes one frame with independent 64 KiB blocks and no checksums, like the Java client. Returns consecutive chunks. */
+/**
+ * Writes one frame with independent 64 KiB blocks and no checksums, like the Java client. Returns consecutive chunks.
+ */
 export function compressLz4(input: Buffer): Buffer[] {
   const lz4 = blockCodec()
   const blocks = blocksToWrite(input)
@@ -99,7 +105,10 @@ export async function compressLz4InPool(input: Buffer): Promise<Buffer[]> {
   return frameOf(blocks, await Promise.all(blocks.map((block) => lz4.compress(block))))
 }
 
-/** Decompresses an LZ4 frame, using at most twice `maxBytes` plus one block of memory. Throws DecompressionError on failure. */
+/**
+ * Decompresses an LZ4 frame, using at most twice `maxBytes` plus one block of memory. Throws DecompressionError on
+ * failure.
+ */
 export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   const output = new BoundedOutput('lz4', { expectedBytes: input.length * EXPECTED_EXPANSION, maxBytes, scratch })
   for (const block of blocksOf(input)) {
@@ -111,8 +120,8 @@ export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch
 }
 
 /**
- * Like `decompressLz4`, but accepts only blocks that the reference library accepts, if that can run. The result is valid until the next
- * decompression in this thread.
+ * Like `decompressLz4`, but accepts only blocks that the reference library accepts, if that can run. The result is
+ * valid until the next decompression in this thread.
  */
 export function decompressProducedLz4(input: Buffer, maxBytes: number): Buffer {
   if (!decoder.canRun) return decompressLz4(input, maxBytes, threadScratch)
@@ -127,10 +136,12 @@ export function decompressProducedLz4(input: Buffer, maxBytes: number): Buffer {
 }
 
 /**
- * Like `decompressProducedLz4`, but decompresses each block into the same memory, which stays in the CPU's cache. `consume` receives the
- * bytes that it has left before, followed by the next block. It returns how many of them it has consumed, or null to stop.
+ * Like `decompressProducedLz4`, but decompresses each block into the same memory, which stays in the CPU's cache.
+ * `consume` receives the bytes that it has left before, followed by the next block. It returns how many of them it has
+ * consumed, or null to stop.
  *
- * Returns the decompressed size. Returns null if `consume` has stopped, or if the decoder cannot run, rejects a block or has no room.
+ * Returns the decompressed size. Returns null if `consume` has stopped, or if the decoder cannot run, rejects a block
+ * or has no room.
  */
 export function streamProducedLz4(
   input: Buffer,
@@ -152,9 +163,9 @@ export function streamProducedLz4(
 }
 
 /**
- * Like `decompressLz4`, but avoids a copy by returning each block in its own buffer. Writers normally fill every block except the last. If
- * a frame has other partly filled blocks, the result is a single buffer, because thousands of tiny buffers would need far more memory than
- * their content.
+ * Like `decompressLz4`, but avoids a copy by returning each block in its own buffer. Writers normally fill every block
+ * except the last. If a frame has other partly filled blocks, the result is a single buffer, because thousands of tiny
+ * buffers would need far more memory than their content.
  */
 export function decompressLz4Blocks(input: Buffer, maxBytes: number): readonly Buffer[] {
   const blocks: Buffer[] = []
@@ -214,7 +225,9 @@ function blocksToWrite(input: Buffer): Buffer[] {
   return blocks
 }
 
-/** Assembles a frame from the blocks and their `compressed` forms. A block that does not shrink is stored uncompressed. */
+/**
+ * Assembles a frame from the blocks and their `compressed` forms. A block that does not shrink is stored uncompressed.
+ */
 function frameOf(blocks: readonly Buffer[], compressed: readonly Buffer[]): Buffer[] {
   const pieces = [frameHeader()]
   for (const [index, block] of blocks.entries()) {
@@ -281,9 +294,9 @@ function checkBlock(input: Buffer, start: number, end: number): void {
 }
 
 /**
- * Decompresses a block that begins with its size field. The native module expects the decompressed size in front of the block,
- * where the frame stores the compressed size. As an optimization, this function overwrites that field for the duration of the call. This
- * avoids an allocation and a copy for each block of 64 KiB, and is 1.4 to 2.5 times as fast.
+ * Decompresses a block that begins with its size field. The native module expects the decompressed size in front of the
+ * block, where the frame stores the compressed size. As an optimization, this function overwrites that field for the
+ * duration of the call. This avoids an allocation and a copy for each block of 64 KiB, and is 1.4 to 2.5 times as fast.
  */
 function uncompressBlock(sized: Buffer, bytesMax: number): Buffer {
   const word = sized.readUInt32LE(0)
@@ -306,7 +319,9 @@ function corrupt(reason: string, cause?: unknown): DecompressionError {
   return new DecompressionError('lz4', 'corrupt', { reason, cause })
 }
 
-/** The 32-bit xxHash of `buffer[start, end)` with seed 0, unsigned: the checksum of headers and blocks in LZ4 frames. */
+/**
+ * The 32-bit xxHash of `buffer[start, end)` with seed 0, unsigned: the checksum of headers and blocks in LZ4 frames.
+ */
 export function xxh32(buffer: Buffer, start: number, end: number): number {
   const stripesEnd = end - ((end - start) % STRIPE_BYTES)
   const seeded = stripesEnd > start ? hashStripes(buffer, start, stripesEnd) : PRIME_5

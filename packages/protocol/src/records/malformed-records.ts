@@ -1,4 +1,7 @@
-/** Recognizes the errors of a batch whose checksum is right, but whose records cannot be decoded, and names that batch in them. */
+/**
+ * Recognizes the errors of a batch whose checksum is right, but whose records cannot be decoded, and names that batch
+ * in them.
+ */
 import { batchBaseOffset, batchLastOffset } from './batch.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { RecordFormatError } from './record-cursor.ts'
@@ -7,7 +10,10 @@ export function isMalformedRecords(error: unknown): error is DecompressionError 
   return error instanceof DecompressionError || error instanceof RecordFormatError
 }
 
-/** Adds the batch's offsets to such an error, because an operator must move the readers past them. Returns any other error unchanged. */
+/**
+ * Adds the batch's offsets to such an error, because an operator must move the readers past them. Returns any other
+ * error unchanged.
+ */
 export function withBatchOffsets(
   error: unknown,
   batch: Buffer,

@@ -1,7 +1,7 @@
 /**
- * Compresses and decompresses LZ4 and snappy blocks where the native modules cannot be loaded, as in a bundled application. The functions
- * have the interfaces of the native modules, and reject the same input. They run on the calling thread, and throw MissingModuleError if their
- * library cannot be loaded either.
+ * Compresses and decompresses LZ4 and snappy blocks where the native modules cannot be loaded, as in a bundled
+ * application. The functions have the interfaces of the native modules, and reject the same input. They run on the
+ * calling thread, and throw MissingModuleError if their library cannot be loaded either.
  */
 import { errorMessageOf, MissingModuleError } from '@ottla/base'
 import codecs from './portable-codecs.cjs'
@@ -47,7 +47,8 @@ export const PORTABLE_SNAPPY = {
 
 function library(codec: keyof typeof codecs): unknown {
   try {
-    // A bundler returns the incomplete exports of a library that has failed to load before, so the usual cause is checked first.
+    // A bundler returns the incomplete exports of a library that has failed to load before, so the usual cause is
+    // checked first.
     if (codec === 'lz4' && typeof WebAssembly === 'undefined') throw new Error('this runtime has no WebAssembly')
     return codecs[codec]()
   } catch (cause) {
@@ -56,7 +57,10 @@ function library(codec: keyof typeof codecs): unknown {
   }
 }
 
-/** Adds up the lengths of an LZ4 block's sequences, because a frame does not store the decompressed size. Throws if one is truncated. */
+/**
+ * Adds up the lengths of an LZ4 block's sequences, because a frame does not store the decompressed size. Throws if one
+ * is truncated.
+ */
 function lz4Size(block: Buffer): number {
   let [at, size] = [SIZE_BYTES, 0]
   const lengthFrom = (nibble: number): number => {

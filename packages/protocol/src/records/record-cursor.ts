@@ -1,7 +1,7 @@
 /**
- * A cursor over uncompressed records (record.ts describes the format). A single object moves from record to record, and holds the positions
- * of the current record's fields. The bytes may come from a malicious client. For any input, the cursor stays within its bounds, either
- * advances or stops with a fault, and throws only if its `steps` are spent.
+ * A cursor over uncompressed records (record.ts describes the format). A single object moves from record to record, and
+ * holds the positions of the current record's fields. The bytes may come from a malicious client. For any input, the
+ * cursor stays within its bounds, either advances or stops with a fault, and throws only if its `steps` are spent.
  */
 import { STEPS, type StepBudget } from './step-budget.ts'
 
@@ -36,11 +36,16 @@ export function faultText(fault: RecordFault): string {
   return FAULTS[fault]
 }
 
-/** The minimum size of a record body: one byte each for attributes, timestampDelta, offsetDelta, keyLength, valueLength and headerCount. */
+/**
+ * The minimum size of a record body: one byte each for attributes, timestampDelta, offsetDelta, keyLength, valueLength
+ * and headerCount.
+ */
 const RECORD_BODY_BYTES_MIN = 6
 /** The minimum size of a header: one byte each for keyLength and valueLength. */
 const HEADER_BYTES_MIN = 2
-/** The maximum size of a plain record up to its key: four varints of at most two bytes each, and the attributes byte. */
+/**
+ * The maximum size of a plain record up to its key: four varints of at most two bytes each, and the attributes byte.
+ */
 const PLAIN_HEAD_BYTES_MAX = 9
 /** The minimum size of the fields after the key: the value length and the header count. */
 const TAIL_BYTES_MIN = 2
@@ -48,8 +53,8 @@ const TAIL_BYTES_MIN = 2
 type ViewConstructor = new (memory: ArrayBufferLike, at: number, length: number) => Buffer
 
 /**
- * The constructor that creates a Buffer view, which `Buffer` exposes as its species like every typed array. Calling it directly avoids
- * `subarray`, which looks up the underlying memory on each call and takes 50 % longer.
+ * The constructor that creates a Buffer view, which `Buffer` exposes as its species like every typed array. Calling it
+ * directly avoids `subarray`, which looks up the underlying memory on each call and takes 50 % longer.
  */
 const BufferView = (Buffer as unknown as { readonly [Symbol.species]: ViewConstructor })[Symbol.species]
 
@@ -75,8 +80,8 @@ export class RecordCursor {
   readonly end: number
   #at: number
   /**
-   * The backing memory of the views that `key`, `value` and `headers` return, and the offset of `buffer` within that memory. Null
-   * means the memory of `buffer` itself.
+   * The backing memory of the views that `key`, `value` and `headers` return, and the offset of `buffer` within that
+   * memory. Null means the memory of `buffer` itself.
    */
   #memory: ArrayBufferLike | null = null
   #memoryAt = 0
@@ -101,7 +106,10 @@ export class RecordCursor {
     this.#at = at
   }
 
-  /** Moves to the next record. Returns false at the end of the section, or if the record is malformed; then `fault` is set. */
+  /**
+   * Moves to the next record. Returns false at the end of the section, or if the record is malformed; then `fault` is
+   * set.
+   */
   next(): boolean {
     if (this.#at >= this.end || this.fault !== undefined) return false
     if (this.#nextPlain()) return true
@@ -118,8 +126,9 @@ export class RecordCursor {
   }
 
   /**
-   * Moves to the next record if it has no headers and all its integers have one or two bytes. Returns false otherwise. Nearly all records
-   * qualify, and this path takes a fifth of the time, because it uses only local variables (like `passPlainRecords`).
+   * Moves to the next record if it has no headers and all its integers have one or two bytes. Returns false otherwise.
+   * Nearly all records qualify, and this path takes a fifth of the time, because it uses only local variables (like
+   * `passPlainRecords`).
    */
   #nextPlain(): boolean {
     const { buffer, end } = this
@@ -161,7 +170,10 @@ export class RecordCursor {
     return true
   }
 
-  /** Makes subsequent keys, values and headers views of `copy`, which is a copy of the part of `buffer` that starts at `at`. */
+  /**
+   * Makes subsequent keys, values and headers views of `copy`, which is a copy of the part of `buffer` that starts at
+   * `at`.
+   */
   viewCopy(copy: Buffer, at: number): void {
     this.#memory = copy.buffer
     this.#memoryAt = copy.byteOffset - at
@@ -248,8 +260,8 @@ export class RecordCursor {
   }
 
   /**
-   * Reads a varint, with a fast path for one or two bytes, which covers nearly all varints. If the varint is invalid, sets `fault` and
-   * returns 0.
+   * Reads a varint, with a fast path for one or two bytes, which covers nearly all varints. If the varint is invalid,
+   * sets `fault` and returns 0.
    */
   #varint(): number {
     const at = this.#at
@@ -293,8 +305,9 @@ export class RecordCursor {
   }
 
   /**
-   * A varlong can have 64 bits, which is more than a JavaScript number holds exactly. So this method accumulates half the zigzag value,
-   * which is the magnitude. Beyond the safe integer range the value loses precision, like other timestamps (int64.ts).
+   * A varlong can have 64 bits, which is more than a JavaScript number holds exactly. So this method accumulates half
+   * the zigzag value, which is the magnitude. Beyond the safe integer range the value loses precision, like other
+   * timestamps (int64.ts).
    */
   #longVarlong(): number {
     let half = 0

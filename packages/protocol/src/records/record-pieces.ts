@@ -1,6 +1,6 @@
 /**
- * Iterates over records that span several buffers: the blocks of an lz4 frame. A record that crosses a buffer boundary is copied into its
- * own buffer. All others are read in place.
+ * Iterates over records that span several buffers: the blocks of an lz4 frame. A record that crosses a buffer boundary
+ * is copied into its own buffer. All others are read in place.
  */
 import { RecordCursor } from './record-cursor.ts'
 
@@ -29,8 +29,8 @@ export class RecordPieces {
   }
 
   /**
-   * Returns the next cursor once the given cursor is exhausted. The new cursor covers the current record if that record crosses a buffer
-   * boundary, and otherwise the next buffer. Returns null at the end, or if the record is malformed.
+   * Returns the next cursor once the given cursor is exhausted. The new cursor covers the current record if that record
+   * crosses a buffer boundary, and otherwise the next buffer. Returns null at the end, or if the record is malformed.
    */
   after({ buffer, end, fault, startAt, position }: RecordCursor): RecordCursor | null {
     const rest = buffer.subarray(fault === undefined ? position : startAt, end)
@@ -38,7 +38,10 @@ export class RecordPieces {
     return bytes === null ? null : new RecordCursor(bytes, 0, bytes.length)
   }
 
-  /** Copies a record that spans buffers into one buffer. Returns null if `begin` holds the whole record, or the record is truncated. */
+  /**
+   * Copies a record that spans buffers into one buffer. Returns null if `begin` holds the whole record, or the record
+   * is truncated.
+   */
   #joined(begin: Buffer): Buffer | null {
     let head = begin
     while (sizeOf(head) === Number.POSITIVE_INFINITY && head.length < LENGTH_BYTES_MAX) {
@@ -72,7 +75,10 @@ export class RecordPieces {
   }
 }
 
-/** Returns the size of the record that starts with these bytes, including its length field, or Infinity if that field is incomplete. */
+/**
+ * Returns the size of the record that starts with these bytes, including its length field, or Infinity if that field is
+ * incomplete.
+ */
 function sizeOf(bytes: Buffer): number {
   let raw = 0
   for (let at = 0; at < Math.min(bytes.length, LENGTH_BYTES_MAX); at++) {

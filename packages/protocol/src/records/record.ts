@@ -1,6 +1,6 @@
 /**
- * Validates the records in a batch, and reads them as objects. batch-builder.ts builds batches, and batch.ts defines their
- * header.
+ * Validates the records in a batch, and reads them as objects. batch-builder.ts builds batches, and batch.ts defines
+ * their header.
  *
  * | field          | form                                                                                  |
  * | -------------- | ------------------------------------------------------------------------------------- |
@@ -72,7 +72,9 @@ export interface LogRecord {
 export interface ReadRecordsOptions {
   /** The maximum size of a batch's records after decompression. */
   readonly decompressedBytesMax?: number
-  /** Reusable memory for decompressed records. The returned records are then valid only until the Scratch is used again. */
+  /**
+   * Reusable memory for decompressed records. The returned records are then valid only until the Scratch is used again.
+   */
   readonly scratch?: Scratch | undefined
   /** Whether a compressed batch is rejected as a whole if its records contradict its header. See stored-records.ts. */
   readonly checksRecords?: boolean
@@ -80,14 +82,18 @@ export interface ReadRecordsOptions {
   readonly steps?: StepBudget | undefined
 }
 
-/** The default size limit for decompressed records in a client. It is much larger than a broker's default request size limit. */
+/**
+ * The default size limit for decompressed records in a client. It is much larger than a broker's default request size
+ * limit.
+ */
 export const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([])
 
 /**
- * Validates `count` uncompressed records from a producer, whose offset deltas must run from 0 to count − 1. Calls the visitor for each
- * record, always with the same cursor object. Skips the bytes of keys and values, and does no per-record allocation.
+ * Validates `count` uncompressed records from a producer, whose offset deltas must run from 0 to count − 1. Calls the
+ * visitor for each record, always with the same cursor object. Skips the bytes of keys and values, and does no
+ * per-record allocation.
  */
 export function scanRecords(
   buffer: Buffer,
@@ -102,8 +108,9 @@ export function scanRecords(
 }
 
 /**
- * Like `scanRecords`, for a producer's lz4 frame. It holds only one block and one record at a time. Returns null if it cannot confirm that
- * the records are valid: the caller then decompresses the whole frame to find the reason. Throws DecompressionError.
+ * Like `scanRecords`, for a producer's lz4 frame. It holds only one block and one record at a time. Returns null if it
+ * cannot confirm that the records are valid: the caller then decompresses the whole frame to find the reason. Throws
+ * DecompressionError.
  */
 export function scanLz4Records(
   frame: Buffer,
@@ -170,9 +177,9 @@ function observe(state: ScanState, cursor: RecordCursor): void {
 }
 
 /**
- * Returns the uncompressed records of the batch at the start of the buffer: a view of the batch, or new memory if it is compressed.
- * Throws RecordFormatError if there is no complete batch, and DecompressionError if the compressed data is corrupt or larger than
- * decompressedBytesMax.
+ * Returns the uncompressed records of the batch at the start of the buffer: a view of the batch, or new memory if it is
+ * compressed. Throws RecordFormatError if there is no complete batch, and DecompressionError if the compressed data is
+ * corrupt or larger than decompressedBytesMax.
  */
 export function recordsSection(batch: Buffer, options: ReadRecordsOptions = {}): Buffer {
   const { codec, section } = packedSection(batch, options)
@@ -202,7 +209,10 @@ function decompressOptions({ decompressedBytesMax: maxBytes = DECOMPRESSED_BYTES
   return { maxBytes, scratch }
 }
 
-/** Decodes all records of the batch at the start of the buffer. Throws the same errors as `recordsSection` and `recordsOf`. */
+/**
+ * Decodes all records of the batch at the start of the buffer. Throws the same errors as `recordsSection` and
+ * `recordsOf`.
+ */
 export function readRecords(batch: Buffer, options: ReadRecordsOptions = {}): LogRecord[] {
   return Array.from(recordsOf(batch, options))
 }
@@ -216,7 +226,9 @@ export function* recordsOf(batch: Buffer, options: ReadRecordsOptions = {}): Gen
   }
 }
 
-/** Iterates over the records of a batch, and allocates nothing for records that are not accessed. Offsets may have gaps. */
+/**
+ * Iterates over the records of a batch, and allocates nothing for records that are not accessed. Offsets may have gaps.
+ */
 export class RecordReader {
   /** The cursor at the current record. It is replaced for each decompressed block of a compressed batch. */
   cursor: RecordCursor
@@ -276,9 +288,10 @@ export class RecordReader {
   }
 }
 
-// The fast path for record validation, which the broker runs on each produced batch. It handles plain records: records without headers
-// whose varints all have one or two bytes. The cursor (record-cursor.ts) validates all other records, and reports all errors. This loop
-// keeps its state in local variables, and so takes 8 ns per record, compared with 40 ns for the cursor.
+// The fast path for record validation, which the broker runs on each produced batch. It handles plain records: records
+// without headers whose varints all have one or two bytes. The cursor (record-cursor.ts) validates all other records,
+// and reports all errors. This loop keeps its state in local variables, and so takes 8 ns per record, compared with 40
+// ns for the cursor.
 
 /** The position and the results of a scan. */
 interface ScanState {
@@ -291,7 +304,10 @@ interface ScanState {
   nullKeyIndex: number
 }
 
-/** The maximum number of bytes that are read between two bounds checks: six varints of two bytes each, and one single byte. */
+/**
+ * The maximum number of bytes that are read between two bounds checks: six varints of two bytes each, and one single
+ * byte.
+ */
 const LOOKAHEAD_BYTES = 13
 /** The minimum size of the fields after the key: the value length and the header count. */
 const TAIL_BYTES_MIN = 2

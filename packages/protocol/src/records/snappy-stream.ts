@@ -1,6 +1,6 @@
 /**
- * The two formats of snappy-compressed records. Java clients write a xerial stream. Some other clients write one raw block.
- * Data that does not start with the xerial magic is a raw block.
+ * The two formats of snappy-compressed records. Java clients write a xerial stream. Some other clients write one raw
+ * block. Data that does not start with the xerial magic is a raw block.
  *
  * | bytes  | field of a xerial stream                                                                      |
  * | ------ | --------------------------------------------------------------------------------------------- |
@@ -9,8 +9,9 @@
  * | 4      | oldest compatible version = 1                                                                 |
  * | chunks | each: int32 size, a raw block of that size                                                    |
  *
- * Integers are big-endian. A raw block starts with its decompressed size, an unsigned LEB128 of at most 5 bytes. Like xerial's own reader,
- * this reader accepts a header between chunks (concatenated streams), and ignores one to three bytes at the end.
+ * Integers are big-endian. A raw block starts with its decompressed size, an unsigned LEB128 of at most 5 bytes. Like
+ * xerial's own reader, this reader accepts a header between chunks (concatenated streams), and ignores one to three
+ * bytes at the end.
  */
 
 import { LazyModule, MissingModuleError } from '@ottla/base'
@@ -28,14 +29,20 @@ interface SnappyModule {
 
 const snappyModule = new LazyModule<SnappyModule>('snappy')
 
-/** Copies the results into V8's memory. Otherwise V8 frees them too late, and memory usage grows by hundreds of megabytes. */
+/**
+ * Copies the results into V8's memory. Otherwise V8 frees them too late, and memory usage grows by hundreds of
+ * megabytes.
+ */
 const NATIVE_OPTIONS = { copyOutputData: true } as const
 
 const HEADER = Buffer.from('82534e4150505900' + '00000001' + '00000001', 'hex')
 const MAGIC_BYTES = 8
 const COMPATIBLE_VERSION_AT = 12
 const VERSION = 1
-/** The first four bytes of the magic. They would be negative if read as a chunk size, which distinguishes a header from a chunk. */
+/**
+ * The first four bytes of the magic. They would be negative if read as a chunk size, which distinguishes a header from
+ * a chunk.
+ */
 const MAGIC_WORD = HEADER.readInt32BE(0)
 const WORD_BYTES = 4
 const WRITTEN_BLOCK_BYTES_MAX = 32 * 1024
@@ -73,7 +80,10 @@ function streamOf(compressed: readonly Buffer[]): Buffer[] {
   return pieces
 }
 
-/** Decompresses snappy data. Checks the declared sizes against `maxBytes` first, and throws DecompressionError on failure. */
+/**
+ * Decompresses snappy data. Checks the declared sizes against `maxBytes` first, and throws DecompressionError on
+ * failure.
+ */
 export function decompressSnappy(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   if (!startsWithMagic(input, 0)) return decompressBare(input, maxBytes, scratch)
   let totalBytes = 0
@@ -144,7 +154,9 @@ function decompressedSize(block: Buffer): number {
   throw corrupt('a block has no size')
 }
 
-/** Rejects a block that declares a larger decompressed size than its data can produce, before any memory is allocated. */
+/**
+ * Rejects a block that declares a larger decompressed size than its data can produce, before any memory is allocated.
+ */
 function checkExpansion(block: Buffer): void {
   if (decompressedSize(block) > block.length * EXPANSION_MAX)
     throw corrupt('the declared uncompressed size of a block is too large for its compressed size')

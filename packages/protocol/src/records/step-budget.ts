@@ -1,6 +1,7 @@
 /**
- * Bounds the work on a batch that its size does not predict. Each frame, block, record and header has a fixed cost, so a small batch of
- * many tiny pieces can take a thousand times longer than an ordinary one. A broker gives such a batch to a worker thread.
+ * Bounds the work on a batch that its size does not predict. Each frame, block, record and header has a fixed cost, so
+ * a small batch of many tiny pieces can take a thousand times longer than an ordinary one. A broker gives such a batch
+ * to a worker thread.
  *
  * Steps are counted rather than timed, so that a simulation is deterministic.
  */
@@ -10,7 +11,10 @@ export const STEP_MS = 0.000_05
 /** The steps that one batch may take on a broker's event loop: about 4 ms. */
 export const BATCH_STEPS_MAX = 80_000
 
-/** The steps that each kind of piece costs, apart from its bytes. A record without headers and with short varints costs none. */
+/**
+ * The steps that each kind of piece costs, apart from its bytes. A record without headers and with short varints costs
+ * none.
+ */
 export const STEPS = {
   record: 2,
   header: 1,

@@ -1,7 +1,8 @@
 /**
- * Reads the records of a stored batch for a broker's own decisions. With `produce.validation=checksum`, nobody has looked inside a
- * compressed batch, so its records are checked against its header before any of them is used. Brokers validate every uncompressed batch.
- * Clients do not use this file, because Kafka stores some batches with wrong offsets, which they must still read.
+ * Reads the records of a stored batch for a broker's own decisions. With `produce.validation=checksum`, nobody has
+ * looked inside a compressed batch, so its records are checked against its header before any of them is used. Brokers
+ * validate every uncompressed batch. Clients do not use this file, because Kafka stores some batches with wrong
+ * offsets, which they must still read.
  */
 import { batchAttributes, batchLastOffsetDelta, batchRecordCount, compressionOf } from './batch.ts'
 import { RecordCursor, RecordFormatError } from './record-cursor.ts'
@@ -13,8 +14,8 @@ export function mayBeUnvalidated(batch: Buffer): boolean {
 }
 
 /**
- * Throws RecordFormatError unless the decompressed `section` consists of as many records as the header declares, with ascending offsets
- * within the batch's range. Compaction leaves gaps between offsets.
+ * Throws RecordFormatError unless the decompressed `section` consists of as many records as the header declares, with
+ * ascending offsets within the batch's range. Compaction leaves gaps between offsets.
  */
 export function checkStoredRecords(batch: Buffer, section: Buffer, steps?: StepBudget): void {
   const [count, lastDelta] = [batchRecordCount(batch, 0), batchLastOffsetDelta(batch, 0)]

@@ -39,7 +39,8 @@ export function writeVarint(buffer: Buffer, value: number, at: number): number {
 /** Writes a safe integer and returns the position after it. */
 export function writeVarlong(buffer: Buffer, value: number, at: number): number {
   if (value >= SMALL_MIN && value <= SMALL_MAX) return writeVarint(buffer, value, at)
-  // Doubling a safe integer may exceed the safe range. So the sign and the lowest six bits are written separately, as the first byte.
+  // Doubling a safe integer may exceed the safe range. So the sign and the lowest six bits are written separately, as
+  // the first byte.
   const half = magnitude(value)
   let rest = Math.floor(half / 0x40)
   let next = at
@@ -52,7 +53,9 @@ export function writeVarlong(buffer: Buffer, value: number, at: number): number 
   return next
 }
 
-/** Reads a varlong as a bigint, preserving all 64 bits. The varlong must already have been validated by RecordCursor. */
+/**
+ * Reads a varlong as a bigint, preserving all 64 bits. The varlong must already have been validated by RecordCursor.
+ */
 export function readVarlong64(buffer: Buffer, start: number): bigint {
   let raw = 0n
   let at = start

@@ -1,9 +1,10 @@
 /**
- * Decompresses gzip data or a zstd frame with `node:zlib`. Its public functions create a context and output chunks for each call, which
- * doubles the cost of zstd. So this file keeps one stream, and calls its native handle, which writes into a given buffer.
+ * Decompresses gzip data or a zstd frame with `node:zlib`. Its public functions create a context and output chunks for
+ * each call, which doubles the cost of zstd. So this file keeps one stream, and calls its native handle, which writes
+ * into a given buffer.
  *
- * The handle is an internal of Node. It is used only if it passes a self-test, and otherwise the public functions are. A stream is kept
- * only after it has decompressed its whole input, so an input never affects the next one.
+ * The handle is an internal of Node. It is used only if it passes a self-test, and otherwise the public functions are.
+ * A stream is kept only after it has decompressed its whole input, so an input never affects the next one.
  */
 // biome-ignore lint/style/noRestrictedImports: Only types are imported.
 import type * as Zlib from 'node:zlib'
@@ -13,10 +14,15 @@ import { DecompressionError } from './decompression-error.ts'
 
 const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
 
-/** The smallest output chunk size that is passed to Node's codecs. Even a small input causes one whole chunk to be allocated. */
+/**
+ * The smallest output chunk size that is passed to Node's codecs. Even a small input causes one whole chunk to be
+ * allocated.
+ */
 const PIECE_BYTES_MIN = 1024
 const PIECE_BYTES_MAX = 256 * 1024
-/** The largest output chunk size for a result that is freed soon. A result that fits into a single chunk is not copied. */
+/**
+ * The largest output chunk size for a result that is freed soon. A result that fits into a single chunk is not copied.
+ */
 const FREED_PIECE_BYTES_MAX = 4 * 1024 * 1024
 const EXPECTED_EXPANSION = 4
 /** The error codes with which Node's zlib and zstd report invalid input. */
@@ -67,7 +73,10 @@ export class ZlibDecoder {
     return result.buffer === threadScratch.buffer.buffer ? Buffer.from(result) : result
   }
 
-  /** Like `decode`, with Node's public functions. An error that is not about the input is a bug in Ottla, and is rethrown unchanged. */
+  /**
+   * Like `decode`, with Node's public functions. An error that is not about the input is a bug in Ottla, and is
+   * rethrown unchanged.
+   */
   decodeInNewContext(input: Buffer, { maxBytes, scratch }: OutputLimits): Buffer {
     const zlib = zlibFor(this.#codec)
     const expectedBytes = Math.min(input.length * EXPECTED_EXPANSION, maxBytes)
@@ -110,7 +119,8 @@ export class ZlibDecoder {
       handle.writeSync(FINISH[this.#codec], input, input.length - left, left, output.buffer, output.bytes, room)
       if (stream.errored) throw this.#converted(stream.errored)
       output.advance(room - unused[0]!)
-      // zstd takes the last byte of a frame only after it has written all output. Another write would begin the next frame.
+      // zstd takes the last byte of a frame only after it has written all output. Another write would begin the next
+      // frame.
       if (unused[0]! > 0 || (this.#codec === 'zstd' && unused[1] === 0)) return
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Finds the frames of zstd data, which must consist only of complete frames and skippable frames. If other bytes follow a frame,
- * Node's decoder stops without an error, but Kafka's readers fail. Without this check the broker would accept a batch that Kafka's
- * clients cannot read.
+ * Finds the frames of zstd data, which must consist only of complete frames and skippable frames. If other bytes follow
+ * a frame, Node's decoder stops without an error, but Kafka's readers fail. Without this check the broker would accept
+ * a batch that Kafka's clients cannot read.
  *
  * | bytes     | field of a frame                                                                           |
  * | --------- | ------------------------------------------------------------------------------------------ |
@@ -34,8 +34,9 @@ const WINDOW_LOG_MIN = 10
 const TWO_BYTE_SIZE_MIN = 256
 
 /**
- * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of between one and `framesMax`
- * complete frames. Only the headers and sizes of the frames are checked. Each block and skippable frame is charged to `steps`.
+ * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of between one
+ * and `framesMax` complete frames. Only the headers and sizes of the frames are checked. Each block and skippable frame
+ * is charged to `steps`.
  */
 export function zstdFrames(input: Buffer, framesMax: number, steps?: StepBudget): Buffer[] | null {
   const frames: Buffer[] = []
@@ -51,7 +52,10 @@ export function zstdFrames(input: Buffer, framesMax: number, steps?: StepBudget)
   return input.length > 0 ? frames : null
 }
 
-/** Returns the size of the window that a decoder needs for this complete frame. The window of a single segment is its whole content. */
+/**
+ * Returns the size of the window that a decoder needs for this complete frame. The window of a single segment is its
+ * whole content.
+ */
 export function windowBytes(frame: Buffer): number {
   const descriptor = frame[DESCRIPTOR_AT]!
   if ((descriptor & SINGLE_SEGMENT_FLAG) === 0) {
@@ -64,7 +68,10 @@ export function windowBytes(frame: Buffer): number {
   return frame.readUIntLE(sizeAt, sizeBytes) + (sizeBytes === 2 ? TWO_BYTE_SIZE_MIN : 0)
 }
 
-/** Returns the end position of the frame at `at`, which may exceed the input length, or −1 if no valid frame starts there. */
+/**
+ * Returns the end position of the frame at `at`, which may exceed the input length, or −1 if no valid frame starts
+ * there.
+ */
 function frameEnd(input: Buffer, at: number, steps?: StepBudget): number {
   if (at + SKIPPABLE_HEADER_BYTES > input.length) return -1
   const magic = input.readUInt32LE(at)

@@ -1,6 +1,6 @@
 /**
- * SCRAM (RFC 5802, RFC 7677): the calculations of both sides, and the client's side of the exchange. The server does not store the
- * password, only two keys that are derived from it.
+ * SCRAM (RFC 5802, RFC 7677): the calculations of both sides, and the client's side of the exchange. The server does
+ * not store the password, only two keys that are derived from it.
  *
  *   client  n,,n=<user>,r=<client nonce>
  *   server  r=<both nonces>,s=<salt>,i=<iterations>
@@ -49,7 +49,9 @@ export function scramCredential(
   return { salt, iterations, storedKey, serverKey: hmac(mechanism, salted, 'Server Key') }
 }
 
-/** Whether the proof was derived from the same password as the stored key. `messages` is the AuthMessage of RFC 5802. */
+/**
+ * Whether the proof was derived from the same password as the stored key. `messages` is the AuthMessage of RFC 5802.
+ */
 export function isProof(
   mechanism: ScramMechanism,
   storedKey: Buffer,

@@ -1,4 +1,7 @@
-/** Test utilities that list all message definitions and generate arbitrary values for them. Not imported by production code. */
+/**
+ * Test utilities that list all message definitions and generate arbitrary values for them. Not imported by production
+ * code.
+ */
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { Message } from '../codec.ts'
 import * as consumerProtocol from '../embedded/consumer-protocol.ts'
@@ -36,8 +39,8 @@ export function versionsOf(message: AnyMessage): number[] {
 }
 
 /**
- * Generates values that the version can encode. Fields that the version lacks are always omitted, and optional fields are omitted at
- * random.
+ * Generates values that the version can encode. Fields that the version lacks are always omitted, and optional fields
+ * are omitted at random.
  */
 export function arbitraryOf(table: Table, version: number): fc.Arbitrary<Value> {
   const rows = Object.entries(table).filter(([, field]) => isCarried(field, version))
@@ -53,8 +56,8 @@ function mayBeLeftOut(field: Field<unknown, unknown, boolean>, version: number):
 }
 
 /**
- * Returns the value that a reader should decode from a written value. Fields that the version lacks get their defaults, and omitted fields
- * get the value that the writer substitutes.
+ * Returns the value that a reader should decode from a written value. Fields that the version lacks get their defaults,
+ * and omitted fields get the value that the writer substitutes.
  */
 export function completed(table: Table, version: number, value: Value): Value {
   const rows = Object.entries(table).map(([name, field]) => {

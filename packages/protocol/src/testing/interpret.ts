@@ -1,7 +1,7 @@
 /**
- * A simple interpreter of the message tables, which reads and writes field by field. Tests compare the compiled codecs (codec.ts)
- * with it. The two share only the tables and the encodings of primitive numbers. It is slow, and does not check the values that
- * it writes.
+ * A simple interpreter of the message tables, which reads and writes field by field. Tests compare the compiled codecs
+ * (codec.ts) with it. The two share only the tables and the encodings of primitive numbers. It is slow, and does not
+ * check the values that it writes.
  */
 
 import { Reader } from '../reader.ts'

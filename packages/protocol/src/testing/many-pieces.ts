@@ -80,7 +80,10 @@ function emptyGzipBlocks(count: number): Buffer {
   return batchOf('gzip', [header, repeated(EMPTY_DEFLATE_BLOCKS, count), rest])
 }
 
-/** Each entry builds a batch with about this many pieces, and gives a number of them that takes a broker several milliseconds. */
+/**
+ * Each entry builds a batch with about this many pieces, and gives a number of them that takes a broker several
+ * milliseconds.
+ */
 export const PIECES: Readonly<Record<string, { readonly batchOf: (count: number) => Buffer; readonly many: number }>> =
   {
     'empty gzip blocks': { batchOf: emptyGzipBlocks, many: 4_000 },

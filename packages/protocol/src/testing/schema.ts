@@ -1,6 +1,7 @@
 /**
- * Renders the fields of a message as lines of text, from either Ottla's table or Kafka's schema, so that the two can be compared. A line
- * contains everything that determines the encoding of a field, and how the field is handled when it is omitted.
+ * Renders the fields of a message as lines of text, from either Ottla's table or Kafka's schema, so that the two can be
+ * compared. A line contains everything that determines the encoding of a field, and how the field is handled when it is
+ * omitted.
  */
 import { createHash } from 'node:crypto'
 import type { AnyApi } from '../codec.ts'

@@ -14,7 +14,10 @@ const comparing = (text: string): Check => ({
   policy: 'STRICT',
 })
 
-/** Creates a runner whose threads echo the schema text. They hang on the schema `slow`, and respond after a minute for `delayed`. */
+/**
+ * Creates a runner whose threads echo the schema text. They hang on the schema `slow`, and respond after a minute for
+ * `delayed`.
+ */
 function open({ cores = 1 } = {}) {
   const time = new FakeTime()
   const counts = { started: 0, stopped: 0 }

@@ -1,6 +1,6 @@
 /**
- * Runs checks outside the service's thread, so that a slow check blocks no request and can be terminated. A thread starts with its first
- * check, and exits when it is idle.
+ * Runs checks outside the service's thread, so that a slow check blocks no request and can be terminated. A thread
+ * starts with its first check, and exits when it is idle.
  */
 import { type Deferred, deferred, Semaphore } from '@ottla/base'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
@@ -22,7 +22,10 @@ interface Ports {
   readonly cpuMs: () => number
 }
 
-/** Most lookups only parse a small schema. They run in a dedicated thread, so they do not wait for comparisons or large schemas. */
+/**
+ * Most lookups only parse a small schema. They run in a dedicated thread, so they do not wait for comparisons or large
+ * schemas.
+ */
 export function checkInThreads(ports: Ports): RunCheck {
   const [quick, slow] = [new CheckThread(ports), new CheckThread(ports)]
   return ((check, signal) => (isQuick(check) ? quick : slow).run(check, signal)) as RunCheck
@@ -103,8 +106,9 @@ class CheckThread {
 }
 
 /**
- * Calls back when a check may have used CHECK_MS_MAX of CPU time. A wall-clock timeout would reject a valid schema if the process is paused
- * or starved. Node 22.16 cannot measure another thread, so each sample counts the CPU time of the process, up to that of one core.
+ * Calls back when a check may have used CHECK_MS_MAX of CPU time. A wall-clock timeout would reject a valid schema if
+ * the process is paused or starved. Node 22.16 cannot measure another thread, so each sample counts the CPU time of the
+ * process, up to that of one core.
  */
 function afterCpuTime({ timers, cpuMs }: Ports, callback: () => void): Pick<Timer, 'cancel'> {
   let [usedMs, lastMs] = [0, cpuMs()]

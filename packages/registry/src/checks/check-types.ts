@@ -8,7 +8,10 @@ export interface Source {
   readonly references: readonly ReferencedSchema[]
   /** The subjects of all dependencies, including those that `references` omits because their name is already taken. */
   readonly subjects: readonly string[]
-  /** Whether a registry has already accepted the schema. If so, the parser tolerates the errors that other registries tolerate. */
+  /**
+   * Whether a registry has already accepted the schema. If so, the parser tolerates the errors that other registries
+   * tolerate.
+   */
   readonly isStored: boolean
 }
 
@@ -31,5 +34,8 @@ export type CheckOutcome<Kind extends Check['kind'] = Check['kind']> =
   | { readonly result: CheckResults[Kind] }
   | { readonly invalid: string }
 
-/** Rejects with RegistryError if the check exceeds a limit, and with the signal's reason if it has not started when the signal aborts. */
+/**
+ * Rejects with RegistryError if the check exceeds a limit, and with the signal's reason if it has not started when the
+ * signal aborts.
+ */
 export type RunCheck = <C extends Check>(check: C, signal: AbortSignal) => Promise<CheckOutcome<C['kind']>>

@@ -61,7 +61,8 @@ export const SETTING_ROUTES: readonly Route[] = [
       'Sets the `mode`: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT. IMPORT needs `force` if schemas exist. A null restores the inherited mode.',
     async handle(call) {
       const mode = modeOf(await call.body())
-      // IMPORT mode requires an administrator, because an import chooses schema ids, which all subjects of a context share.
+      // IMPORT mode requires an administrator, because an import chooses schema ids, which all subjects of a context
+      // share.
       if (mode === 'IMPORT') await call.permissions.requireAdministrator()
       else await call.permissions.require('alterConfigs', call.scope)
       await call.change((state) => setMode(state, call.scope, { mode, force: call.flag('force') }))
@@ -149,7 +150,10 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   },
 ]
 
-/** Karapace has no contexts, so its clients look up the ids of subjects such as `:.eu:orders` in the default context too. */
+/**
+ * Karapace has no contexts, so its clients look up the ids of subjects such as `:.eu:orders` in the default context
+ * too.
+ */
 function highestIdEntries(state: RegistryState): Entry[] {
   const others = [...state.contextsWithIds()].filter((context) => context !== DEFAULT_CONTEXT)
   const counted = others.map((context) => state.highestId(context)).filter((id) => id <= RESERVED_ID_MAX)

@@ -1,6 +1,7 @@
 /**
- * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that has a meaning in
- * Confluent's registry is either honored or refused. A null field is treated as omitted, except in a config.
+ * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that
+ * has a meaning in Confluent's registry is either honored or refused. A null field is treated as omitted, except in a
+ * config.
  */
 import { isObject } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
@@ -12,7 +13,10 @@ import { type Metadata, type Reference, RULE_PHASES, type RuleSet } from '../sto
 
 export type Body = Readonly<Record<string, unknown>>
 
-/** The body limit of a route that takes a schema. It allows for indentation and escapes, which a stored schema does not contain. */
+/**
+ * The body limit of a route that takes a schema. It allows for indentation and escapes, which a stored schema does not
+ * contain.
+ */
 export const SCHEMA_BODY_BYTES_MAX = 4 * 1024 * 1024
 /** The body limit of a config, which is stored as one record, and of a mode. */
 export const CONFIG_BODY_BYTES_MAX = 1024 * 1024
@@ -68,7 +72,10 @@ export function configUpdateOf(body: Body): ConfigUpdate {
   return { ...Object.fromEntries(removed.map((name) => [name, null])), ...withoutOmitted<Config>(given) }
 }
 
-/** Returns null for a body without a mode, which removes the mode. A body with only other fields is more likely a mistake. */
+/**
+ * Returns null for a body without a mode, which removes the mode. A body with only other fields is more likely a
+ * mistake.
+ */
 export function modeOf(body: Body): string | null {
   const mode = new Fields(body, 'INVALID_MODE').oneOf('mode', MODES)
   if (mode !== undefined || 'mode' in body || Object.keys(body).length === 0) return mode ?? null

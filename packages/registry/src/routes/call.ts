@@ -1,4 +1,7 @@
-/** Defines a route, and the context of one request to it: the request parameters, and the registry components that the handler may use. */
+/**
+ * Defines a route, and the context of one request to it: the request parameters, and the registry components that the
+ * handler may use.
+ */
 import type { Client } from '@ottla/client'
 import { RegistryError } from '../errors.ts'
 import type { Operation, Permissions } from '../permissions.ts'
@@ -47,7 +50,9 @@ export interface CallOptions {
   readonly checking: Checking
 }
 
-/** One request to the registry. It parses the parameters, authorizes the subject, and formats schemas for the response. */
+/**
+ * One request to the registry. It parses the parameters, authorizes the subject, and formats schemas for the response.
+ */
 export class Call {
   readonly params: CallOptions['params']
   readonly query: URLSearchParams
@@ -101,7 +106,10 @@ export class Call {
     return this.flag('deleted') ? 'all' : 'live'
   }
 
-  /** Returns the subject prefix of a listing. `fallback` applies if the request specifies neither a prefix nor a context. */
+  /**
+   * Returns the subject prefix of a listing. `fallback` applies if the request specifies neither a prefix nor a
+   * context.
+   */
   subjectPrefix(fallback: string): string {
     const prefix = this.query.get('subjectPrefix')
     if (prefix === null) return this.params['context'] === undefined ? fallback : scopeOfContext(this.context)
@@ -134,14 +142,14 @@ export class Call {
   }
 
   /**
-   * Like `authorizedSubject`, for a lookup. If the request names no context and the default context lacks the subject, the result has the
-   * subjects of that name that the caller may read in other contexts. Never returns an empty list.
+   * Like `authorizedSubject`, for a lookup. If the request names no context and the default context lacks the subject,
+   * the result has the subjects of that name that the caller may read in other contexts. Never returns an empty list.
    */
   async authorizedSubjectsInAnyContext(): Promise<{ state: RegistryState; subjects: string[] }> {
     const state = await this.store.read()
     const subject = resolveAlias(state, this.scope)
-    // Confluent's registry also searches the other contexts if the subject only lacks the version. Consumers would then resolve its id in
-    // the wrong context.
+    // Confluent's registry also searches the other contexts if the subject only lacks the version. Consumers would then
+    // resolve its id in the wrong context.
     const searches = this.lacksContext(this.params['subject'] ?? '') && state.versionsOf(subject).length === 0
     const subjects = searches ? await this.permissions.readable(sameNameSubjects(state, subject, this.visibility)) : []
     if (subjects.length > 0) return { state, subjects }

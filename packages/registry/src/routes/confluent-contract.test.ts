@@ -1,4 +1,7 @@
-/** The behavior of Confluent's registry 8.3 that its clients depend on, where a specification would allow something else. */
+/**
+ * The behavior of Confluent's registry 8.3 that its clients depend on, where a specification would allow something
+ * else.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { after, test } from 'node:test'

@@ -1,4 +1,7 @@
-/** A caller who may use one subject reaches no other through a listing, a shared schema, an alias, a reference or another context. */
+/**
+ * A caller who may use one subject reaches no other through a listing, a shared schema, an alias, a reference or
+ * another context.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RegistryError } from '../errors.ts'

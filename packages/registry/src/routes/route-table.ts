@@ -6,7 +6,9 @@ import { SUBJECT_ROUTES } from './subject-routes.ts'
 
 export const ROUTES: readonly Route[] = [...SUBJECT_ROUTES, ...SCHEMA_ROUTES, ...SETTING_ROUTES, ...REGISTRY_ROUTES]
 
-/** Returns the paths that select a route: with and without its optional subject, a context prefix, and a trailing slash. */
+/**
+ * Returns the paths that select a route: with and without its optional subject, a context prefix, and a trailing slash.
+ */
 export function pathsOf(route: Route): string[] {
   const { path } = route
   if (path === '/') return [path]

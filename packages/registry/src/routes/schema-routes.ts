@@ -124,8 +124,9 @@ export const SCHEMA_ROUTES: readonly Route[] = [
 ]
 
 /**
- * The schema for a given id never changes, so a cached schema is served even while `_schemas` is unavailable, and consumers keep running.
- * An up-to-date state is required to report a missing schema, or to rule out that the requested subject has the id in another context.
+ * The schema for a given id never changes, so a cached schema is served even while `_schemas` is unavailable, and
+ * consumers keep running. An up-to-date state is required to report a missing schema, or to rule out that the requested
+ * subject has the id in another context.
  */
 async function readSchema(call: Call, find: (call: Call, state: RegistryState) => Registered[]): Promise<Found> {
   const { cached } = call.store
@@ -138,7 +139,10 @@ async function readSchema(call: Call, find: (call: Call, state: RegistryState) =
   return { state, candidates, version: await readableVersion(call, authorizing) }
 }
 
-/** Whether a result from a stale state remains valid even if the requested subject has since been registered in another context. */
+/**
+ * Whether a result from a stale state remains valid even if the requested subject has since been registered in another
+ * context.
+ */
 function isConclusive(call: Call, state: RegistryState, found: Registered | undefined): boolean {
   if (found === undefined) return false
   // For a lookup by GUID, the context affects only how the schema's references are resolved.
@@ -149,8 +153,9 @@ function isConclusive(call: Call, state: RegistryState, found: Registered | unde
 }
 
 /**
- * The response includes the context unless it is the default, because a client needs it to resolve the references. Confluent's clients
- * expect the first match of an ambiguous id, so the ambiguity is only marked. Ottla's client refuses to decode with such a response.
+ * The response includes the context unless it is the default, because a client needs it to resolve the references.
+ * Confluent's clients expect the first match of an ambiguous id, so the ambiguity is only marked. Ottla's client
+ * refuses to decode with such a response.
  */
 async function showFound(call: Call, { state, candidates: [first, ...others] }: Found) {
   const { context } = first!
@@ -168,7 +173,10 @@ async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {
   return await withTimeout(() => pending.catch(() => null), { timers, timeoutMs: FRESHNESS_WAIT_MS_MAX, onTimeout })
 }
 
-/** Prefers a version of the requested subject. Rejects if nothing was found, or if the caller may read none of the versions. */
+/**
+ * Prefers a version of the requested subject. Rejects if nothing was found, or if the caller may read none of the
+ * versions.
+ */
 async function readableVersion(call: Call, found: readonly Registered[]): Promise<Version> {
   const { id, guid } = call.params
   if (found.length === 0) throw new RegistryError('SCHEMA_NOT_FOUND', `Schema ${id ?? guid} not found`)

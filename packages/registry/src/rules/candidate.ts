@@ -1,6 +1,6 @@
 /**
- * The schema of one request, and its comparisons with stored schemas. A change is evaluated more than once, so the results of checks are
- * cached: the writer repeats a check only if the subject has changed in the meantime.
+ * The schema of one request, and its comparisons with stored schemas. A change is evaluated more than once, so the
+ * results of checks are cached: the writer repeats a check only if the subject has changed in the meantime.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Finding } from '@ottla/schemas/definition'
@@ -13,7 +13,10 @@ import { contextOf } from '../subject-names.ts'
 import { checkUnambiguous, sourceOf } from './references.ts'
 import type { EffectiveConfig } from './settings.ts'
 
-/** The lookup hashes that were computed for stored schemas, shared by all requests. Null denotes a schema that cannot be parsed. */
+/**
+ * The lookup hashes that were computed for stored schemas, shared by all requests. Null denotes a schema that cannot be
+ * parsed.
+ */
 export class FingerprintCache {
   readonly plain = new WeakMap<StoredSchema, string | null>()
   readonly normalized = new WeakMap<StoredSchema, string | null>()
@@ -90,7 +93,10 @@ export class Candidate {
     return undefined
   }
 
-  /** Returns the last version that equals this schema once its references are inlined, as they are in a generated Avro class. */
+  /**
+   * Returns the last version that equals this schema once its references are inlined, as they are in a generated Avro
+   * class.
+   */
   async findInlined(state: RegistryState, versions: readonly Version[]): Promise<Version | undefined> {
     const { type, references } = this.#options
     if (type !== 'AVRO' || references.length > 0) return undefined
@@ -100,7 +106,8 @@ export class Candidate {
       if (schema.type !== type || schema.references.length === 0) continue
       try {
         if ((await this.#lookupHashOf(state, schema)) !== lookupHash) continue
-        // The hash may have been cached for another caller. A match reveals the referenced schemas, which this check authorizes.
+        // The hash may have been cached for another caller. A match reveals the referenced schemas, which this check
+        // authorizes.
         await this.#parseStored(state, schema)
         return version
       } catch (error) {
@@ -110,7 +117,10 @@ export class Candidate {
     return undefined
   }
 
-  /** Checks each version, newest first, in the directions that the compatibility level requires. Stops at the first incompatible one. */
+  /**
+   * Checks each version, newest first, in the directions that the compatibility level requires. Stops at the first
+   * incompatible one.
+   */
   async checkAgainst(
     state: RegistryState,
     versions: readonly Version[],

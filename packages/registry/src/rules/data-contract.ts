@@ -5,12 +5,15 @@ import { isSameJson, type Metadata, type Rule, type RuleSet, type SchemaContent 
 
 export type Contract = Pick<SchemaContent, 'metadata' | 'ruleSet'>
 
-/** The metadata property that holds the version number. It gives an earlier schema a new id when that schema becomes the latest again. */
+/**
+ * The metadata property that holds the version number. It gives an earlier schema a new id when that schema becomes the
+ * latest again.
+ */
 const VERSION_PROPERTY = 'confluent:version'
 
 /**
- * Fields that the request omits are inherited from the previous version. The config's defaults have the lowest precedence, and its
- * overrides the highest.
+ * Fields that the request omits are inherited from the previous version. The config's defaults have the lowest
+ * precedence, and its overrides the highest.
  */
 export function contractOf(given: Contract, previous: Contract | undefined, config: Config): Contract {
   const metadata = [config.defaultMetadata, given.metadata ?? previous?.metadata, config.overrideMetadata]
@@ -34,7 +37,10 @@ export function withVersion({ metadata, ruleSet }: Contract, version: number): C
   }
 }
 
-/** Compares metadata or rule sets. Clients and other registries differ in whether they omit fields that have their default values. */
+/**
+ * Compares metadata or rule sets. Clients and other registries differ in whether they omit fields that have their
+ * default values.
+ */
 export function isSamePart(one: Contract[keyof Contract], other: Contract[keyof Contract]): boolean {
   return isSameJson(withoutDefaults(one ?? {}), withoutDefaults(other ?? {}))
 }

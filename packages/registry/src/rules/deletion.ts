@@ -1,6 +1,6 @@
 /**
- * Deletes versions, subjects and contexts. A soft delete hides a version, and keeps the subject's config and mode. Only a soft-deleted
- * version can be deleted permanently.
+ * Deletes versions, subjects and contexts. A soft delete hides a version, and keeps the subject's config and mode. Only
+ * a soft-deleted version can be deleted permanently.
  */
 import { RegistryError } from '../errors.ts'
 import type { Entry } from '../store/records.ts'
@@ -43,7 +43,8 @@ export function deleteSubject(state: RegistryState, { subject, isPermanent }: De
   checkWritable(state, subject)
   const targets = isPermanent ? all : live
   checkUnreferenced(state, targets, isPermanent)
-  // Compaction keeps only a subject's last delete marker, so this marker must also cover the versions that earlier markers deleted.
+  // Compaction keeps only a subject's last delete marker, so this marker must also cover the versions that earlier
+  // markers deleted.
   const marker: Entry = { kind: 'subject-deleted', subject, value: isPermanent ? null : all.at(-1)!.version }
   const removals = isPermanent ? [highestIdEntry(state, contextOf(subject)), ...all.map(tombstoneOf)] : []
   return {
@@ -64,7 +65,10 @@ export function deleteContext(state: RegistryState, context: string): Decision<v
   return { entries: [...removal, ...settingsTombstones(state, scopeOfContext(context))], result: undefined }
 }
 
-/** Returns the entry that records the highest id. After compaction, only this entry prevents the reuse of permanently deleted ids. */
+/**
+ * Returns the entry that records the highest id. After compaction, only this entry prevents the reuse of permanently
+ * deleted ids.
+ */
 export function highestIdEntry(state: RegistryState, context: string): Entry {
   return { kind: 'highest-id', context, value: state.highestId(context) }
 }
@@ -73,7 +77,10 @@ export function tombstoneOf({ subject, version }: Version): Entry {
   return { kind: 'version', subject, version, value: null }
 }
 
-/** A soft-deleted schema can still be read by its id, so the versions that it references must not be deleted permanently. */
+/**
+ * A soft-deleted schema can still be read by its id, so the versions that it references must not be deleted
+ * permanently.
+ */
 function checkUnreferenced(state: RegistryState, targets: readonly Version[], isPermanent: boolean): void {
   const deleted = new Set(targets)
   for (const target of targets) {

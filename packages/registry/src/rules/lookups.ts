@@ -89,7 +89,10 @@ export function findId(state: RegistryState, id: number, lookup: LookupScope): R
   return own === undefined ? [] : all
 }
 
-/** Like `findId`, but a GUID is found in any context. The context still matters, because it determines the referenced schemas. */
+/**
+ * Like `findId`, but a GUID is found in any context. The context still matters, because it determines the referenced
+ * schemas.
+ */
 export function findGuid(state: RegistryState, guid: string, { scope, searchesContexts }: LookupScope): Registered[] {
   const all = registrationsOf(state, guid)
   const own = all.filter(({ context }) => context === contextOf(scope))

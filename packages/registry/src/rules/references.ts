@@ -36,7 +36,10 @@ export function checkReferable(state: RegistryState, references: readonly Refere
   }
 }
 
-/** The registry resolves a reference in the subject that it names, but a client that fetches it would get the alias's target. */
+/**
+ * The registry resolves a reference in the subject that it names, but a client that fetches it would get the alias's
+ * target.
+ */
 function checkNotAlias(state: RegistryState, reference: Reference, context: string): void {
   const subject = qualify(reference.subject, context)
   const target = resolveAlias(state, subject)
@@ -46,14 +49,15 @@ function checkNotAlias(state: RegistryState, reference: Reference, context: stri
 }
 
 /**
- * Throws if one reference name denotes different schemas. Parsers accept one text per name, so both parsing and the compatibility check
- * would ignore the second schema.
+ * Throws if one reference name denotes different schemas. Parsers accept one text per name, so both parsing and the
+ * compatibility check would ignore the second schema.
  */
 export function checkUnambiguous(state: RegistryState, references: readonly Reference[], context: string): void {
   const schemas = new Map<string, SchemaContent>()
   const namesOf = (schema: SchemaContent): string => JSON.stringify(schema.references.map(({ name }) => name).sort())
   for (const { name, schema } of dependenciesOf(state, references, context)) {
-    // The references of the second schema would be ignored too. If they have the same names, this loop compares them as well.
+    // The references of the second schema would be ignored too. If they have the same names, this loop compares them as
+    // well.
     const known = schemas.get(name) ?? schema
     if (known !== schema && (known.text !== schema.text || namesOf(known) !== namesOf(schema))) {
       const problem = 'the schema and its dependencies use this name for different schemas'

@@ -32,7 +32,10 @@ export type EffectiveConfig = Config & { readonly compatibilityLevel: string }
 /** A null setting is removed. */
 export type ConfigUpdate = { readonly [Name in keyof Config]?: Config[Name] | null }
 
-/** Each setting comes from the most specific scope that has it. An alias is not inherited, so that of a context has no effect. */
+/**
+ * Each setting comes from the most specific scope that has it. An alias is not inherited, so that of a context has no
+ * effect.
+ */
 export function effectiveConfig(state: RegistryState, scope: string): EffectiveConfig {
   const configs = enclosingScopes(scope).map((one) => {
     const { alias: _, ...inherited } = state.config(one) ?? {}
@@ -46,7 +49,10 @@ export function effectiveMode(state: RegistryState, scope: string): string {
   return modes.includes('READONLY_OVERRIDE') ? 'READONLY_OVERRIDE' : (modes[0] ?? 'READWRITE')
 }
 
-/** Returns the target of an alias, and any other subject unchanged. Ignores an alias into another context, which another registry may store. */
+/**
+ * Returns the target of an alias, and any other subject unchanged. Ignores an alias into another context, which another
+ * registry may store.
+ */
 export function resolveAlias(state: RegistryState, subject: string): string {
   const target = targetOf(subject, state.config(subject)?.alias)
   return isContextScope(subject) || contextOf(target) !== contextOf(subject) ? subject : target
@@ -86,15 +92,18 @@ function checkAlias(state: RegistryState, subject: string, target: string): void
   }
 }
 
-/** Returns the name without its context, or undefined in the default context. `findId` also searches this subject for that name. */
+/**
+ * Returns the name without its context, or undefined in the default context. `findId` also searches this subject for
+ * that name.
+ */
 function unqualifiedNameOf(subject: string): string | undefined {
   const { context, name } = splitSubject(subject)
   return context === DEFAULT_CONTEXT ? undefined : name
 }
 
 /**
- * Throws if a subject in another context has the name of an alias in the default context. Records that were written through the alias would
- * be decoded with this subject's schemas.
+ * Throws if a subject in another context has the name of an alias in the default context. Records that were written
+ * through the alias would be decoded with this subject's schemas.
  */
 export function checkNotNamedAsAlias(state: RegistryState, subject: string): void {
   const name = unqualifiedNameOf(subject)
@@ -147,7 +156,10 @@ export function setMode(
   return { entries: [{ kind: 'mode', scope, value: mode }], result: undefined }
 }
 
-/** The result is the previous mode, if the scope had one. For a context, `isRecursive` also deletes the modes of its subjects. */
+/**
+ * The result is the previous mode, if the scope had one. For a context, `isRecursive` also deletes the modes of its
+ * subjects.
+ */
 export function deleteMode(state: RegistryState, scope: string, isRecursive: boolean): Decision<string | undefined> {
   const mode = state.mode(scope)
   if (scope !== '' && mode === undefined && !isRecursive) throw nothingToDelete(scope, 'mode')

@@ -108,7 +108,8 @@ export class Submission {
     const { subject, request } = this.#options
     checkSubject(subject)
     const resolved = this.#resolve(state)
-    // A request without a schema text changes the latest version, even if an earlier version has the same metadata and rules.
+    // A request without a schema text changes the latest version, even if an earlier version has the same metadata and
+    // rules.
     const requested = (request.text === null || request.mustBeLatest ? resolved.live.slice(-1) : resolved.live).filter(
       ({ version, schema }) => (request.id ?? schema.id) === schema.id && (request.version ?? version) === version,
     )
@@ -151,7 +152,8 @@ export class Submission {
     const references = normalize ? sortedByName(pinned) : pinned
     const isImport = effectiveMode(state, subject) === 'IMPORT'
     const isStored = isImport || (type === 'AVRO' && config.validateNewSchemas === false)
-    // A version number can be reused after a permanent delete, so the key also contains the ids of the referenced schemas.
+    // A version number can be reused after a permanent delete, so the key also contains the ids of the referenced
+    // schemas.
     const ids = references.map((one) => state.version(qualify(one.subject, this.#context), one.version)?.schema.id)
     const key = JSON.stringify([normalize, isStored, references, ids, request.text === null ? previous?.guid : null])
     const options = { type, text, references, normalize, isStored, context: this.#context }
@@ -161,8 +163,9 @@ export class Submission {
   }
 
   /**
-   * Finds a version in the order of Confluent's registry: with the metadata and rules as they were sent, then likewise apart from the
-   * version number in the metadata, and then with those that a new version would get. An empty rule set matches an omitted one last.
+   * Finds a version in the order of Confluent's registry: with the metadata and rules as they were sent, then likewise
+   * apart from the version number in the metadata, and then with those that a new version would get. An empty rule set
+   * matches an omitted one last.
    */
   async #findSame(
     state: RegistryState,
@@ -187,8 +190,9 @@ export class Submission {
   }
 
   /**
-   * The last resort, where Confluent's registry responds with an error: metadata and rules that the request omits match any version. A
-   * serializer sends only the schema, and must still find its version after the subject's metadata or rules have changed.
+   * The last resort, where Confluent's registry responds with an error: metadata and rules that the request omits match
+   * any version. A serializer sends only the schema, and must still find its version after the subject's metadata or
+   * rules have changed.
    */
   async #findSimilar(
     state: RegistryState,
@@ -297,7 +301,10 @@ export class Submission {
   }
 }
 
-/** With `compatibilityGroup`, only versions with the same value of that metadata property are compared. Its absence is a value too. */
+/**
+ * With `compatibilityGroup`, only versions with the same value of that metadata property are compared. Its absence is a
+ * value too.
+ */
 function comparedVersions({ live, config, contract }: Resolved): readonly Version[] {
   const { compatibilityGroup: group, compatibilityLevel } = config
   const groupOf = ({ metadata }: Contract): unknown =>

@@ -1,6 +1,7 @@
 /**
- * Reports the writes of one request to the audit trail. Every route changes the registry through its store, so a new route needs no code
- * here. A request that writes nothing, such as a serializer's registration of a known schema, leaves no event.
+ * Reports the writes of one request to the audit trail. Every route changes the registry through its store, so a new
+ * route needs no code here. A request that writes nothing, such as a serializer's registration of a known schema,
+ * leaves no event.
  */
 import type { AuditedChange, BeginChanges } from '@ottla/service'
 import { RegistryError } from '../errors.ts'

@@ -1,11 +1,12 @@
 /**
- * Keeps the registry from assigning the ids of schemas that `_schemas` has lost. A restored backup, an unclean election and a promoted
- * mirror all leave a shorter log that looks complete, but each of them also starts a new leader epoch. So the first change of every epoch
- * skips ids in proportion to the time since the last record, whether or not anything was lost.
+ * Keeps the registry from assigning the ids of schemas that `_schemas` has lost. A restored backup, an unclean election
+ * and a promoted mirror all leave a shorter log that looks complete, but each of them also starts a new leader epoch.
+ * So the first change of every epoch skips ids in proportion to the time since the last record, whether or not anything
+ * was lost.
  *
- * Invariant: no lost id is assigned again, if at most IDS_PER_SECOND schemas were lost for each second between the last lost write and this
- * change. The lost log may have had gaps of its own, but they are proportional to parts of the same interval, so they fit into this gap.
- * A constant or random gap would not have this property.
+ * Invariant: no lost id is assigned again, if at most IDS_PER_SECOND schemas were lost for each second between the last
+ * lost write and this change. The lost log may have had gaps of its own, but they are proportional to parts of the same
+ * interval, so they fit into this gap. A constant or random gap would not have this property.
  */
 import { GLOBAL_CONTEXT } from '../subject-names.ts'
 import type { Replica } from './reader.ts'

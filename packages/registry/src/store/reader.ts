@@ -1,4 +1,7 @@
-/** Consumes `_schemas`, and builds the state from its committed records. It never creates the topic, and never writes to it. */
+/**
+ * Consumes `_schemas`, and builds the state from its committed records. It never creates the topic, and never writes to
+ * it.
+ */
 import { Notifier } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type Client, listOffsets } from '@ottla/client'
@@ -9,10 +12,15 @@ import { RegistryError } from '../errors.ts'
 import { RegistryState } from './state.ts'
 import { SCHEMAS_TOPIC, schemasTopicExists } from './topic.ts'
 
-/** The header that marks records written by an Ottla registry. Its value identifies the change that the record belongs to. */
+/**
+ * The header that marks records written by an Ottla registry. Its value identifies the change that the record belongs
+ * to.
+ */
 export const CHANGE_HEADER = 'ottla.change'
 
-/** The timeout for finding the end of the topic, and for reading up to it. During a replay, it applies to each batch. */
+/**
+ * The timeout for finding the end of the topic, and for reading up to it. During a replay, it applies to each batch.
+ */
 const CATCH_UP_MS_MAX = 10_000
 /** Transaction markers and aborted records are fetched too, so that the position can always reach the end offset. */
 const FETCHING = {
@@ -58,8 +66,8 @@ export class RegistryReader implements AsyncDisposable {
   }
 
   /**
-   * Resolves with a state that contains every change that any registry had acknowledged before the call. A missing topic is an empty
-   * registry. Rejects with RegistryError or with the client's errors.
+   * Resolves with a state that contains every change that any registry had acknowledged before the call. A missing
+   * topic is an empty registry. Rejects with RegistryError or with the client's errors.
    */
   read(): Promise<Replica> {
     // The catch-up in progress may have fetched the end offset before this call, so its result could be stale.
@@ -139,7 +147,8 @@ class Follower implements Replica, AsyncDisposable {
     const follower = new Follower(options, topic.topicId)
     const partition = { topic: SCHEMAS_TOPIC, partition: 0 }
     await follower.#replay({ ...partition, from: 'beginning', until: topic.endOffset })
-    // The consumer fetches the last record again to learn its leader epoch, without which it could not detect a truncation (KIP-320).
+    // The consumer fetches the last record again to learn its leader epoch, without which it could not detect a
+    // truncation (KIP-320).
     const assignments = [{ ...partition, from: follower.position > 0 ? follower.position - 1 : topic.endOffset }]
     // Compaction may have removed the last records.
     follower.position = topic.endOffset
@@ -162,8 +171,8 @@ class Follower implements Replica, AsyncDisposable {
   }
 
   /**
-   * Rejects if no batch arrives in time. Otherwise a log that is truncated before `until` during the replay could block all reads
-   * indefinitely.
+   * Rejects if no batch arrives in time. Otherwise a log that is truncated before `until` during the replay could block
+   * all reads indefinitely.
    */
   async #replay(stored: Assignment & { readonly until: number }): Promise<void> {
     const { client } = this.#options

@@ -1,6 +1,6 @@
 /**
- * The records of `_schemas`, in Confluent's format. Keys and values are JSON, and a null value is a tombstone. So is an empty value,
- * which Karapace writes instead.
+ * The records of `_schemas`, in Confluent's format. Keys and values are JSON, and a null value is a tombstone. So is an
+ * empty value, which Karapace writes instead.
  *
  *   keytype          other fields of the key    value
  *   SCHEMA           subject, version           subject, version, id, schema, deleted; schemaType, references, metadata, ruleSet, md5
@@ -12,7 +12,8 @@
  *
  * Ottla adds `highestIdOf`, and `fingerprint` in the value of SCHEMA. Other registries skip both.
  *
- * Validity: records of other types are skipped. Redpanda adds `seq` to its keys, and a record with a value is valid only at that offset.
+ * Validity: records of other types are skipped. Redpanda adds `seq` to its keys, and a record with a value is valid
+ * only at that offset.
  */
 import { isObject, unreachable } from '@ottla/base'
 import { DEFAULT_CONTEXT, qualify } from '../subject-names.ts'

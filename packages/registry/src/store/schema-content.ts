@@ -71,9 +71,9 @@ export function isSameJson(one: unknown, other: unknown): boolean {
 }
 
 /**
- * Whether two texts differ only in whitespace, comments, and the order of JSON keys or of Protobuf declarations other than messages.
- * Karapace formats the schemas that it reads, and stores the formatted text under the same id. This test is too lenient for schemas that do
- * not already share an id.
+ * Whether two texts differ only in whitespace, comments, and the order of JSON keys or of Protobuf declarations other
+ * than messages. Karapace formats the schemas that it reads, and stores the formatted text under the same id. This test
+ * is too lenient for schemas that do not already share an id.
  */
 export function isReformatted(one: SchemaContent, other: SchemaContent): boolean {
   if (one.type !== other.type) return false
@@ -102,7 +102,10 @@ export function sortedByName(references: readonly Reference[]): Reference[] {
   return references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Each declaration is prefixed with the block that contains it. Messages are numbered, because records refer to them by position. */
+/**
+ * Each declaration is prefixed with the block that contains it. Messages are numbered, because records refer to them by
+ * position.
+ */
 function declarationsOf(protobuf: string): string[] {
   const declarations: string[] = []
   const blocks: string[] = []

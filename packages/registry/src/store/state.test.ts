@@ -29,8 +29,9 @@ function write({ state, log }: { state: RegistryState; log: StoredRecord[] }, en
 }
 
 /**
- * The state of a registry that had read the log up to `readOffset` when compaction removed the superseded records below `endOffset`. The
- * tombstones there are removed too, unless the registry was already reading: `delete.retention.ms` gives it time to reach them.
+ * The state of a registry that had read the log up to `readOffset` when compaction removed the superseded records below
+ * `endOffset`. The tombstones there are removed too, unless the registry was already reading: `delete.retention.ms`
+ * gives it time to reach them.
  */
 function afterCompaction(log: readonly StoredRecord[], endOffset = log.length, readOffset = 0): RegistryState {
   const state = new RegistryState()

@@ -1,6 +1,7 @@
 /**
- * The state of the registry, as a function of the records of `_schemas`. Only `apply`, `applyAborted` and `reserveIdsOf` change it. It
- * performs no I/O, and does not parse schemas, so a replay costs two `JSON.parse` calls and one hash for each record.
+ * The state of the registry, as a function of the records of `_schemas`. Only `apply`, `applyAborted` and
+ * `reserveIdsOf` change it. It performs no I/O, and does not parse schemas, so a replay costs two `JSON.parse` calls
+ * and one hash for each record.
  */
 import { firstIndex, getOrInsert, unreachable } from '@ottla/base'
 import { contextOf, DEFAULT_CONTEXT, isInScope, qualify } from '../subject-names.ts'
@@ -44,7 +45,10 @@ export interface Registered {
   readonly versions: readonly Version[]
 }
 
-/** A record that has content which the state lacks. The other registry may have served that content, and a takeover would discard it. */
+/**
+ * A record that has content which the state lacks. The other registry may have served that content, and a takeover
+ * would discard it.
+ */
 export interface Conflict {
   readonly offset: number
   readonly key: string
@@ -53,7 +57,10 @@ export interface Conflict {
 
 /** The kinds of entry that hold state. A leftover delete marker is harmless: it affects only the versions before it. */
 const REPAIRED_KINDS = ['version', 'config', 'mode']
-/** A record without effect moves the id sequence only up to this id, so that one invalid record cannot exhaust the sequence. */
+/**
+ * A record without effect moves the id sequence only up to this id, so that one invalid record cannot exhaust the
+ * sequence.
+ */
 export const RESERVED_ID_MAX = 2 ** 30
 const NONE: readonly never[] = []
 
@@ -72,7 +79,10 @@ export class RegistryState {
   readonly #configs = new Map<string, Config>()
   readonly #modes = new Map<string, string>()
   readonly #contexts = new Set([DEFAULT_CONTEXT])
-  /** Non-canonical serializations of record keys that still have a value, by canonical key. Each serialization needs its own tombstone. */
+  /**
+   * Non-canonical serializations of record keys that still have a value, by canonical key. Each serialization needs its
+   * own tombstone.
+   */
   readonly #keySpellings = new Map<string, string[]>()
   /** The tombstones of keys whose records in the topic may differ from this state, by canonical key. See `repairs`. */
   readonly #diverged = new Map<string, Entry>()
@@ -80,13 +90,18 @@ export class RegistryState {
   readonly #conflicts = new Map<string, Conflict>()
   /** The ids to which another registry has given several schemas since Ottla last wrote, by context. */
   readonly #contestedIds = new Map<string, Set<number>>()
-  /** The last schemas of the ids that another registry has removed since Ottla last wrote, by context and then by id. */
+  /**
+   * The last schemas of the ids that another registry has removed since Ottla last wrote, by context and then by id.
+   */
   readonly #removedIds = new Map<string, Map<number, StoredSchema>>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
   /** Whether a record of Redpanda has been valid, so that later ones may have lost a race against it. */
   #hasSequencedRecord = false
 
-  /** Returns a reason for the operator if the record was skipped, wholly or in part, or has overruled an earlier one; otherwise null. */
+  /**
+   * Returns a reason for the operator if the record was skipped, wholly or in part, or has overruled an earlier one;
+   * otherwise null.
+   */
   apply(record: StoredRecord): string | null {
     if (record.isOwn && this.#lastWriter === 'other') {
       this.#contestedIds.clear()
@@ -110,15 +125,17 @@ export class RegistryState {
   }
 
   /**
-   * Other registries also read aborted records. The ids in those records are not reused, so that another registry can take over the topic.
+   * Other registries also read aborted records. The ids in those records are not reused, so that another registry can
+   * take over the topic.
    */
   applyAborted(record: StoredRecord): void {
     this.#reserveIdIn(record)
   }
 
   /**
-   * A restored or recreated topic may have lost ids that clients and their records still use, so those ids must not be reassigned. Returns
-   * whether the earlier state has a schema whose id is higher than any id that this state has assigned.
+   * A restored or recreated topic may have lost ids that clients and their records still use, so those ids must not be
+   * reassigned. Returns whether the earlier state has a schema whose id is higher than any id that this state has
+   * assigned.
    */
   reserveIdsOf(earlier: RegistryState): boolean {
     const isLost = earlier.#ids
@@ -138,12 +155,13 @@ export class RegistryState {
   }
 
   /**
-   * Returns the entries that make this state independent of compaction. Another registry can leave records that are masked by other
-   * records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose successor has another key
-   * serialization. A masked record would take effect once compaction removes the record that masks it.
+   * Returns the entries that make this state independent of compaction. Another registry can leave records that are
+   * masked by other records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose
+   * successor has another key serialization. A masked record would take effect once compaction removes the record that
+   * masks it.
    *
-   * Compaction can also process the other registry's records before it reaches these entries, which changes the first schema of a contested
-   * id. All versions with such an id are therefore stored again. See `#redefine`.
+   * Compaction can also process the other registry's records before it reaches these entries, which changes the first
+   * schema of a contested id. All versions with such an id are therefore stored again. See `#redefine`.
    */
   repairs(): Entry[] {
     const contested = Array.from(this.#contestedIds)
@@ -185,7 +203,10 @@ export class RegistryState {
     return this.#highestIds.keys()
   }
 
-  /** In ascending order, including soft-deleted versions. The list changes with the next record, so copy it before an `await`. */
+  /**
+   * In ascending order, including soft-deleted versions. The list changes with the next record, so copy it before an
+   * `await`.
+   */
   versionsOf(subject: string): readonly Version[] {
     return this.#subjects.get(subject) ?? NONE
   }
@@ -336,9 +357,11 @@ export class RegistryState {
     let conflict: string | null = null
     if (value !== null && owner !== undefined && !isIdentical(owner, value.schema)) {
       this.#noteDiverged({ subject, version })
-      // A soft delete repeats the schema as its writer holds it, which may be in any format and without the fields that it does not know.
+      // A soft delete repeats the schema as its writer holds it, which may be in any format and without the fields that
+      // it does not know.
       const isSoftDelete = value.isDeleted && previous?.schema === owner
-      // Two instances of another registry may have assigned the same id. As in Confluent's registry, the first one wins.
+      // Two instances of another registry may have assigned the same id. As in Confluent's registry, the first one
+      // wins.
       if (!isSoftDelete && !isReformatted(owner, value.schema)) return `id ${owner.id} belongs to another schema`
       if (!isSoftDelete && !isSameApartFromText(owner, value.schema)) {
         conflict = `id ${owner.id} has other references, metadata or rules`
@@ -351,9 +374,9 @@ export class RegistryState {
   }
 
   /**
-   * Ottla never writes a record that conflicts with its state, so its record determines the schema of an id. This state has another schema
-   * only if compaction has removed records before they were read, such as the tombstone that freed the id for an import. The records that
-   * superseded them still follow, and correct the other versions.
+   * Ottla never writes a record that conflicts with its state, so its record determines the schema of an id. This state
+   * has another schema only if compaction has removed records before they were read, such as the tombstone that freed
+   * the id for an import. The records that superseded them still follow, and correct the other versions.
    */
   #redefine(entry: Entry): string | null {
     if (entry.kind !== 'version' || entry.value === null) return null

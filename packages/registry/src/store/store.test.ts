@@ -1,6 +1,6 @@
 /**
- * Tests several registries on one broker with a fake clock. Each registry has its own host, so that a test can partition it from the
- * broker.
+ * Tests several registries on one broker with a fake clock. Each registry has its own host, so that a test can
+ * partition it from the broker.
  */
 import assert from 'node:assert/strict'
 import { posix } from 'node:path'

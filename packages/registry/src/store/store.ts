@@ -1,9 +1,9 @@
 /**
- * Reads and changes the registry. Any number of processes may do so, coordinating only through Kafka. See README.md for the invariant.
- * A change takes these steps:
+ * Reads and changes the registry. Any number of processes may do so, coordinating only through Kafka. See README.md for
+ * the invariant. A change takes these steps:
  *
- * 1. Become the writer, if necessary: a new producer with the shared transactional id fences the previous one, and aborts its
- *    open transaction.
+ * 1. Become the writer, if necessary: a new producer with the shared transactional id fences the previous one, and
+ *    aborts its open transaction.
  * 2. Read to the end of the topic, and evaluate the change.
  * 3. Append the records in a transaction. Commit only if they directly follow the records that were read.
  * 4. Wait until the records are readable, so that every later read at any broker includes them.
@@ -28,7 +28,10 @@ export const RECORD_BYTES_MAX = 1_000_000
 const WAITING_CHANGES_MAX = 1_000
 
 const CHANGE_ID_BYTES = 12
-/** The first backoff is longer than a takeover plus a commit, so that the writer that wins a conflict can complete its change. */
+/**
+ * The first backoff is longer than a takeover plus a commit, so that the writer that wins a conflict can complete its
+ * change.
+ */
 const BACKOFF = { firstMs: 100, maxMs: 1_500 }
 const PRODUCING = {
   transactionalId: TRANSACTIONAL_ID,
@@ -46,15 +49,18 @@ export interface Decision<T> {
 }
 
 /**
- * Called several times for one change, so it must have no side effects. Throws RegistryError to reject the change. `idGap` is the argument
- * for `nextId`.
+ * Called several times for one change, so it must have no side effects. Throws RegistryError to reject the change.
+ * `idGap` is the argument for `nextId`.
  */
 export type Decide<T> = (state: RegistryState, idGap: number) => Decision<T> | Promise<Decision<T>>
 
 export interface ChangeOptions {
   /** Stops further attempts. */
   readonly signal: AbortSignal
-  /** Allows the write even if another registry wrote the last record. `forced` also skips the check that the other registry has stopped. */
+  /**
+   * Allows the write even if another registry wrote the last record. `forced` also skips the check that the other
+   * registry has stopped.
+   */
   readonly takeover?: 'checked' | 'forced'
   /** Called once before the first attempt to write. If it rejects, nothing is written. */
   readonly beforeWrite?: () => Promise<void>
@@ -67,7 +73,10 @@ export interface StoreOptions {
   readonly onRetry?: (error: unknown) => void
 }
 
-/** An attempt whose records were sent. If the attempt fails afterwards, only reading the topic shows whether it was committed. */
+/**
+ * An attempt whose records were sent. If the attempt fails afterwards, only reading the topic shows whether it was
+ * committed.
+ */
 interface Sent {
   readonly changeId: Buffer
   readonly result: unknown
@@ -111,11 +120,12 @@ export class RegistryStore implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the change is durable and visible at all brokers. After an error other than a rejection, the change may still have been
-   * stored.
+   * Resolves when the change is durable and visible at all brokers. After an error other than a rejection, the change
+   * may still have been stored.
    */
   async change<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
-    // Most requests register an existing schema or are rejected, so they can complete without queueing or becoming the writer.
+    // Most requests register an existing schema or are rejected, so they can complete without queueing or becoming the
+    // writer.
     const state = await this.read()
     const { entries, result } = await decide(state, 0)
     if (recordsToWrite(state, entries, options).length === 0) return result
@@ -186,7 +196,8 @@ export class RegistryStore implements AsyncDisposable {
       SCHEMAS_TOPIC,
       records.map((record) => ({ ...record, partition: 0, headers })),
     )
-    // Fencing does not protect against a stale read from a former partition leader, or against a writer without the transactional id.
+    // Fencing does not protect against a stale read from a former partition leader, or against a writer without the
+    // transactional id.
     const isAdjacent = ranges.every(
       ({ firstOffset, count }) => firstOffset >= position && firstOffset + count <= position + records.length,
     )

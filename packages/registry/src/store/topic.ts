@@ -1,4 +1,7 @@
-/** Administers `_schemas`: finds or creates it, checks that it retains its records, and detects another registry that uses it. */
+/**
+ * Administers `_schemas`: finds or creates it, checks that it retains its records, and detects another registry that
+ * uses it.
+ */
 import type { Logger } from '@ottla/base/logging'
 import { type Client, isRetriable } from '@ottla/client'
 import {
@@ -30,15 +33,19 @@ const AFTER_EXISTENCE_CHECK = [
   'POLICY_VIOLATION',
 ]
 const RESOURCE = { type: 'topic', name: SCHEMAS_TOPIC } as const
-/** Topic configs that only Ottla's brokers support. They become defaults of the topic, because MirrorMaker would copy overrides. */
+/**
+ * Topic configs that only Ottla's brokers support. They become defaults of the topic, because MirrorMaker would copy
+ * overrides.
+ */
 const SAFEGUARDS = new Map([
   ['deletion.protection', 'true'],
   ['write.caching', 'false'],
 ])
 
 /**
- * One broker's metadata can be stale, so it cannot show that the topic is missing. The controller can. If the controller is unavailable or
- * throttles the request, all brokers together can, because the leader that has acknowledged a change knows the topic.
+ * One broker's metadata can be stale, so it cannot show that the topic is missing. The controller can. If the
+ * controller is unavailable or throttles the request, all brokers together can, because the leader that has
+ * acknowledged a change knows the topic.
  */
 export async function schemasTopicExists(client: Client): Promise<boolean> {
   try {
@@ -77,7 +84,8 @@ async function existsOnAnyBroker(client: Client): Promise<boolean> {
 
 /** Resolves with false if the topic exists already. */
 export async function createSchemasTopic(client: Client, logger: Logger): Promise<boolean> {
-  // Stopped brokers are included. Otherwise, creating the topic during an outage would leave it with one replica permanently.
+  // Stopped brokers are included. Otherwise, creating the topic during an outage would leave it with one replica
+  // permanently.
   const { brokers } = await describeCluster(client, { ...ADMIN, includeFenced: true }).catch((error: unknown) => {
     if (!(error instanceof UnsupportedVersionError)) throw error
     return describeCluster(client, ADMIN)
@@ -103,8 +111,8 @@ export async function createSchemasTopic(client: Client, logger: Logger): Promis
 }
 
 /**
- * Rejects if retention could delete schemas, or if the topic is a mirror: changing a mirror's configs would stop the config sync from its
- * source topic.
+ * Rejects if retention could delete schemas, or if the topic is a mirror: changing a mirror's configs would stop the
+ * config sync from its source topic.
  */
 export async function protectSchemasTopic(client: Client): Promise<void> {
   const names = ['cleanup.policy', 'mirror.link', ...SAFEGUARDS.keys()]

@@ -33,7 +33,10 @@ export class MemoryRegistry {
     signal: new AbortController().signal,
   }
 
-  /** `route` is the method and the path pattern. Resolves with the response, or with the error if the request is rejected. */
+  /**
+   * `route` is the method and the path pattern. Resolves with the response, or with the error if the request is
+   * rejected.
+   */
   async send<T>(route: string, request: MemoryRequest): Promise<T | RegistryError> {
     const { handle } = ROUTES.find(({ method, path }) => `${method} ${path}` === route)!
     const call = new Call({

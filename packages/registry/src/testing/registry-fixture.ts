@@ -1,4 +1,6 @@
-/** A registry in this thread, on an in-memory broker. Requests bypass the HTTP server, and checks run without threads. */
+/**
+ * A registry in this thread, on an in-memory broker. Requests bypass the HTTP server, and checks run without threads.
+ */
 import assert from 'node:assert/strict'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { systemTimers } from '@ottla/base/time'

@@ -1,5 +1,6 @@
 /**
- * Sends random requests to the registry, and compares it with a model that tracks only the acknowledged requests. It checks that:
+ * Sends random requests to the registry, and compares it with a model that tracks only the acknowledged requests. It
+ * checks that:
  *
  * - an id has one schema, and only an import reuses the id of a permanently deleted schema;
  * - each version resolves by its id to the same texts, references included, also after a restart and compaction;

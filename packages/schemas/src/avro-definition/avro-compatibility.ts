@@ -1,6 +1,7 @@
 /**
- * Decides whether a reader schema can read all data of a writer schema, with the same result as Java's `SchemaCompatibility`. That class
- * ignores logical types, so a change that gives the same bytes another meaning is only a warning.
+ * Decides whether a reader schema can read all data of a writer schema, with the same result as Java's
+ * `SchemaCompatibility`. That class ignores logical types, so a change that gives the same bytes another meaning is
+ * only a warning.
  */
 import { PROMOTIONS } from '../avro/avro-match.ts'
 import { errorAt, hasError, mergeFindings, quoted, shortened, type WorkBudget, warningAt } from '../bounded-work.ts'
@@ -28,8 +29,8 @@ export function checkAvro(reader: TypeUse, writer: TypeUse, budget: WorkBudget):
 class Comparison {
   readonly #budget: WorkBudget
   /**
-   * The cached findings by reader type and writer type. A pair whose comparison is in progress has no findings, which ends the recursion
-   * for recursive types.
+   * The cached findings by reader type and writer type. A pair whose comparison is in progress has no findings, which
+   * ends the recursion for recursive types.
    */
   readonly #results = new Map<DeclaredType, Map<DeclaredType, Findings>>()
   readonly #branchIndexes = new Map<Union, Map<string, DeclaredType[]>>()
@@ -84,7 +85,10 @@ class Comparison {
     return closest ?? [this.#error(path, 'MISSING_UNION_BRANCH', message)]
   }
 
-  /** Only branches of a matching kind and name can read a type, so this index avoids comparing all pairs of branches in large unions. */
+  /**
+   * Only branches of a matching kind and name can read a type, so this index avoids comparing all pairs of branches in
+   * large unions.
+   */
   #branchIndex(union: Union): Map<string, DeclaredType[]> {
     const known = this.#branchIndexes.get(union)
     if (known !== undefined) return known
@@ -159,7 +163,8 @@ function compareMeaning(reader: JsonObject, writer: JsonObject, path: string): F
   const read = meaningOf(reader)
   const written = meaningOf(writer)
   if (read === written) return []
-  // Adding or removing a date or UUID logical type is harmless, but the bytes of a decimal are meaningless without its scale.
+  // Adding or removing a date or UUID logical type is harmless, but the bytes of a decimal are meaningless without its
+  // scale.
   if ((read === null || written === null) && !(read ?? written)!.startsWith('decimal')) return []
   const problem = `The writer's ${written ?? 'plain value'} is read as ${read ?? 'a plain value'} without conversion`
   return [warningAt(path, 'LOGICAL_TYPE_CHANGED', `${problem}, which changes its value. Add a new field instead`)]

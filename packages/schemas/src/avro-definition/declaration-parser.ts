@@ -1,6 +1,7 @@
 /**
- * Parses an Avro schema and rejects what Apache Avro's Java library rejects, so that every registered schema is usable by Java clients.
- * By contrast, the parser in `../avro` is lenient, because it must read whatever another registry has accepted.
+ * Parses an Avro schema and rejects what Apache Avro's Java library rejects, so that every registered schema is usable
+ * by Java clients. By contrast, the parser in `../avro` is lenient, because it must read whatever another registry has
+ * accepted.
  */
 import { quoted, shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, JsonNumber, type JsonObject, type JsonValue } from '../json-tree.ts'
@@ -138,7 +139,10 @@ export class DeclarationParser {
     return { ...declaration, kind: 'record', isError: json.get('type') === 'error', fields: byName }
   }
 
-  /** Avro's Java implementation allows an identical redeclaration of a type, unless the declaration contains a forward reference. */
+  /**
+   * Avro's Java implementation allows an identical redeclaration of a type, unless the declaration contains a forward
+   * reference.
+   */
   #register(type: Named, { path, hasForwardReference }: { path: string; hasForwardReference: boolean }): void {
     const { full } = type.name
     const earlier = this.#named.get(full)
@@ -179,7 +183,9 @@ export class DeclarationParser {
     return field
   }
 
-  /** Avro's Java implementation checks UTF-16 code units, so it rejects letters outside the Basic Multilingual Plane. */
+  /**
+   * Avro's Java implementation checks UTF-16 code units, so it rejects letters outside the Basic Multilingual Plane.
+   */
   #checkName(name: string, what: string, path: string): void {
     if (!this.#checksNames || (/^[\p{L}_][\p{L}\p{Nd}_]*$/u.test(name) && !/[\uD800-\uDFFF]/.test(name))) return
     const rule = 'must start with a letter or "_" and contain only letters, digits and "_"'
@@ -190,7 +196,8 @@ export class DeclarationParser {
     const dot = text.lastIndexOf('.')
     const simple = text.slice(dot + 1)
     const namespace = dot < 0 ? enclosing : text.slice(0, dot)
-    // The namespace is charged to the budget for each name, because it appears only once in the text but is repeated in every full name.
+    // The namespace is charged to the budget for each name, because it appears only once in the text but is repeated in
+    // every full name.
     this.#budget.spendOnScan(namespace.length)
     return { simple, namespace, full: namespace === '' ? simple : `${namespace}.${simple}` }
   }

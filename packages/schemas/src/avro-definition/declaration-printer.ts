@@ -1,4 +1,7 @@
-/** Prints an Avro schema byte for byte as Java's `Schema.toString` does, because Confluent's registry stores and hashes that text. */
+/**
+ * Prints an Avro schema byte for byte as Java's `Schema.toString` does, because Confluent's registry stores and hashes
+ * that text.
+ */
 import { quoted, type WorkBudget } from '../bounded-work.ts'
 import { JsonNumber, type JsonObject, type JsonValue, printJson, sortKeys } from '../json-tree.ts'
 import { type Field, invalidAvro, type Name, type Named, PRIMITIVES, resolve, type TypeUse } from './declared-types.ts'
@@ -20,7 +23,8 @@ export function printSchema(root: TypeUse, options: PrinterOptions): string {
 }
 
 /**
- * Returns the same string for declarations that Avro's Java implementation treats as equal. Omits docs, aliases and nested declarations.
+ * Returns the same string for declarations that Avro's Java implementation treats as equal. Omits docs, aliases and
+ * nested declarations.
  */
 export function printShape(type: Named, budget: WorkBudget): string {
   function shapeOf(use: TypeUse): JsonValue {

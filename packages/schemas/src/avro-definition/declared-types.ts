@@ -1,4 +1,6 @@
-/** An Avro schema as it was declared, including the docs and properties that the codec's type model (`../avro`) omits. */
+/**
+ * An Avro schema as it was declared, including the docs and properties that the codec's type model (`../avro`) omits.
+ */
 import { shortened } from '../bounded-work.ts'
 import { InvalidSchemaError } from '../definition.ts'
 import type { JsonObject, JsonValue } from '../json-tree.ts'

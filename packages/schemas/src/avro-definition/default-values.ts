@@ -1,4 +1,7 @@
-/** Validates field defaults like Avro's Java implementation, which accepts any string for an enum or fixed type, and any union branch. */
+/**
+ * Validates field defaults like Avro's Java implementation, which accepts any string for an enum or fixed type, and any
+ * union branch.
+ */
 import { shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, JsonNumber, type JsonValue, printJson } from '../json-tree.ts'
 import { type AvroRecord, describe, type Field, invalidAvro, type Name, type TypeUse } from './declared-types.ts'
@@ -74,7 +77,8 @@ class DefaultCheck {
       case 'record':
         return this.#matchesRecord(type, value)
       case 'reference':
-        // Avro's Java parser first validates the default against an empty record, its placeholder for a forward-referenced type.
+        // Avro's Java parser first validates the default against an empty record, its placeholder for a
+        // forward-referenced type.
         return (!type.isForward || isObject(value)) && this.matches(type.target!, value)
       default:
         return typeof value === 'string'

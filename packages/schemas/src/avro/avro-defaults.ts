@@ -1,4 +1,7 @@
-/** An Avro schema gives field defaults as JSON. This file encodes them as Avro binary, which is then decoded like a record. */
+/**
+ * An Avro schema gives field defaults as JSON. This file encodes them as Avro binary, which is then decoded like a
+ * record.
+ */
 import { FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { AvroField, AvroType } from './avro-schema.ts'

@@ -53,7 +53,10 @@ export class AvroKind implements SchemaKind {
     }
   }
 
-  /** A decimal whose form nobody has stated is registered with that of Confluent's serializers, so that its readers need no option. */
+  /**
+   * A decimal whose form nobody has stated is registered with that of Confluent's serializers, so that its readers need
+   * no option.
+   */
   textForNewSubject(schema: RegisteredSchema): string | null {
     const decimal = wholeDecimalOf(this.#typeOf(schema), this.#options.decimalPrefix)
     if (decimal === null || decimal.hasPrefix !== undefined) return null

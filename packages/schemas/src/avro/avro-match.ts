@@ -1,4 +1,7 @@
-/** Avro schema resolution: matches the types of a writer schema to those of a reader schema, as the specification defines. */
+/**
+ * Avro schema resolution: matches the types of a writer schema to those of a reader schema, as the specification
+ * defines.
+ */
 import { FormatError } from '../byte-reader.ts'
 import {
   type AvroType,
@@ -55,8 +58,8 @@ export function branchFor(written: AvroType, wanted: UnionType): number {
 }
 
 /**
- * Whether the union has several record types. The record name is then significant: `Refunded` must not be read as `Paid`, even if they have
- * the same fields.
+ * Whether the union has several record types. The record name is then significant: `Refunded` must not be read as
+ * `Paid`, even if they have the same fields.
  */
 export function hasSeveralRecords({ branches }: UnionType): boolean {
   return branches.filter(({ kind }) => kind === 'record').length > 1
@@ -72,8 +75,8 @@ export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void
 }
 
 /**
- * Throws FormatError if the names of two enums or fixed types differ. As in Java, record names may differ if there is only one candidate
- * record.
+ * Throws FormatError if the names of two enums or fixed types differ. As in Java, record names may differ if there is
+ * only one candidate record.
  */
 export function checkNames(written: Named, wanted: Named): void {
   if (!hasName(written, wanted))

@@ -1,9 +1,9 @@
 /**
- * Decodes Avro's binary encoding. A schema is compiled once into functions that each read one type. The writer schema may differ from the
- * reader schema: avro-match.ts resolves their types.
+ * Decodes Avro's binary encoding. A schema is compiled once into functions that each read one type. The writer schema
+ * may differ from the reader schema: avro-match.ts resolves their types.
  *
- * The avsc library is not used: it allocates memory for as many items as a count declares, so a four-byte record can crash it. The tests
- * use its encoder.
+ * The avsc library is not used: it allocates memory for as many items as a count declares, so a four-byte record can
+ * crash it. The tests use its encoder.
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'

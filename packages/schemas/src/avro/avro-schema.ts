@@ -1,4 +1,7 @@
-/** Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types. */
+/**
+ * Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a
+ * graph of types.
+ */
 import { isObject } from '@ottla/base'
 import { FormatError } from '../byte-reader.ts'
 import { connectType, VARIABLE_DECIMAL } from '../connect-types.ts'
@@ -77,8 +80,8 @@ const SCALE_MAX = 1_000
 const IGNORED = /("[^"\\]*(?:\\.[^"\\]*)*"?)|^\ufeff|\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/g
 
 /**
- * `references` are the schemas whose types this schema uses, in dependency order. Throws SyntaxError or FormatError if the schema is
- * invalid. With `connectTypes`, the logical types of Kafka Connect and Debezium are resolved too.
+ * `references` are the schemas whose types this schema uses, in dependency order. Throws SyntaxError or FormatError if
+ * the schema is invalid. With `connectTypes`, the logical types of Kafka Connect and Debezium are resolved too.
  */
 export function parseAvro(schema: string, references: readonly string[] = [], { connectTypes = true } = {}): AvroType {
   const parser = new Parser(connectTypes)
@@ -88,12 +91,18 @@ export function parseAvro(schema: string, references: readonly string[] = [], { 
   return type
 }
 
-/** A primitive type may be given as a bare word, without JSON quotes. Like the registry, skips comments and a byte-order mark. */
+/**
+ * A primitive type may be given as a bare word, without JSON quotes. Like the registry, skips comments and a byte-order
+ * mark.
+ */
 export function readJson(schema: string): unknown {
   return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema.replaceAll(IGNORED, '$1'), withBigints)
 }
 
-/** Parses large integers as bigints, because the default of a long may have more digits than a JavaScript number can hold. */
+/**
+ * Parses large integers as bigints, because the default of a long may have more digits than a JavaScript number can
+ * hold.
+ */
 function withBigints(_name: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
   return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value
 }
@@ -212,8 +221,8 @@ function isVariableDecimal(type: AvroType): boolean {
 }
 
 /**
- * Java allows redeclarations that differ in aliases and enum defaults, and the registry's compatibility check uses the first. The later
- * declaration replaces the earlier one here, so it inherits these properties.
+ * Java allows redeclarations that differ in aliases and enum defaults, and the registry's compatibility check uses the
+ * first. The later declaration replaces the earlier one here, so it inherits these properties.
  */
 function inherited(type: AvroType, earlier: AvroType): object {
   if (!('aliases' in type && 'aliases' in earlier)) return {}

@@ -1,6 +1,7 @@
 /**
- * Encodes application values in Avro's binary encoding. A schema is compiled once into functions. A value that does not match is an error
- * that names the field. A field that the schema lacks is also an error, because its value would be lost.
+ * Encodes application values in Avro's binary encoding. A schema is compiled once into functions. A value that does not
+ * match is an error that names the field. A field that the schema lacks is also an error, because its value would be
+ * lost.
  */
 import { isBytes, nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
@@ -102,8 +103,8 @@ class Compiler {
   }
 
   /**
-   * A missing field is written as its default or, without a default, as null if the schema allows that. A default that does not match its
-   * type is an error only when it is used.
+   * A missing field is written as its default or, without a default, as null if the schema allows that. A default that
+   * does not match its type is an error only when it is used.
    */
   #field(field: AvroField): Write {
     const write = this.write(field.type)
@@ -170,7 +171,8 @@ class Compiler {
 }
 
 /**
- * Returns the index of the branch for a value, or −1. A branch that round-trips the value unchanged is preferred to one that converts it.
+ * Returns the index of the branch for a value, or −1. A branch that round-trips the value unchanged is preferred to one
+ * that converts it.
  */
 function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
   const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
@@ -198,8 +200,8 @@ function withJsonForms({ branches }: UnionType, branchOf: (value: unknown) => nu
 }
 
 /**
- * Returns a test of whether a matching value round-trips unchanged, or null if the type never converts values. The values of logical types
- * are strings or Dates.
+ * Returns a test of whether a matching value round-trips unchanged, or null if the type never converts values. The
+ * values of logical types are strings or Dates.
  */
 function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
   if (type.kind === 'float') return (value) => Math.fround(value as number) === value
@@ -281,7 +283,10 @@ const TYPES: Readonly<Partial<Record<AvroType['kind'], string>>> = {
   double: 'number',
 }
 
-/** Tests a scalar type by running its writer and discarding the output. This is slower than a shallow check, because a mismatch throws. */
+/**
+ * Tests a scalar type by running its writer and discarding the output. This is slower than a shallow check, because a
+ * mismatch throws.
+ */
 function partlessTest(write: Write, { kind, logical }: PrimitiveType | FixedType): (value: unknown) => boolean {
   const needed = logical === null ? TYPES[kind] : undefined
   if (needed !== undefined) return (value) => typeof rounded(value) === needed
@@ -378,7 +383,10 @@ function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): num
   throw wrongType(time.of === 'instant' ? 'a Date' : `a ${time.of === 'date' ? 'date' : 'time'} as text`, value)
 }
 
-/** A string of digits is accepted as the stored integer of a timestamp, but not of a date, where `20260501` would be ambiguous. */
+/**
+ * A string of digits is accepted as the stored integer of a timestamp, but not of a date, where `20260501` would be
+ * ambiguous.
+ */
 function timeOfText(text: string, time: StoredTime): bigint {
   const isTimestamp = time.of === 'instant' || time.of === 'local'
   return isTimestamp && /^-?\d{1,19}$/.test(text) ? BigInt(text) : timeFromText(text, time)

@@ -1,6 +1,7 @@
 /**
- * Reads the envelopes of Kafka Connect's JsonConverter, `{"schema":…,"payload":…}`, in which each record has its own schema. The schema is
- * translated to Avro's, so that the payload gets the same types as with Confluent's AvroConverter.
+ * Reads the envelopes of Kafka Connect's JsonConverter, `{"schema":…,"payload":…}`, in which each record has its own
+ * schema. The schema is translated to Avro's, so that the payload gets the same types as with Confluent's
+ * AvroConverter.
  */
 import { isUtf8 } from 'node:buffer'
 import { type AvroType, type PrimitiveType, parseAvro, type RecordType } from '../avro/avro-schema.ts'
@@ -54,7 +55,10 @@ export class ConnectJson<T> {
     this.#make = make
   }
 
-  /** Returns null unless the bytes are an envelope whose payload matches its schema. They can still be read as ordinary JSON. */
+  /**
+   * Returns null unless the bytes are an envelope whose payload matches its schema. They can still be read as ordinary
+   * JSON.
+   */
   read(bytes: Buffer): Envelope<T> | null {
     if (!mayBeConnectJson(bytes) || !isUtf8(bytes)) return null
     const text = bytes.toString().trimEnd()

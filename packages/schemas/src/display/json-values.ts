@@ -1,9 +1,13 @@
-/** Formats decoded values as JSON for display: numbers keep all digits, and bytes are shown as text if they are printable. */
+/**
+ * Formats decoded values as JSON for display: numbers keep all digits, and bytes are shown as text if they are
+ * printable.
+ */
 import { isUtf8 } from 'node:buffer'
 
 const ESCAPE = '\x1b'
 /**
- * Matches the control characters that mark bytes as binary. Text may contain tabs, line breaks and ESC, which starts terminal colour codes.
+ * Matches the control characters that mark bytes as binary. Text may contain tabs, line breaks and ESC, which starts
+ * terminal colour codes.
  */
 const BINARY = new RegExp(`[^\\P{Cc}\\t\\n\\r${ESCAPE}\\u007f-\\u009f]`, 'u')
 
@@ -16,7 +20,10 @@ export function plainText(bytes: Buffer): string | null {
 
 export const HEX_BYTES = /^0x(?:[\da-f]{2})+$/i
 
-/** Bytes that are not text are written as `0x01ff`. So is a text of that form, because it would be read back as other bytes. */
+/**
+ * Bytes that are not text are written as `0x01ff`. So is a text of that form, because it would be read back as other
+ * bytes.
+ */
 export function bytesText(bytes: Buffer): string {
   const text = plainText(bytes)
   return text === null || HEX_BYTES.test(text) ? `0x${bytes.toString('hex')}` : text

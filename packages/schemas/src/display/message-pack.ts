@@ -1,9 +1,9 @@
 /**
- * Decodes MessagePack into JSON text. MessagePack has no magic number, so only a map with string keys that spans all the bytes is
- * recognized.
+ * Decodes MessagePack into JSON text. MessagePack has no magic number, so only a map with string keys that spans all
+ * the bytes is recognized.
  *
- * The @msgpack/msgpack library is not used: it allocates memory for as many items as a count declares, so 500 bytes can take a gigabyte.
- * The tests use its encoder.
+ * The @msgpack/msgpack library is not used: it allocates memory for as many items as a count declares, so 500 bytes can
+ * take a gigabyte. The tests use its encoder.
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { instantText } from '../time-text.ts'

@@ -1,4 +1,7 @@
-/** Translates the validated keywords of one schema object into the assertions of a `Subschema`. References are resolved elsewhere. */
+/**
+ * Translates the validated keywords of one schema object into the assertions of a `Subschema`. References are resolved
+ * elsewhere.
+ */
 import { isObject, JsonNumber, type JsonObject, type JsonValue } from '../json-tree.ts'
 import { decimalOf, valueKey } from './decimal.ts'
 import { childPath, KINDS, type Kind, kindOf, type Limit, newSubschema, type Subschema } from './subschema.ts'

@@ -55,8 +55,8 @@ export class CombinatorRules {
   }
 
   /**
-   * A value matches exactly one branch of the writer's `oneOf`, so it cannot match a reader branch that is equivalent to
-   * any of the other writer branches.
+   * A value matches exactly one branch of the writer's `oneOf`, so it cannot match a reader branch that is equivalent
+   * to any of the other writer branches.
    */
   #openBranches(branches: Union, { parts, choices }: Written): Subschema[] {
     let open = [...branches]
@@ -70,7 +70,10 @@ export class CombinatorRules {
     return open
   }
 
-  /** Maps reader branches to equivalent writer branches. Each search starts after the last match, because the order rarely changes. */
+  /**
+   * Maps reader branches to equivalent writer branches. Each search starts after the last match, because the order
+   * rarely changes.
+   */
   #twinsOf(reader: Union, writer: Union): ReadonlyMap<Subschema, Subschema> {
     const byWriter = this.#twins.get(reader) ?? new Map<Union, ReadonlyMap<Subschema, Subschema>>()
     const known = byWriter.get(writer)
@@ -90,8 +93,8 @@ export class CombinatorRules {
   }
 
   /**
-   * Finds a branch that accepts the writer's values. If there is no such branch and only one candidate, returns the findings of that
-   * candidate.
+   * Finds a branch that accepts the writer's values. If there is no such branch and only one candidate, returns the
+   * findings of that candidate.
    */
   #bestBranch(candidates: Union, written: Written): { readonly branch?: Subschema; readonly findings: Findings } {
     let best: { branch?: Subschema; findings: Findings } = { findings: [] }
@@ -133,14 +136,18 @@ export class CombinatorRules {
   }
 
   /**
-   * The writer's unions are ignored here, because they are already split into cases, and searching them again would take quadratic time.
+   * The writer's unions are ignored here, because they are already split into cases, and searching them again would
+   * take quadratic time.
    */
   #excludes(schema: Subschema, { parts, kinds }: Written): boolean {
     return this.#context.conjunctions.isEmpty([schema, ...withoutUnions(parts)], kinds)
   }
 }
 
-/** An overlap of objects or arrays is only a warning, because open objects and empty arrays overlap in most real-world unions. */
+/**
+ * An overlap of objects or arrays is only a warning, because open objects and empty arrays overlap in most real-world
+ * unions.
+ */
 function overlap(branch: Subschema, other: Subschema, { kinds }: Written): Findings {
   const problem = `A value that the writer schema allows may match both this branch of the reader's "oneOf" and ${branch.path}, and would be rejected`
   const message = `${problem}. Use "anyOf", or give each branch a required property with its own "const"`

@@ -1,6 +1,6 @@
 /**
- * The context shared by the rules of the JSON Schema compatibility check. A rule returns no findings only if it has proved that the reader
- * accepts the value.
+ * The context shared by the rules of the JSON Schema compatibility check. A rule returns no findings only if it has
+ * proved that the reader accepts the value.
  */
 import type { WorkBudget } from '../bounded-work.ts'
 import type { Finding } from '../definition.ts'

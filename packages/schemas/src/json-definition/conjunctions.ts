@@ -1,6 +1,6 @@
 /**
- * Analyzes the set of values that satisfy several subschemas at once. When uncertain, it overestimates the set, which is safe for a writer
- * schema.
+ * Analyzes the set of values that satisfy several subschemas at once. When uncertain, it overestimates the set, which
+ * is safe for a writer schema.
  */
 import type { WorkBudget } from '../bounded-work.ts'
 import { FormatError } from '../byte-reader.ts'
@@ -14,7 +14,9 @@ import { withAllOf } from './unevaluated.ts'
 const SEARCH_DEPTH_MAX = 3
 /** The budget cost of comparing one limit, which requires exact arithmetic. */
 const LIMIT_STEPS = 8
-/** The maximum estimated size of a pattern to compile. The limit is needed because compilation cannot be interrupted. */
+/**
+ * The maximum estimated size of a pattern to compile. The limit is needed because compilation cannot be interrupted.
+ */
 const PATTERN_SIZE_MAX = 50_000
 
 export class Conjunctions {
@@ -118,7 +120,10 @@ export class Conjunctions {
   }
 }
 
-/** Returns the parts without their unions, so the result accepts a superset of the values. `parts` must include their `allOf`. */
+/**
+ * Returns the parts without their unions, so the result accepts a superset of the values. `parts` must include their
+ * `allOf`.
+ */
 export function withoutUnions(parts: readonly Subschema[]): Subschema[] {
   return parts.map((part) => {
     if (part.allOf.length === 0 && !part.anyOf && !part.oneOf) return part

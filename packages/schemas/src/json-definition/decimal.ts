@@ -33,7 +33,10 @@ export function nextInteger(value: Decimal, direction: number): Decimal {
   return { digits: digits / unit + (isTruncatedPast ? 0n : BigInt(direction)), exponent: 0 }
 }
 
-/** Prints as Java's `BigDecimal.toString` does, to match the numbers in the schema text that Confluent's registry stores. */
+/**
+ * Prints as Java's `BigDecimal.toString` does, to match the numbers in the schema text that Confluent's registry
+ * stores.
+ */
 export function printDecimal({ digits, exponent }: Decimal): string {
   const sign = digits < 0n ? '-' : ''
   const text = String(digits < 0n ? -digits : digits)

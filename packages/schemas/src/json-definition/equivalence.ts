@@ -17,7 +17,10 @@ export class Equivalence {
     this.#budget = budget
   }
 
-  /** Visits each pair of children once, even in a recursive schema, and then propagates the differences to their parents. */
+  /**
+   * Visits each pair of children once, even in a recursive schema, and then propagates the differences to their
+   * parents.
+   */
   isSame(left: Subschema, right: Subschema): boolean {
     this.#budget.spend()
     if (left.signature !== right.signature) return false

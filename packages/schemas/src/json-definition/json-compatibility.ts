@@ -1,8 +1,10 @@
 /**
- * Decides whether a reader schema accepts every document that a writer schema accepts. With the policy STRICT, a result without findings
- * is a proof. The converse does not hold: a change that the rules cannot prove safe is reported as an error.
+ * Decides whether a reader schema accepts every document that a writer schema accepts. With the policy STRICT, a result
+ * without findings is a proof. The converse does not hold: a change that the rules cannot prove safe is reported as an
+ * error.
  *
- * This file splits the writer into cases (union branches, enum values) and handles recursion. The rules are in `…-rules.ts`.
+ * This file splits the writer into cases (union branches, enum values) and handles recursion. The rules are in
+ * `…-rules.ts`.
  */
 import { errorAt, hasError, mergeFindings, type WorkBudget } from '../bounded-work.ts'
 import type { CompatibilityOptions } from '../definition.ts'
@@ -53,8 +55,8 @@ export class JsonComparison implements Context {
     const known = this.#results.get(key)
     if (known !== undefined) return known
     if (!this.#pending.has(key)) return this.#compareOnce(key, () => this.#split(reader, written))
-    // A recursive comparison is assumed to succeed. This is sound by induction on the document's depth, because each cycle descends into
-    // the document.
+    // A recursive comparison is assumed to succeed. This is sound by induction on the document's depth, because each
+    // cycle descends into the document.
     this.#pending.set(key, true)
     return []
   }
@@ -64,7 +66,8 @@ export class JsonComparison implements Context {
     this.budget.spend(COMPARISON_STEPS)
     this.#pending.set(key, false)
     const findings = this.budget.nested(compare)
-    // Results that were cached during this comparison may have assumed that it succeeds, so they are discarded if it fails.
+    // Results that were cached during this comparison may have assumed that it succeeds, so they are discarded if it
+    // fails.
     if (findings.length > 0 && this.#pending.get(key))
       for (const other of this.#accepted.splice(acceptedBefore)) this.#results.delete(other)
     this.#pending.delete(key)

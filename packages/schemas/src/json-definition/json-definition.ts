@@ -26,7 +26,8 @@ export function parseJsonDefinition(
   const budget = new WorkBudget('Validating the schema')
   const graph = new SchemaGraph(budget, { isStored })
   const json = readJson(text)
-  // Validators apply the draft of the schema to its references that declare none, so newer keywords are assertions there too.
+  // Validators apply the draft of the schema to its references that declare none, so newer keywords are assertions
+  // there too.
   const draft = Math.max(declaredDraft(json) ?? 7, 7) as Draft
   for (const reference of references)
     parseReference(reference, budget, () => graph.add(readJson(reference.text), reference.name, draft))
@@ -35,7 +36,9 @@ export function parseJsonDefinition(
   return new JsonDefinition(json, root)
 }
 
-/** `a.json` and `./a.json` are the same URI. Only one of their schemas would apply, and validators differ in which one. */
+/**
+ * `a.json` and `./a.json` are the same URI. Only one of their schemas would apply, and validators differ in which one.
+ */
 function checkDistinctUris(references: readonly ReferencedSchema[]): void {
   const byUri = new Map<string, ReferencedSchema>()
   for (const reference of references) {
@@ -59,7 +62,8 @@ class JsonDefinition implements SchemaDefinition {
 
   constructor(json: JsonValue, root: Subschema) {
     this.text = printJson(json, { printNumber: (number) => printDecimal(decimalOf(number)) })
-    // Printing can lengthen a number or raise its exponent, and the stored text must also be within the parser's limits.
+    // Printing can lengthen a number or raise its exponent, and the stored text must also be within the parser's
+    // limits.
     readJson(this.text)
     this.#root = root
   }

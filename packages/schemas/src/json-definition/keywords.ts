@@ -1,4 +1,7 @@
-/** The keywords of each draft, and the form that the meta-schema requires of their values. Unknown keywords are annotations. */
+/**
+ * The keywords of each draft, and the form that the meta-schema requires of their values. Unknown keywords are
+ * annotations.
+ */
 import { isObject, JsonNumber, type JsonValue } from '../json-tree.ts'
 import { decimalOf, valueKey } from './decimal.ts'
 import { kindOf } from './subschema.ts'

@@ -14,7 +14,10 @@ class ObjectRules {
   readonly #reader: Subschema
   readonly #written: Written
   readonly #context: Context
-  /** The lenient policy applies only after the writer's unions are split, because an ignored union may declare more properties. */
+  /**
+   * The lenient policy applies only after the writer's unions are split, because an ignored union may declare more
+   * properties.
+   */
   readonly #isLenient: boolean
 
   constructor(reader: Subschema, written: Written, context: Context) {
@@ -81,7 +84,10 @@ class ObjectRules {
     return [errorAt(path, 'PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL', `${problem}. ${advice}`)]
   }
 
-  /** Checks the properties that neither schema declares, and that match the reader's `pattern`, or none of its patterns if null. */
+  /**
+   * Checks the properties that neither schema declares, and that match the reader's `pattern`, or none of its patterns
+   * if null.
+   */
   #undeclared(wanted: Subschema, pattern: string | null): Findings {
     const context = this.#context
     const { parts } = this.#written
@@ -100,8 +106,8 @@ class ObjectRules {
   }
 
   /**
-   * Returns subschemas of the writer's `part`, at least one of which applies to an undeclared property. An undefined entry accepts any
-   * value.
+   * Returns subschemas of the writer's `part`, at least one of which applies to an undeclared property. An undefined
+   * entry accepts any value.
    */
   #undeclaredCases(part: Subschema, pattern: string | null): (Subschema | undefined)[] {
     const same = pattern === null ? undefined : part.patternProperties?.get(pattern)

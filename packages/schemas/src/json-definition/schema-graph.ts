@@ -1,4 +1,7 @@
-/** Validates a JSON Schema and its referenced schemas, and links their `$ref`s. A `$ref` is never fetched from the network. */
+/**
+ * Validates a JSON Schema and its referenced schemas, and links their `$ref`s. A `$ref` is never fetched from the
+ * network.
+ */
 import { quoted, shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, type JsonObject, type JsonValue, printJson } from '../json-tree.ts'
 import { readAssertions } from './assertions.ts'
@@ -30,7 +33,10 @@ export class SchemaGraph {
     this.#index = new SchemaIndex(budget, { isAmbiguityAllowed: isStored })
   }
 
-  /** `name` is the name of the reference, or empty for the schema itself. `draft` applies unless the document declares its own. */
+  /**
+   * `name` is the name of the reference, or empty for the schema itself. `draft` applies unless the document declares
+   * its own.
+   */
   add(json: JsonValue, name: string, draft: Draft): Subschema {
     const path = `${shortened(name)}#`
     if (!isSchema(json)) throw invalidJsonSchema(path, 'a schema must be an object or a boolean')
@@ -95,7 +101,10 @@ export class SchemaGraph {
     throw invalid(`the unknown schema ${quoted(lookup.address)}. ${advice}`)
   }
 
-  /** If a dynamic reference matches several anchors, its target depends on the evaluation path, and therefore on the whole schema. */
+  /**
+   * If a dynamic reference matches several anchors, its target depends on the evaluation path, and therefore on the
+   * whole schema.
+   */
   #attach({ from, keyword, target }: Link, found: Subschema, root: Subschema): void {
     const candidates = keyword === '$ref' ? [] : (this.#dynamicAnchors.get(fragmentOf(target)) ?? [])
     this.#budget.spend(candidates.length)

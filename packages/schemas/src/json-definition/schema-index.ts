@@ -1,6 +1,7 @@
 /**
- * Finds the schema that a URI identifies, by reference name, `$id`, anchor and JSON pointer. All documents are indexed before the first
- * lookup, so the result does not depend on the order of keys or references unless different schemas claim one URI.
+ * Finds the schema that a URI identifies, by reference name, `$id`, anchor and JSON pointer. All documents are indexed
+ * before the first lookup, so the result does not depend on the order of keys or references unless different schemas
+ * claim one URI.
  */
 import { shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, type JsonObject, type JsonValue, printJson, sortKeys } from '../json-tree.ts'
@@ -10,8 +11,8 @@ import { childPath } from './subschema.ts'
 /** The scope of a document, or of a subschema with its own `$id`. */
 export interface Resource {
   /**
-   * The base URI, and a second one if validators disagree: the specification resolves the relative `$id` of a document against its
-   * reference name, whereas ajv ignores the name.
+   * The base URI, and a second one if validators disagree: the specification resolves the relative `$id` of a document
+   * against its reference name, whereas ajv ignores the name.
    */
   readonly uris: readonly string[]
   readonly draft: Draft
@@ -53,8 +54,8 @@ export class SchemaIndex {
   }
 
   /**
-   * Returns the resource that contains a schema. Falls back to `around` for a schema that is not indexed, such as one inside a default
-   * value.
+   * Returns the resource that contains a schema. Falls back to `around` for a schema that is not indexed, such as one
+   * inside a default value.
    */
   resourceOf(json: JsonObject, around: Resource): Resource {
     return this.#resources.get(json) ?? around
@@ -82,7 +83,9 @@ export class SchemaIndex {
     return candidates.length === 0 ? { kind: 'unknown', address } : this.#choose(candidates)
   }
 
-  /** Selects one of the schemas that claim a URI. Equal schemas are deduplicated, so that they are compared only once. */
+  /**
+   * Selects one of the schemas that claim a URI. Equal schemas are deduplicated, so that they are compared only once.
+   */
   #choose(claims: LocatedSchema[]): Lookup {
     const located = claims.at(-1)
     if (located === undefined) return { kind: 'missing' }

@@ -1,4 +1,7 @@
-/** A JSON Schema as a graph of subschemas, in a draft-independent form. It contains the assertions, but no annotations except `default`. */
+/**
+ * A JSON Schema as a graph of subschemas, in a draft-independent form. It contains the assertions, but no annotations
+ * except `default`.
+ */
 import { shortened, type WorkBudget } from '../bounded-work.ts'
 import { InvalidSchemaError } from '../definition.ts'
 import { isObject, JsonNumber, type JsonValue } from '../json-tree.ts'
@@ -21,18 +24,23 @@ export interface Limit {
 }
 
 export interface Subschema {
-  /** A JSON pointer as a URI fragment. If the subschema is in a referenced schema, it is prefixed with the reference name. */
+  /**
+   * A JSON pointer as a URI fragment. If the subschema is in a referenced schema, it is prefixed with the reference
+   * name.
+   */
   readonly path: string
   /**
-   * The assertions that are not subschemas. Two subschemas are equivalent if their signatures are equal and all their children are
-   * equivalent.
+   * The assertions that are not subschemas. Two subschemas are equivalent if their signatures are equal and all their
+   * children are equivalent.
    */
   signature: string
   children: Subschema[]
   kinds: readonly Kind[]
   /** The values of `enum` or `const`, by `valueKey`. */
   values?: ReadonlyMap<string, JsonValue>
-  /** Whether the other assertions fully describe the single allowed value, as in a subschema from `subschemaOfValue`. */
+  /**
+   * Whether the other assertions fully describe the single allowed value, as in a subschema from `subschemaOfValue`.
+   */
   describesValue?: boolean
   hasDefault?: boolean
   limits: Limit[]
@@ -61,8 +69,8 @@ export interface Subschema {
   not?: Subschema
   condition?: { readonly test: Subschema; readonly whenTrue: Subschema; readonly whenFalse: Subschema }
   /**
-   * Approximations of `unevaluatedProperties` and `unevaluatedItems`. They may be stricter than the keywords, so they apply only to a
-   * reader schema.
+   * Approximations of `unevaluatedProperties` and `unevaluatedItems`. They may be stricter than the keywords, so they
+   * apply only to a reader schema.
    */
   stricter?: Subschema[]
   /** A keyword whose meaning is not analyzed. */

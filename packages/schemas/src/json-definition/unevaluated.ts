@@ -1,6 +1,7 @@
 /**
- * Expresses `unevaluatedProperties` and `unevaluatedItems` as `additionalProperties` and `items` over everything that the subschema and
- * its `allOf` declare. That is exact unless other properties or items are evaluated conditionally, in which case it is stricter.
+ * Expresses `unevaluatedProperties` and `unevaluatedItems` as `additionalProperties` and `items` over everything that
+ * the subschema and its `allOf` declare. That is exact unless other properties or items are evaluated conditionally, in
+ * which case it is stricter.
  */
 import type { WorkBudget } from '../bounded-work.ts'
 import { appliedInPlace, newSubschema, type Subschema } from './subschema.ts'

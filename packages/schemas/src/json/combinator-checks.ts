@@ -24,7 +24,9 @@ export function combinatorChecks(keywords: Keywords): Check | null {
   ])
 }
 
-/** If no branch matches, reports the one that failed deepest in the value, because it is most likely the intended one. */
+/**
+ * If no branch matches, reports the one that failed deepest in the value, because it is most likely the intended one.
+ */
 function unionCheck(branches: readonly Check[], keyword: 'anyOf' | 'oneOf'): Check {
   const mismatch = { reason: `must match ${keyword === 'anyOf' ? 'a' : 'exactly one'} schema in ${keyword}` }
   return (value, evaluated) => {

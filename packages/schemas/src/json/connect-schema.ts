@@ -1,6 +1,6 @@
 /**
- * Recovers Kafka Connect's schema from a JSON Schema that Confluent's JsonSchemaConverter wrote, which names each logical type in `title`.
- * Also converts readable values back to the form in which that converter stores them.
+ * Recovers Kafka Connect's schema from a JSON Schema that Confluent's JsonSchemaConverter wrote, which names each
+ * logical type in `title`. Also converts readable values back to the form in which that converter stores them.
  */
 import { isBytes } from '@ottla/base'
 import { avroReader } from '../avro/avro-reader.ts'
@@ -49,7 +49,10 @@ export function connectSchemaOf(text: string): ConnectSchema | null {
   }
 }
 
-/** Returns the type with which `ConnectJson` converts the values of a schema, or null if the schema has no logical types. */
+/**
+ * Returns the type with which `ConnectJson` converts the values of a schema, or null if the schema has no logical
+ * types.
+ */
 export function logicalTypeOf(text: string): AvroType | null {
   const schema = connectSchemaOf(text)
   return schema !== null && hasLogicalTypes(schema) ? avroTypeOf(schema) : null

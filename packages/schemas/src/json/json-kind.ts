@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes JSON values whose schemas are in a schema registry. Values are validated when they are sent, and when they are read
- * with a given schema.
+ * Encodes and decodes JSON values whose schemas are in a schema registry. Values are validated when they are sent, and
+ * when they are read with a given schema.
  */
 import { msOfDate } from '@ottla/base/time'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
@@ -20,7 +20,10 @@ import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { connectSchemaOf, storedValue } from './connect-schema.ts'
 import { JsonValidator } from './json-validator.ts'
 
-/** Matches number literals that may lose precision. A double holds any literal with up to 15 digits and an exponent of up to two digits. */
+/**
+ * Matches number literals that may lose precision. A double holds any literal with up to 15 digits and an exponent of
+ * up to two digits.
+ */
 const LONG_LITERAL = /[\d.]{16}|\d[eE][+-]?\d{3}/
 /** The maximum number of digits of `toExponential`. */
 const DIGITS_MAX = 101
@@ -75,7 +78,10 @@ export class JsonKind implements SchemaKind {
   }
 }
 
-/** Variants of JSON.parse and JSON.stringify that throw FormatError where the built-in functions would silently change a value. */
+/**
+ * Variants of JSON.parse and JSON.stringify that throw FormatError where the built-in functions would silently change a
+ * value.
+ */
 function parseExactly(text: string): unknown {
   if (!LONG_LITERAL.test(text)) return JSON.parse(text)
   return JSON.parse(text, (name, value: unknown, { source = '' }: { source?: string } = {}) => {
@@ -87,8 +93,9 @@ function parseExactly(text: string): unknown {
 }
 
 /**
- * Whether the number represents the literal: either no precision is lost, or the literal is a printed double. Libraries print the same
- * double with different final digits (`%.17g`, Grisu2), so those digits are not compared if the literal has a fraction or an exponent.
+ * Whether the number represents the literal: either no precision is lost, or the literal is a printed double. Libraries
+ * print the same double with different final digits (`%.17g`, Grisu2), so those digits are not compared if the literal
+ * has a fraction or an exponent.
  */
 function holds(value: number, literal: string): boolean {
   const digits = digitsOf(literal)
@@ -105,7 +112,10 @@ function digitsOf(literal: string): string {
   return digits.slice(0, end).replace(/^0+/, '')
 }
 
-/** Undefined properties and class methods are omitted. An object with `toJSON`, such as a Date, is encoded as the result of that method. */
+/**
+ * Undefined properties and class methods are omitted. An object with `toJSON`, such as a Date, is encoded as the result
+ * of that method.
+ */
 function stringifyExactly(value: unknown): string {
   const text = JSON.stringify(value)
   if (text === undefined) throw new ValueError(`Cannot encode a value of type ${typeof value} as JSON`)
@@ -114,7 +124,10 @@ function stringifyExactly(value: unknown): string {
   return text
 }
 
-/** Returns what JSON.stringify encodes in place of a value. An invalid Date is returned unchanged, so that `checkEncodable` rejects it. */
+/**
+ * Returns what JSON.stringify encodes in place of a value. An invalid Date is returned unchanged, so that
+ * `checkEncodable` rejects it.
+ */
 function jsonForm(value: unknown, name: string): unknown {
   if (typeof value !== 'bigint' && (typeof value !== 'object' || value === null)) return value
   const tag = tagOf(value)

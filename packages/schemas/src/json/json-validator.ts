@@ -1,10 +1,10 @@
 /**
- * Validates values against a JSON Schema of any draft from 4 to 2020-12. It shares the index of URIs and the table of keywords with the
- * registry, so both give a schema the same meaning. As in the registry's checks, the keywords next to a `$ref` apply in all drafts, and
- * `format` is an annotation.
+ * Validates values against a JSON Schema of any draft from 4 to 2020-12. It shares the index of URIs and the table of
+ * keywords with the registry, so both give a schema the same meaning. As in the registry's checks, the keywords next to
+ * a `$ref` apply in all drafts, and `format` is an annotation.
  *
- * ajv is not used: it gives wrong results for `unevaluatedProperties`, `unevaluatedItems` and `$dynamicRef`, and for fields that are named
- * like members of `Object`. The other validators on npm match patterns by backtracking.
+ * ajv is not used: it gives wrong results for `unevaluatedProperties`, `unevaluatedItems` and `$dynamicRef`, and for
+ * fields that are named like members of `Object`. The other validators on npm match patterns by backtracking.
  */
 import { getOrInsert, isObject as isFields } from '@ottla/base'
 import { quoted, shortened, WorkBudget } from '../bounded-work.ts'
@@ -149,7 +149,9 @@ export class JsonValidator {
     }
   }
 
-  /** If the target of a dynamic reference has a dynamic anchor, the outermost resource with the same anchor replaces it. */
+  /**
+   * If the target of a dynamic reference has a dynamic anchor, the outermost resource with the same anchor replaces it.
+   */
   #link(keyword: string, target: string, from: Resource): Check {
     const lookup = this.#index.find(target, from)
     if (lookup.kind !== 'found') {

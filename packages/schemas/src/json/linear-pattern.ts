@@ -1,7 +1,8 @@
 /**
- * Matches the patterns of JSON Schema in linear time, because both patterns and values are untrusted. A pattern means what it means in
- * ECMAScript, as the specification demands. RE2 cannot provide that: it has no lookahead, and its `\s` and `.` differ. It handles only the
- * syntax that ECMAScript lacks but Java and Go have, such as `\A` and `[[:alpha:]]`.
+ * Matches the patterns of JSON Schema in linear time, because both patterns and values are untrusted. A pattern means
+ * what it means in ECMAScript, as the specification demands. RE2 cannot provide that: it has no lookahead, and its `\s`
+ * and `.` differ. It handles only the syntax that ECMAScript lacks but Java and Go have, such as `\A` and
+ * `[[:alpha:]]`.
  */
 import { LazyModule } from '@ottla/base'
 import { FormatError } from '../byte-reader.ts'

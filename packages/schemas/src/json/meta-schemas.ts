@@ -1,4 +1,7 @@
-/** The meta-schemas of the drafts, to which a schema may refer without a reference. They are the copies that ajv distributes. */
+/**
+ * The meta-schemas of the drafts, to which a schema may refer without a reference. They are the copies that ajv
+ * distributes.
+ */
 import applicator2019 from 'ajv/dist/refs/json-schema-2019-09/meta/applicator.json' with { type: 'json' }
 import content2019 from 'ajv/dist/refs/json-schema-2019-09/meta/content.json' with { type: 'json' }
 import core2019 from 'ajv/dist/refs/json-schema-2019-09/meta/core.json' with { type: 'json' }

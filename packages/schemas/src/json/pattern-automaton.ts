@@ -1,6 +1,7 @@
 /**
- * Matches a parsed pattern by simulating Thompson's automaton, so that each character costs at most one step for each state. A lookaround
- * costs one more pass over the text, which finds all positions at which it holds. For a lookahead, that pass runs backward.
+ * Matches a parsed pattern by simulating Thompson's automaton, so that each character costs at most one step for each
+ * state. A lookaround costs one more pass over the text, which finds all positions at which it holds. For a lookahead,
+ * that pass runs backward.
  */
 import { assert } from '@ottla/base'
 import type { CharacterTest, Lookaround, PatternNode } from './pattern-parser.ts'
@@ -47,7 +48,9 @@ export class PatternAutomaton {
     return this.#run({ text, tables: null }, null)
   }
 
-  /** Starts a match at every position. Marks in `ends` where matches end, or, without `ends`, stops at the first match. */
+  /**
+   * Starts a match at every position. Marks in `ends` where matches end, or, without `ends`, stops at the first match.
+   */
   #run(input: Input, ends: Uint8Array | null): boolean {
     const { text } = input
     const [pending, waiting]: [State[], State[]] = [[], []]

@@ -1,6 +1,7 @@
 /**
- * Parses the structure of an ECMAScript regular expression. Each part that matches a single character is left to JavaScript's own engine,
- * so classes, escapes and Unicode properties mean exactly what they mean in a `RegExp` with the flag `u`.
+ * Parses the structure of an ECMAScript regular expression. Each part that matches a single character is left to
+ * JavaScript's own engine, so classes, escapes and Unicode properties mean exactly what they mean in a `RegExp` with
+ * the flag `u`.
  */
 
 export type CharacterTest = (codePoint: number) => boolean
@@ -26,8 +27,8 @@ const LINE_BREAK = /[\n\r\u2028\u2029]/
 const POSIX_CLASS = /\[:\^?[a-z]+:\]/
 
 /**
- * Throws SyntaxError. Also accepts what JavaScript allows only without the flag `u` if every dialect reads it alike, such as `\-`, and
- * flags at the start of a group, such as `(?i)`.
+ * Throws SyntaxError. Also accepts what JavaScript allows only without the flag `u` if every dialect reads it alike,
+ * such as `\-`, and flags at the start of a group, such as `(?i)`.
  */
 export function parsePattern(pattern: string): PatternNode {
   if (POSIX_CLASS.test(pattern)) new RegExp(pattern, 'u')
@@ -131,7 +132,10 @@ class PatternParser {
   }
 }
 
-/** Rewrites what the flag `u` forbids: an escaped character that needs no escape, and a `-` next to a class escape, as in `[\w-.]`. */
+/**
+ * Rewrites what the flag `u` forbids: an escaped character that needs no escape, and a `-` next to a class escape, as
+ * in `[\w-.]`.
+ */
 function strictForm(source: string): string {
   const literal = (character: string): string => `\\u{${character.codePointAt(0)!.toString(16)}}`
   return source.replaceAll(

@@ -72,8 +72,8 @@ export function numberChecks(keywords: Keywords): Check<number> | null {
 }
 
 /**
- * Validators divide either doubles or decimals, and only as a decimal is 19.99 a multiple of 0.01. Both results are accepted, so that the
- * records of any producer can be read.
+ * Validators divide either doubles or decimals, and only as a decimal is 19.99 a multiple of 0.01. Both results are
+ * accepted, so that the records of any producer can be read.
  */
 function isFactor(factor: number, value: number): boolean {
   const quotient = value / factor

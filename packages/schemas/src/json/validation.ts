@@ -9,13 +9,19 @@ export type Failure = { readonly reason: string } | { readonly key: string | num
 /** The names of the fields, or the indexes of the items, that subschemas have evaluated. */
 export type Evaluated = Set<string | number>
 
-/** Returns null for a valid value. `evaluated` is null unless an enclosing `unevaluatedProperties` or `unevaluatedItems` needs it. */
+/**
+ * Returns null for a valid value. `evaluated` is null unless an enclosing `unevaluatedProperties` or `unevaluatedItems`
+ * needs it.
+ */
 export type Check<Value = unknown> = (value: Value, evaluated: Evaluated | null) => Failure | null
 
 /** One subschema during compilation. */
 export interface Keywords {
   readonly draft: Draft
-  /** Returns undefined if the keyword is absent, or unknown in the schema's draft. Throws FormatError if its value is malformed. */
+  /**
+   * Returns undefined if the keyword is absent, or unknown in the schema's draft. Throws FormatError if its value is
+   * malformed.
+   */
   get(keyword: string): JsonValue | undefined
   number(keyword: string): number | undefined
   /** Compiles a subschema. */

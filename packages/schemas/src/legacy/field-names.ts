@@ -1,7 +1,7 @@
 /**
- * The names that Ottla 0.2.0 gave Protobuf fields. They differ from protoc's JSON names if an underscore is not followed by a lowercase
- * letter, as in `addressLine_1`, or if the field has a `json_name`. They remain the keys of decoded values by default, because programs copy
- * and serialize those values.
+ * The names that Ottla 0.2.0 gave Protobuf fields. They differ from protoc's JSON names if an underscore is not
+ * followed by a lowercase letter, as in `addressLine_1`, or if the field has a `json_name`. They remain the keys of
+ * decoded values by default, because programs copy and serialize those values.
  */
 import protobuf, { type Field } from 'protobufjs'
 
@@ -17,7 +17,8 @@ export function renamedFields(names: ReadonlyMap<Field, string>): (readonly [jso
 }
 
 /**
- * Whether the value has the field under its other name too, and that was added later, as in `{ ...decoded, addressLine1: 'new' }`.
+ * Whether the value has the field under its other name too, and that was added later, as in
+ * `{ ...decoded, addressLine1: 'new' }`.
  */
 export function isOverridden(value: object, name: string, otherName: string | undefined): boolean {
   if (otherName === undefined) return false
@@ -26,9 +27,9 @@ export function isOverridden(value: object, name: string, otherName: string | un
 }
 
 /**
- * Returns the accessors that make the fields of a message with legacy keys available under their JSON names. They are not enumerable, so a
- * copy or the JSON of the message has each field once. An assignment adds an ordinary property, as it does to any object, so a program can
- * still rename a field itself.
+ * Returns the accessors that make the fields of a message with legacy keys available under their JSON names. They are
+ * not enumerable, so a copy or the JSON of the message has each field once. An assignment adds an ordinary property, as
+ * it does to any object, so a program can still rename a field itself.
  */
 export function jsonNameAccessors(names: ReadonlyMap<Field, string>): PropertyDescriptorMap | null {
   const renamed = renamedFields(names)

@@ -1,10 +1,10 @@
 /**
- * If a whole Avro schema is a decimal, Ottla 0.2.0 wrote a length prefix before the value, which Confluent's serializers omit. The bytes do
- * not always tell the two forms apart: `02 05` is 5 with a prefix, and 517 without one.
+ * If a whole Avro schema is a decimal, Ottla 0.2.0 wrote a length prefix before the value, which Confluent's
+ * serializers omit. The bytes do not always tell the two forms apart: `02 05` is 5 with a prefix, and 517 without one.
  *
- * Invariant: bytes that are valid in both forms are decoded only if the form has been stated. A schema states it with a property, an
- * application with `decimalPrefix`, and a process with OTTLA_DECIMAL_PREFIX, in this order of precedence. Unless it has been stated, writers
- * avoid such bytes with a leading zero, which does not change the number.
+ * Invariant: bytes that are valid in both forms are decoded only if the form has been stated. A schema states it with a
+ * property, an application with `decimalPrefix`, and a process with OTTLA_DECIMAL_PREFIX, in this order of precedence.
+ * Unless it has been stated, writers avoid such bytes with a leading zero, which does not change the number.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: The environment states the form of old decimals for all readers.
 import type { AvroType } from '../avro/avro-schema.ts'
@@ -35,7 +35,9 @@ function choiceOfProcess(): boolean | undefined {
   return text === 'true'
 }
 
-/** Returns the stored bytes without their length prefix, if they have one. Throws FormatError if that cannot be known. */
+/**
+ * Returns the stored bytes without their length prefix, if they have one. Throws FormatError if that cannot be known.
+ */
 export function withoutPrefix(stored: Buffer, { hasPrefix, scale, precision }: WholeDecimal): Buffer {
   const rest = hasPrefix === false ? null : afterLength(stored)
   if (rest === null) return stored

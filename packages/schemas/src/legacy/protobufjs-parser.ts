@@ -1,6 +1,6 @@
 /**
- * Reads a `.proto` file with the parser of protobufjs, as Ottla 0.2.0 did for all files. It accepts some texts that protoc and Ottla's
- * parser reject, which other registries may hold.
+ * Reads a `.proto` file with the parser of protobufjs, as Ottla 0.2.0 did for all files. It accepts some texts that
+ * protoc and Ottla's parser reject, which other registries may hold.
  */
 import protobuf from 'protobufjs'
 import type { AddedFile } from '../protobuf/protobuf-file.ts'

@@ -1,6 +1,7 @@
 /**
- * Decides whether a reader's Protobuf schema can read what a writer's schema produced, by the rules of Confluent's registry. Messages
- * match by name, and fields by number. If those rules allow a change that can lose data, a warning is reported.
+ * Decides whether a reader's Protobuf schema can read what a writer's schema produced, by the rules of Confluent's
+ * registry. Messages match by name, and fields by number. If those rules allow a change that can lose data, a warning
+ * is reported.
  */
 import { getOrInsert } from '@ottla/base'
 import { checkWithinBudget, errorAt, FINDINGS_MAX, type WorkBudget } from '../bounded-work.ts'

@@ -1,6 +1,6 @@
 /**
- * The registry's view of a Protobuf schema: its stored text, its normal form, and an identity that is the same for text and descriptor
- * input.
+ * The registry's view of a Protobuf schema: its stored text, its normal form, and an identity that is the same for text
+ * and descriptor input.
  */
 import { createHash } from 'node:crypto'
 import { toBinary } from '@bufbuild/protobuf'
@@ -27,8 +27,8 @@ export function parseProtobufDefinition(
   try {
     const schema = compile(given, references)
     const text = storedText(schema, 'written')
-    // The normalized text and the identity are derived from the stored text, so they do not depend on how a code generator or an author
-    // encoded the options.
+    // The normalized text and the identity are derived from the stored text, so they do not depend on how a code
+    // generator or an author encoded the options.
     return new ProtobufDefinition(given === text ? schema : compile(text, references), {
       text,
       references,
@@ -113,9 +113,9 @@ class ProtobufDefinition implements SchemaDefinition {
 }
 
 /**
- * Clients that parse `.proto` text do not count `map<K, V>` as a nested message, but clients that use descriptors count its entry. So an
- * entry that was given as a message is printed as a message if a declared message follows it: all clients then find that message at the
- * same index.
+ * Clients that parse `.proto` text do not count `map<K, V>` as a nested message, but clients that use descriptors count
+ * its entry. So an entry that was given as a message is printed as a message if a declared message follows it: all
+ * clients then find that message at the same index.
  */
 function storedText(schema: CompiledSchema, names: PrintStyle['names']): string {
   const shiftsIndexes = new Map<DescriptorProto, boolean>()

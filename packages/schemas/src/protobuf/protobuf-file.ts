@@ -1,6 +1,7 @@
 /**
- * Adds the declarations of one `.proto` file to a protobufjs root. The text is read by the registry's parser, so that the client can use
- * every file that the registry accepts. Only the options that affect the encoding or the names are kept.
+ * Adds the declarations of one `.proto` file to a protobufjs root. The text is read by the registry's parser, so that
+ * the client can use every file that the registry accepts. Only the options that affect the encoding or the names are
+ * kept.
  */
 import {
   type DescriptorProto,

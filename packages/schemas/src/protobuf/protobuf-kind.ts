@@ -60,7 +60,10 @@ export class ProtobufKind implements SchemaKind {
   }
 }
 
-/** A map entry type occupies a message index if the schema declares it as a message, but not if the schema uses `map<K, V>`. */
+/**
+ * A map entry type occupies a message index if the schema declares it as a message, but not if the schema uses
+ * `map<K, V>`.
+ */
 function isNestedInTypeWithMap({ parent }: protobuf.Type): boolean {
   if (!(parent instanceof protobuf.Type)) return false
   return parent.fieldsArray.some((field) => field.map || isMapEntry(field)) || isNestedInTypeWithMap(parent)

@@ -1,6 +1,7 @@
 /**
- * Protobuf decodes with the reader schema alone, and never compares it with the writer's. If a field's type has changed, it truncates an
- * int64 to an int32, misreads a sint32, keeps the last item of a list, or skips the field. This module detects such values.
+ * Protobuf decodes with the reader schema alone, and never compares it with the writer's. If a field's type has
+ * changed, it truncates an int64 to an int32, misreads a sint32, keeps the last item of a list, or skips the field.
+ * This module detects such values.
  */
 import { isBytes } from '@ottla/base'
 import protobuf, { type Field, type Type } from 'protobufjs'
@@ -92,7 +93,10 @@ function compare(before: Values, after: Values, path: string): void {
 
 const NO_VALUES: Values = { type: '', message: null, items: [] }
 
-/** Returns the values of a field and, for a map, its keys, both in key order. With `asMap`, a list of entries is treated as a map. */
+/**
+ * Returns the values of a field and, for a map, its keys, both in key order. With `asMap`, a list of entries is treated
+ * as a map.
+ */
 function valuesOf(field: Field, message: Properties, asMap: boolean): Values[] {
   const value = Object.hasOwn(message, field.name) ? message[field.name] : undefined
   if (field instanceof protobuf.MapField) return mapValues(field.keyType, field, entriesOf(field, value ?? {}))
@@ -119,7 +123,9 @@ function fieldValues({ type, resolvedType, repeated }: Field, items: readonly un
   }
 }
 
-/** Returns the same text for equal values of different types. A missing value is equal to zero and to the empty string. */
+/**
+ * Returns the same text for equal values of different types. A missing value is equal to zero and to the empty string.
+ */
 function scalarText(value: unknown): string {
   if (value instanceof protobuf.Message) return 'a message'
   if (typeof value === 'string' || isBytes(value)) return Buffer.from(value).toString('hex')

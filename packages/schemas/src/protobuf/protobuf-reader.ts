@@ -29,7 +29,8 @@ class WireReader extends protobuf.BufferReader {
   }
 }
 
-// protobufjs uses the number 0 for an omitted map key. A written 0 must be a number too, or the map would have two entries for that key.
+// protobufjs uses the number 0 for an omitted map key. A written 0 must be a number too, or the map would have two
+// entries for that key.
 for (const type of ['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64'] as const) {
   const read = protobuf.Reader.prototype[type]
   Object.assign(WireReader.prototype, {
@@ -162,14 +163,19 @@ export class MessageReader<T> {
   }
 }
 
-/** Confluent's ProtobufConverter writes Connect's decimals as its own message, and declares Debezium's in each schema. */
+/**
+ * Confluent's ProtobufConverter writes Connect's decimals as its own message, and declares Debezium's in each schema.
+ */
 export function isDecimalMessage({ name, fullName, fields, fieldsArray }: protobuf.Type): boolean {
   const isNamed =
     fullName === '.confluent.type.Decimal' || (name === 'VariableScaleDecimal' && fieldsArray.length === 2)
   return isNamed && fields['value']?.type === 'bytes' && fields['scale']?.type === 'int32'
 }
 
-/** In schemas that a registry generated from a descriptor, a map is a list of entry messages, which are included in message indexes. */
+/**
+ * In schemas that a registry generated from a descriptor, a map is a list of entry messages, which are included in
+ * message indexes.
+ */
 export function isMapEntry(field: Field): field is Field & { readonly resolvedType: protobuf.Type } {
   return (
     field.repeated && field.resolvedType instanceof protobuf.Type && field.resolvedType.options?.['map_entry'] === true

@@ -1,6 +1,6 @@
 /**
- * Parses Protobuf schemas (`.proto` files), and finds a record's message type. Only lazily loaded code may import this file, because
- * protobufjs is large.
+ * Parses Protobuf schemas (`.proto` files), and finds a record's message type. Only lazily loaded code may import this
+ * file, because protobufjs is large.
  */
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
@@ -76,16 +76,17 @@ function readIndexes(from: ByteReader): readonly number[] {
 }
 
 /**
- * Reads the message indexes of a record, and returns its message. `head` and `body` are the same reader unless the id is in a header.
- * `@kafkajs/confluent-schema-registry` writes the first message without indexes, so that message is assumed if a field tag comes first.
+ * Reads the message indexes of a record, and returns its message. `head` and `body` are the same reader unless the id
+ * is in a header. `@kafkajs/confluent-schema-registry` writes the first message without indexes, so that message is
+ * assumed if a field tag comes first.
  */
 export function readMessageType(schema: ProtobufSchema, head: ByteReader, body: ByteReader): protobuf.Type {
   return messageAt(schema, head === body && lacksIndexes(schema, head) ? [0] : readIndexes(head))
 }
 
 /**
- * Whether the record has no message indexes. The smallest field tag is 8, which as an index count would denote a message at depth 4. If
- * such a message exists, the bytes are read as indexes.
+ * Whether the record has no message indexes. The smallest field tag is 8, which as an index count would denote a
+ * message at depth 4. If such a message exists, the bytes are read as indexes.
  */
 function lacksIndexes({ messages }: ProtobufSchema, from: ByteReader): boolean {
   const first = from.peek() ?? 0
@@ -116,8 +117,9 @@ export interface NamedMessage {
 }
 
 /**
- * Returns the message with this simple or qualified name, or the first message if the name is null. A match that includes all enclosing
- * messages takes precedence over a partial match. Throws FormatError if there is no such message.
+ * Returns the message with this simple or qualified name, or the first message if the name is null. A match that
+ * includes all enclosing messages takes precedence over a partial match. Throws FormatError if there is no such
+ * message.
  */
 export function namedMessage({ messages }: ProtobufSchema, name: string | null): NamedMessage {
   const all = messages.flatMap((type, index) => withNested({ type, messageIndexes: [index] }))

@@ -1,6 +1,7 @@
 /**
- * Resolves the types of fields by protoc's rules. protobufjs searches all nested scopes before the enclosing ones, and ignores imports, so
- * it would choose another type of the same name: `Status` in `Order` would mean `Order.Payment.Status` rather than the file's `Status`.
+ * Resolves the types of fields by protoc's rules. protobufjs searches all nested scopes before the enclosing ones, and
+ * ignores imports, so it would choose another type of the same name: `Status` in `Order` would mean
+ * `Order.Payment.Status` rather than the file's `Status`.
  */
 import { getOrInsert } from '@ottla/base'
 import protobuf, { type Field, type NamespaceBase, type ReflectionObject } from 'protobufjs'
@@ -11,8 +12,9 @@ export interface FileImports {
 }
 
 /**
- * `files` has the imports for each `filename` in `root`. The types in `google/protobuf/` have no filename, and are visible to all files.
- * A name that protoc would not find is left to protobufjs, because other registries accept such schemas. Throws if a type is missing.
+ * `files` has the imports for each `filename` in `root`. The types in `google/protobuf/` have no filename, and are
+ * visible to all files. A name that protoc would not find is left to protobufjs, because other registries accept such
+ * schemas. Throws if a type is missing.
  */
 export function resolveTypes(root: protobuf.Root, files: ReadonlyMap<string, FileImports>): void {
   const visibleFiles = new Map<string | null, ReadonlySet<string | null>>()
@@ -36,7 +38,10 @@ export function resolveTypes(root: protobuf.Root, files: ReadonlyMap<string, Fil
   }
 }
 
-/** protobufjs adds an extension to a message while it parses the file. It looks up the message again if the extension is added again. */
+/**
+ * protobufjs adds an extension to a message while it parses the file. It looks up the message again if the extension is
+ * added again.
+ */
 function extend(field: Field, message: string): void {
   const { parent, extensionField } = field
   if (!message.startsWith('.') || extensionField?.parent?.fullName === message) return

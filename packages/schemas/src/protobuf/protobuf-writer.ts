@@ -1,4 +1,7 @@
-/** Encodes application values as Protobuf messages. A value that does not match, or a field that the message lacks, is an error. */
+/**
+ * Encodes application values as Protobuf messages. A value that does not match, or a field that the message lacks, is
+ * an error.
+ */
 import { getOrInsert, isBytes, nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import protobuf, { type Field } from 'protobufjs'

@@ -13,7 +13,10 @@ const GOOGLE_PROTOBUF: ReadonlyMap<string, readonly object[]> = new Map([
   ['google/protobuf/type.proto', [type]],
 ])
 
-/** Adds the missing types of a file in `google/protobuf/` to `root`. Ignores other files, because an import may be unused. */
+/**
+ * Adds the missing types of a file in `google/protobuf/` to `root`. Ignores other files, because an import may be
+ * unused.
+ */
 export function addGoogleTypes(root: protobuf.Root, file: string): void {
   if (!file.startsWith('google/protobuf/')) return
   const namespace = root.define('google.protobuf')

@@ -1,6 +1,6 @@
 /**
- * The files in `google/type/` and `confluent/`, which a schema may import without a reference, because Confluent's serializers register
- * no references for them. The texts have only the names, numbers and types of the fields.
+ * The files in `google/type/` and `confluent/`, which a schema may import without a reference, because Confluent's
+ * serializers register no references for them. The texts have only the names, numbers and types of the fields.
  */
 
 /** The fields are numbered from 1. */

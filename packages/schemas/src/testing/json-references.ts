@@ -1,6 +1,7 @@
 /**
- * Tests the resolution of `$ref` against ajv and Ottla's client, with random documents whose reference names, `$id`s and anchors often
- * collide. Each subschema accepts its own number, so the accepted numbers identify the targets of the references.
+ * Tests the resolution of `$ref` against ajv and Ottla's client, with random documents whose reference names, `$id`s
+ * and anchors often collide. Each subschema accepts its own number, so the accepted numbers identify the targets of the
+ * references.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import { Ajv } from 'ajv'
@@ -61,7 +62,8 @@ class BundleGenerator {
     const names = new Set([0, 1, 2].map(() => this.#pick(NAMES)))
     const root = { ...(this.#isModern && { $schema: DRAFT_2020 }), ...this.#schema(2) }
     const bundle = { root, references: Array.from(names, (name) => [name, this.#schema(2)] as const) }
-    // Most random references are unresolvable, so each is regenerated until it resolves. The first is added to the root schema.
+    // Most random references are unresolvable, so each is regenerated until it resolves. The first is added to the root
+    // schema.
     for (const from of [this.#schemas[0]!, ...this.#schemas.filter(() => this.#random.below(3) === 0)])
       this.#link(from['anyOf'] as Schema[], bundle)
     return { bundle, documents: this.#schemas.flatMap((_, number) => [number, [number]]) }

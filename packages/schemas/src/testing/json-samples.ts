@@ -1,4 +1,7 @@
-/** Generates random JSON Schemas, mutations of them, and documents that often satisfy them. Small value sets make boundary cases common. */
+/**
+ * Generates random JSON Schemas, mutations of them, and documents that often satisfy them. Small value sets make
+ * boundary cases common.
+ */
 import type { Random } from '@ottla/base'
 
 type Json = unknown

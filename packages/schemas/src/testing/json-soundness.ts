@@ -1,4 +1,7 @@
-/** Tests the JSON Schema check against ajv: if a check has no findings, the reader must accept each document that the writer accepts. */
+/**
+ * Tests the JSON Schema check against ajv: if a check has no findings, the reader must accept each document that the
+ * writer accepts.
+ */
 import { seededRandom } from '@ottla/base'
 import { Ajv, type ValidateFunction } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
@@ -6,9 +9,15 @@ import { type Finding, InvalidSchemaError, parseDefinition } from '../parse-defi
 import { DRAFT_2020, JsonSamples, type SampleSchema, subschemasOf } from './json-samples.ts'
 
 export interface SoundnessReport {
-  /** The number of checks without findings, with only warnings, and with errors. Each pair is checked in both directions. */
+  /**
+   * The number of checks without findings, with only warnings, and with errors. Each pair is checked in both
+   * directions.
+   */
   readonly checks: { compatible: number; warned: number; incompatible: number }
-  /** The number of checks with warnings, and with errors, for which the reader rejected a document that the writer accepts. */
+  /**
+   * The number of checks with warnings, and with errors, for which the reader rejected a document that the writer
+   * accepts.
+   */
   readonly confirmed: { warned: number; incompatible: number }
   /** The number of the writer's documents that were validated with a compatible reader. */
   documents: number
@@ -68,7 +77,10 @@ function outcomeOf(findings: readonly Finding[]): keyof SoundnessReport['checks'
   return findings.some(({ severity }) => severity === 'error') ? 'incompatible' : 'warned'
 }
 
-/** Excludes cycles of `$ref` that do not descend into the document, and `contains` next to a tuple, where ajv wrongly accepts `[]`. */
+/**
+ * Excludes cycles of `$ref` that do not descend into the document, and `contains` next to a tuple, where ajv wrongly
+ * accepts `[]`.
+ */
 function isUsable(schema: SampleSchema): boolean {
   if (subschemasOf(schema).some((one) => one['contains'] && (one['prefixItems'] || Array.isArray(one['items']))))
     return false

@@ -1,6 +1,6 @@
 /**
- * Both ends of the channel between a service's thread and the audit trail of the broker in its process. The host knows each change before
- * the thread attempts it, so a thread that dies in between leaves an event with an unknown outcome.
+ * Both ends of the channel between a service's thread and the audit trail of the broker in its process. The host knows
+ * each change before the thread attempts it, so a thread that dies in between leaves an event with an unknown outcome.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { ServiceTrail } from '@ottla/broker/options'

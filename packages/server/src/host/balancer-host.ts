@@ -1,6 +1,6 @@
 /**
- * Runs the steps of the continuous balancer (packages/balance) in a service's thread, for as long as a broker of this process is the
- * controller. It reports them in the status, the metrics, the log and the audit trail.
+ * Runs the steps of the continuous balancer (packages/balance) in a service's thread, for as long as a broker of this
+ * process is the controller. It reports them in the status, the metrics, the log and the audit trail.
  */
 import type { BalancerSettings, BalancerStatus, ReasonedMove, Step } from '@ottla/balance'
 import { errorMessageOf } from '@ottla/base'
@@ -45,7 +45,10 @@ export class BalancerHost {
     this.#options = options
   }
 
-  /** Resolves when the signal aborts, the controller is elsewhere, or the balancer is off and has removed its throttle. Never rejects. */
+  /**
+   * Resolves when the signal aborts, the controller is elsewhere, or the balancer is off and has removed its throttle.
+   * Never rejects.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { config, timers } = this.#options
     for (let now = config(); now !== null && !signal.aborted; now = config()) {

@@ -1,7 +1,7 @@
 /**
- * Derives the client configuration for services from the listeners of `ottla start`, with their SASL mechanisms and certificates. It
- * follows the brokers in this process. A supervisor has none, so it loads the certificates of the static listeners itself, with the
- * dynamic settings of its first broker.
+ * Derives the client configuration for services from the listeners of `ottla start`, with their SASL mechanisms and
+ * certificates. It follows the brokers in this process. A supervisor has none, so it loads the certificates of the
+ * static listeners itself, with the dynamic settings of its first broker.
  */
 import { SILENT_LOGGER } from '@ottla/base/logging'
 import {
@@ -43,7 +43,10 @@ type Addresses = Pick<ServiceConfig, 'cluster' | 'listeners'>
 export class BrokerAccess implements Disposable {
   readonly #options: StartOptions
   readonly #brokers: ServingAddresses
-  /** The listeners of the static settings, whose certificates this object owns. Empty if the brokers are in this process. */
+  /**
+   * The listeners of the static settings, whose certificates this object owns. Empty if the brokers are in this
+   * process.
+   */
   readonly #static: readonly OpenListener[]
   /** The addresses, and the listeners and certificates from which they were derived. */
   #current: { readonly addresses: Addresses; readonly sources: readonly unknown[] } | null = null
@@ -71,7 +74,10 @@ export class BrokerAccess implements Disposable {
     return this.#listeners[0]!.config
   }
 
-  /** The addresses and TLS settings for services. Returns new objects after the listeners or their certificates have changed. */
+  /**
+   * The addresses and TLS settings for services. Returns new objects after the listeners or their certificates have
+   * changed.
+   */
   get addresses(): Addresses {
     for (const { tls } of this.#static) if (tls?.isOutdated === true) tls.reload()
     const sources = this.#listeners.flatMap((listener) => [listener, listener.tls?.visitor])
@@ -81,7 +87,10 @@ export class BrokerAccess implements Disposable {
     return this.#current!.addresses
   }
 
-  /** The address for a service's own client. It uses the inter-broker listener, on which every broker can reach every other broker. */
+  /**
+   * The address for a service's own client. It uses the inter-broker listener, on which every broker can reach every
+   * other broker.
+   */
   get clusterForServices(): ClusterAddress {
     const listener = this.#named(this.config.interBrokerListenerName)
     const cluster = this.#clusterAt(listener)
@@ -105,8 +114,8 @@ export class BrokerAccess implements Disposable {
   }
 
   /**
-   * Returns the address for callers that did not connect to a client listener. Such callers have presented no certificate to a listener,
-   * but may have presented a certificate to the HTTP endpoint.
+   * Returns the address for callers that did not connect to a client listener. Such callers have presented no
+   * certificate to a listener, but may have presented a certificate to the HTTP endpoint.
    */
   #clusterForOthers(): ClusterAddress {
     const { config } = this
@@ -118,8 +127,8 @@ export class BrokerAccess implements Disposable {
 
   #clusterAt(listener: OpenListener): ClusterAddress {
     const { config, tls } = listener
-    // Send no client certificate for SASL users if client certificates are optional on this listener: a user may have no certificate, and
-    // the brokers may not trust the listener's own certificate.
+    // Send no client certificate for SASL users if client certificates are optional on this listener: a user may have
+    // no certificate, and the brokers may not trust the listener's own certificate.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
       ...this.#addressesOf(listener),
@@ -155,7 +164,10 @@ export class BrokerAccess implements Disposable {
   }
 }
 
-/** Returns a function that adds the current dynamic listener settings to the static ones. It is called for every request. */
+/**
+ * Returns a function that adds the current dynamic listener settings to the static ones. It is called for every
+ * request.
+ */
 function followed(written: BrokerConfig, { listenerSettings }: ServingAddresses): () => BrokerConfig {
   let known: { readonly settings: unknown; readonly config: BrokerConfig } = { settings: undefined, config: written }
   return () => {
@@ -177,7 +189,10 @@ async function certificatesOf(
   return new ListenerTls({ ...kind, config, files, environment, clock, timers, logger: SILENT_LOGGER })
 }
 
-/** Returns the addresses of a supervisor's brokers for the listener with this index. `bootstrap` has those of the first listener. */
+/**
+ * Returns the addresses of a supervisor's brokers for the listener with this index. `bootstrap` has those of the first
+ * listener.
+ */
 export function staticBootstrap(options: StartOptions, bootstrap: string, listenerIndex: number): string {
   if (listenerIndex === 0) return bootstrap
   const addresses = bootstrap.split(',').map((_, i) => {

@@ -7,23 +7,24 @@ import type { ClusterAddress, SaslMechanism, TokenAudiences } from '@ottla/servi
 /** The listener name under which the TLS settings of the HTTP endpoint are configured. */
 const HTTP = 'HTTP'
 /**
- * The mechanisms that authenticate by user name and password, in order of preference. Mechanisms that do not transmit the password come
- * first. SCRAM-SHA-256 is first because `ottla user set` creates credentials for it, and trying another mechanism first would log a failed
- * authentication.
+ * The mechanisms that authenticate by user name and password, in order of preference. Mechanisms that do not transmit
+ * the password come first. SCRAM-SHA-256 is first because `ottla user set` creates credentials for it, and trying
+ * another mechanism first would log a failed authentication.
  */
 const MECHANISMS: readonly SaslMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN']
 
 /**
- * Returns the listeners for the console. The inter-broker listener is excluded if another listener exists, because different principals
- * authenticate on it, and a firewall may block it.
+ * Returns the listeners for the console. The inter-broker listener is excluded if another listener exists, because
+ * different principals authenticate on it, and a firewall may block it.
  */
 function forClients(config: BrokerConfig): Listener[] {
   return config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
 }
 
 /**
- * Returns the listener for browser users. With OpenID Connect, it is one that accepts tokens. A SASL listener is preferred, ideally one with TLS. Listeners that do not require a
- * client certificate are preferred next, because few browsers have such a certificate.
+ * Returns the listener for browser users. With OpenID Connect, it is one that accepts tokens. A SASL listener is
+ * preferred, ideally one with TLS. Listeners that do not require a client certificate are preferred next, because few
+ * browsers have such a certificate.
  */
 export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!

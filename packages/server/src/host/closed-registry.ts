@@ -1,6 +1,6 @@
 /**
- * Detects at startup that the secret for signed tokens closes the schema registry, which an application would otherwise notice only at its
- * first record with a schema. The rule itself is in the service package's access-policy.ts.
+ * Detects at startup that the secret for signed tokens closes the schema registry, which an application would otherwise
+ * notice only at its first record with a schema. The rule itself is in the service package's access-policy.ts.
  */
 import { configFor, type StartOptions } from '@ottla/broker/options'
 import { hasSasl, wantsCertificate } from './client-listeners.ts'

@@ -1,9 +1,10 @@
 /**
- * Exports the judgement of `ottla top` (packages/insight) as metrics. Each broker has its own groups judged, so no single judge can fail,
- * and the controller also the cluster. A scrape starts a round; nothing runs while nobody scrapes.
+ * Exports the judgement of `ottla top` (packages/insight) as metrics. Each broker has its own groups judged, so no
+ * single judge can fail, and the controller also the cluster. A scrape starts a round; nothing runs while nobody
+ * scrapes.
  *
- * Invariant: a failed judgement never reads as healthy. It is counted in `ottla_health_unknown`, and the last problems stay until a
- * judgement succeeds.
+ * Invariant: a failed judgement never reads as healthy. It is counted in `ottla_health_unknown`, and the last problems
+ * stay until a judgement succeeds.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -167,7 +168,8 @@ export class HealthMonitor {
       const { last = null, hasFailed = false } = this.#groups.get(consumergroup) ?? {}
       const shown = hasFailed && !hasLagProblem(last) ? null : last
       verdicts.push([{ consumergroup, verdict: shown?.verdict ?? 'unknown' }, 1])
-      // A group that awaits its first judgement gets no estimate, which starts at 0, and would end its alerts after each restart.
+      // A group that awaits its first judgement gets no estimate, which starts at 0, and would end its alerts after
+      // each restart.
       if (shown !== null || !hasFailed) lags.set(consumergroup, shown ?? { lagSeconds: null, lags: {} })
       problems.push(...(last?.problems ?? []))
       for (const { topic, partition } of shown?.stuck ?? [])
@@ -192,8 +194,8 @@ export class HealthMonitor {
 }
 
 /**
- * A judgement without some partition's leader does not end a problem, which may be in that partition. One without some waiting record has
- * failed, because no other alert would report that.
+ * A judgement without some partition's leader does not end a problem, which may be in that partition. One without some
+ * waiting record has failed, because no other alert would report that.
  */
 function outcomeOf(found: JudgedGroup | undefined, last: JudgedGroup | null): Outcome<JudgedGroup> {
   const hasFailed =

@@ -1,4 +1,7 @@
-/** Owns the threads of the services that have been used in this process, and connects the services to this process's brokers. */
+/**
+ * Owns the threads of the services that have been used in this process, and connects the services to this process's
+ * brokers.
+ */
 
 import { parseJaas } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
@@ -22,7 +25,9 @@ import { ServiceThread } from './service-thread.ts'
 
 export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
-  /** Signs a forwarded principal. Absent in the supervisor process, which runs no broker and serves only local callers. */
+  /**
+   * Signs a forwarded principal. Absent in the supervisor process, which runs no broker and serves only local callers.
+   */
   readonly signPrincipal?: Broker['signPrincipal']
   /** Absent in the supervisor process. Returns null while the cluster is on hold. */
   readonly auditTrail?: () => Broker['auditTrail']
@@ -52,8 +57,8 @@ export class HostedServices implements AsyncDisposable {
   }
 
   /**
-   * Returns the service's thread, and starts a new thread after the listeners or their certificates have changed. The old thread completes its responses, and
-   * exits when it is idle.
+   * Returns the service's thread, and starts a new thread after the listeners or their certificates have changed. The
+   * old thread completes its responses, and exits when it is idle.
    */
   threadOf(service: ServiceEntry): ServiceThread {
     const { addresses } = this.#access
@@ -80,7 +85,10 @@ export class HostedServices implements AsyncDisposable {
     return thread
   }
 
-  /** Runs the balancer until its host ends (`BalancerHost.run`). Its thread then ends too, so that no later run has its memory. */
+  /**
+   * Runs the balancer until its host ends (`BalancerHost.run`). Its thread then ends too, so that no later run has its
+   * memory.
+   */
   async runBalancer(signal: AbortSignal): Promise<void> {
     const { BalancerHost } = await import('./balancer-host.ts')
     this.#balancer = new BalancerHost({
@@ -128,7 +136,10 @@ export class HostedServices implements AsyncDisposable {
     return ofThreads.join('') + (this.#balancer?.metrics() ?? '')
   }
 
-  /** Returns the identity of the service's own client. The supervisor cannot sign principals, so its services connect anonymously. */
+  /**
+   * Returns the identity of the service's own client. The supervisor cannot sign principals, so its services connect
+   * anonymously.
+   */
   #identityOf({ name, owns }: ServiceEntry): OwnIdentity | undefined {
     const principal = owns && servicePrincipal(name, owns)
     const signed = principal && this.#brokers.signPrincipal?.({ address: '127.0.0.1', principal })

@@ -1,4 +1,7 @@
-/** The services on an inter-broker listener that is not the only one. Its callers get no more than it gives them over Kafka's protocol. */
+/**
+ * The services on an inter-broker listener that is not the only one. Its callers get no more than it gives them over
+ * Kafka's protocol.
+ */
 import assert from 'node:assert/strict'
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -23,7 +26,10 @@ const PRODUCE = '/topics/orders/records'
 const BODY = JSON.stringify({ schema: '"string"' })
 const basic = (user: string): string => `Basic ${btoa(`${user}:pw`)}`
 
-/** Only `writer` may write to `orders`, and only from 127.0.0.1. The other listener has SASL, and the super user `admin`. */
+/**
+ * Only `writer` may write to `orders`, and only from 127.0.0.1. The other listener has SASL, and the super user
+ * `admin`.
+ */
 async function start(protocol: string, { writer, ...more }: Record<string, string>) {
   const settings = {
     listeners: 'OUTSIDE://127.0.0.1:0,INSIDE://127.0.0.1:0',

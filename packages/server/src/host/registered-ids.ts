@@ -1,13 +1,16 @@
 /**
- * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not cached, so that a
- * producer can use a schema as soon as it is registered.
+ * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not
+ * cached, so that a producer can use a schema as soon as it is registered.
  */
 import { BoundedMap, getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
 
-/** The age after which a cached id is revalidated in the background on its next use, so that deleted schemas are detected quickly. */
+/**
+ * The age after which a cached id is revalidated in the background on its next use, so that deleted schemas are
+ * detected quickly.
+ */
 const FRESH_MS_MAX = 10_000
 /** If an id has not been verified for this long, a batch that uses it must wait for the registry. */
 const USABLE_MS_MAX = 10 * 60_000
@@ -57,7 +60,9 @@ export class RegisteredIds implements SchemaIds {
     return null
   }
 
-  /** The subjects that have a live version with this schema. `subject` selects the context, as it does for consumers. */
+  /**
+   * The subjects that have a live version with this schema. `subject` selects the context, as it does for consumers.
+   */
   async #subjectsOf(id: number | string, subject: string): Promise<readonly string[]> {
     const { query } = this.#options
     if (typeof id === 'number')
@@ -72,7 +77,10 @@ export class RegisteredIds implements SchemaIds {
     return subjects
   }
 
-  /** Whether the subject is an alias of one of `subjects`. A schema registered under an alias belongs to the alias's target subject. */
+  /**
+   * Whether the subject is an alias of one of `subjects`. A schema registered under an alias belongs to the alias's
+   * target subject.
+   */
   async #isAliasOfAny(subject: string | null, subjects: readonly string[]): Promise<boolean> {
     if (subject === null || subjects.length === 0) return false
     const config = (await this.#options.query(`/config/${subject}`)) as { alias?: string } | null
@@ -91,8 +99,8 @@ export class RegisteredIds implements SchemaIds {
 }
 
 /**
- * Returns the subjects that the topic's naming strategy allows. Record names are not compared with the schema. Any text without a hyphen is
- * accepted as a record name, which excludes the subjects of other topics.
+ * Returns the subjects that the topic's naming strategy allows. Record names are not compared with the schema. Any text
+ * without a hyphen is accepted as a record name, which excludes the subjects of other topics.
  */
 function expectedSubject({ part }: SchemaUse, rules: SchemaRules) {
   const prefix = rules[part] === 'RecordNameStrategy' ? '' : `${rules.topic}-`

@@ -53,7 +53,10 @@ async function startCluster(settings: Record<string, string>, brokers: number) {
   return Object.assign(stack.move(), { bootstrap: cluster.bootstrap, first })
 }
 
-/** Returns a function that calls the registry as the given user, and resolves with the response body or the HTTP error status. */
+/**
+ * Returns a function that calls the registry as the given user, and resolves with the response body or the HTTP error
+ * status.
+ */
 function callerAt(
   port: number,
   { user = '', prefix = '/registry', network = new NodeNetwork() as ReturnType<typeof securedNetwork> },

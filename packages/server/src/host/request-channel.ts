@@ -1,6 +1,7 @@
 /**
- * Carries requests between two threads. Each end can send requests, and answers those of the other end. Bodies are pulled one part at a
- * time in both directions, so a request body is read only when a route asks for it, and a response is produced no faster than it is read.
+ * Carries requests between two threads. Each end can send requests, and answers those of the other end. Bodies are
+ * pulled one part at a time in both directions, so a request body is read only when a route asks for it, and a response
+ * is produced no faster than it is read.
  */
 import { type Deferred, deferred, errorMessageOf } from '@ottla/base'
 import type { HttpResponse } from '@ottla/base/http'
@@ -11,7 +12,10 @@ export type Handler = (request: ServiceRequest, gone: AbortSignal) => Promise<Ht
 type Part = string | Uint8Array
 /** A null body is pulled with `next` messages. */
 type Sent<Message, Body> = Omit<Message, 'body'> & { readonly body: Body | null }
-/** The end that has sent a request has the source of its `request` body, and the other end has the source of its `response` body. */
+/**
+ * The end that has sent a request has the source of its `request` body, and the other end has the source of its
+ * `response` body.
+ */
 type Body = 'request' | 'response'
 
 /** The id is that of a request, which the end that has sent the request assigns. */
@@ -54,7 +58,10 @@ export class RequestChannel {
     this.#handle = handle
   }
 
-  /** Resolves when the response begins. Rejects if the other end fails, or if `gone` aborts first. `gone` must abort eventually. */
+  /**
+   * Resolves when the response begins. Rejects if the other end fails, or if `gone` aborts first. `gone` must abort
+   * eventually.
+   */
   async send(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
     gone.throwIfAborted()
     const [id, { body }] = [++this.#lastId, request]

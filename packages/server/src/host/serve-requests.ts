@@ -1,6 +1,6 @@
 /**
- * The worker thread's side of service-thread.ts. It serves the requests that the host forwards, and parses the requests of the connections
- * that the host has handed over. Those for another service or a probe go back to the host.
+ * The worker thread's side of service-thread.ts. It serves the requests that the host forwards, and parses the requests
+ * of the connections that the host has handed over. Those for another service or a probe go back to the host.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { ConnectionRelay, HttpConnections, type HttpRequest, type HttpResponse } from '@ottla/base/http'
@@ -181,7 +181,8 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
     try {
       send({ kind: 'log', level, message, fields: { ...own, ...fields } })
     } catch {
-      // A log field, such as a function, could not be cloned to the other thread, so send the message without its fields.
+      // A log field, such as a function, could not be cloned to the other thread, so send the message without its
+      // fields.
       send({ kind: 'log', level, message, fields: {} })
     }
   }

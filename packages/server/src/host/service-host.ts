@@ -1,7 +1,7 @@
 /**
- * Hosts the HTTP services in an `ottla start` process. It receives the HTTP requests on the client listeners and on the `--http` address,
- * and routes each by its path. This file is loaded at every startup; all other code is loaded on the first request, so an unused service
- * starts no thread and loads no modules.
+ * Hosts the HTTP services in an `ottla start` process. It receives the HTTP requests on the client listeners and on the
+ * `--http` address, and routes each by its path. This file is loaded at every startup; all other code is loaded on the
+ * first request, so an unused service starts no thread and loads no modules.
  */
 import { isMarkedRate } from '@ottla/balance/rate-mark'
 import { getOrInsert } from '@ottla/base'
@@ -26,8 +26,8 @@ import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 const text = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body })
 
 /**
- * The responses for operational endpoints on a client listener. They are constant, because a listener responds only while its broker is
- * serving.
+ * The responses for operational endpoints on a client listener. They are constant, because a listener responds only
+ * while its broker is serving.
  */
 const OPERATIONAL_RESPONSES: ReadonlyMap<string, HttpResponse> = new Map([
   ['/live', text(200, 'live\n')],
@@ -49,7 +49,10 @@ const NOT_ON_THIS_PORT = text(
 )
 
 const THIS_MACHINE = ['127.0.0.1', '::1']
-/** Matches the path in the request line. A connection whose first read does not contain the whole path is parsed by the broker's thread. */
+/**
+ * Matches the path in the request line. A connection whose first read does not contain the whole path is parsed by the
+ * broker's thread.
+ */
 const REQUEST_PATH = /^[A-Z]+ ([^ ?]+)[ ?]/
 const REQUEST_LINE_BYTES_MAX = 512
 const BALANCER_CHECK_MS = 2_000
@@ -85,7 +88,10 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     }
   }
 
-  /** Returns the broker options, extended so that the broker forwards its HTTP requests to this host, and has its health judged here. */
+  /**
+   * Returns the broker options, extended so that the broker forwards its HTTP requests to this host, and has its health
+   * judged here.
+   */
   added(options: StartOptions): StartOptions {
     return {
       ...options,
@@ -95,7 +101,8 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 
   async #judgeHealth(scope: HealthScope): Promise<JudgedHealth> {
-    // If an upgrade has replaced the file, the scrape still gets the broker's own metrics, as with metrics.health=false.
+    // If an upgrade has replaced the file, the scrape still gets the broker's own metrics, as with
+    // metrics.health=false.
     const module = await import('./health-monitor.ts').catch(() => null)
     if (module === null) return { groups: new Map(), metrics: '' }
     const query = async (url: string): Promise<unknown> => {
@@ -108,7 +115,9 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     return await getOrInsert(this.#monitors, scope.brokerId, open).judge(scope)
   }
 
-  /** Called when the brokers are serving or on hold. Only the first call counts, because the services keep its object. */
+  /**
+   * Called when the brokers are serving or on hold. Only the first call counts, because the services keep its object.
+   */
   serve(brokers: ServingBrokers): void {
     if (this.#brokers !== null) return
     this.#brokers = brokers
@@ -120,7 +129,10 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     return status == null ? null : JSON.stringify(status)
   }
 
-  /** Runs the balancer whenever the controller is in this process. One that is off still runs to remove a throttle that it has left. */
+  /**
+   * Runs the balancer whenever the controller is in this process. One that is off still runs to remove a throttle that
+   * it has left.
+   */
   async #hostBalancer(brokers: ServingBrokers): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {

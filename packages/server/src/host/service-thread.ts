@@ -1,7 +1,8 @@
 /**
- * The host's proxy for one service, whose work runs in a dedicated thread with a heap limit. The host forwards single requests to the
- * thread, or hands it whole connections, of which it then only relays the bytes. The thread starts when it is needed, and exits when it is
- * idle, which frees its memory. If it fails, its requests fail and its connections close, and the next request starts a new thread.
+ * The host's proxy for one service, whose work runs in a dedicated thread with a heap limit. The host forwards single
+ * requests to the thread, or hands it whole connections, of which it then only relays the bytes. The thread starts when
+ * it is needed, and exits when it is idle, which frees its memory. If it fails, its requests fail and its connections
+ * close, and the next request starts a new thread.
  */
 import { type Deferred, deferred, errorMessageOf } from '@ottla/base'
 import { ConnectionRelay, type HttpResponse, joinConnections } from '@ottla/base/http'
@@ -32,7 +33,8 @@ const IDLE_MS_MAX = 15 * 60_000
 /** A metrics scrape omits a thread's metrics if the thread does not respond within this time. */
 const METRICS_MS_MAX = 1_000
 /**
- * How long a shutdown waits for the responses to mutating requests. A caller that receives no response cannot determine whether to retry.
+ * How long a shutdown waits for the responses to mutating requests. A caller that receives no response cannot determine
+ * whether to retry.
  */
 export const DRAIN_MS_MAX = 2_000
 /** A thread's heap may take a quarter of the process's memory, within these bounds. */
@@ -99,7 +101,9 @@ export class ServiceThread implements AsyncDisposable {
   /** The number of connections, and of forwarded requests whose response is not complete. */
   #useCount = 0
   #lastConnectionId = 0
-  /** Whether `load` is in progress. Failures are not logged during that time, because `load` reports them to its caller. */
+  /**
+   * Whether `load` is in progress. Failures are not logged during that time, because `load` reports them to its caller.
+   */
   #isLoading = false
   #isDisposed = false
 
@@ -120,8 +124,8 @@ export class ServiceThread implements AsyncDisposable {
   /** Forwards a request to the thread. Rejects if the thread fails or the caller disconnects. */
   async respond(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
     try {
-      // An open browser page keeps polling until the HTTP server stops. Starting a new thread for those requests would delay the brokers'
-      // shutdown.
+      // An open browser page keeps polling until the HTTP server stops. Starting a new thread for those requests would
+      // delay the brokers' shutdown.
       if (this.#isDisposed) throw new HttpError(503, `The ${this.config.name} has stopped`)
       if (this.#running === null) this.#checkWithoutThread(request)
       return await this.#forward(request, gone)
@@ -156,8 +160,8 @@ export class ServiceThread implements AsyncDisposable {
   }
 
   /**
-   * Sends a GET request on behalf of the host itself. Resolves to the JSON response, or to null for status 404. Rejects for any other
-   * error.
+   * Sends a GET request on behalf of the host itself. Resolves to the JSON response, or to null for status 404. Rejects
+   * for any other error.
    */
   async query(url: string): Promise<unknown> {
     if (this.#isDisposed) throw new Error(`The ${this.config.name} has stopped`)
@@ -187,7 +191,9 @@ export class ServiceThread implements AsyncDisposable {
     return own + ((await this.#within(METRICS_MS_MAX, this.#scrape(this.#running)).catch(() => null)) ?? '')
   }
 
-  /** Keeps a rejected request from starting a thread. Guesses of the token go to the thread, which limits their rate. */
+  /**
+   * Keeps a rejected request from starting a thread. Guesses of the token go to the thread, which limits their rate.
+   */
   #checkWithoutThread(request: ServiceRequest): void {
     const rules = rulesAt(this.config, request.listener)
     if (!admitsToSignIn(request, rules) && !isGuess(request, rules)) guard(request, rules)

@@ -32,7 +32,10 @@ export type ToThread =
   | { readonly kind: 'traffic'; readonly traffic: Traffic | null }
   | { readonly kind: 'token'; readonly token: string }
   | { readonly kind: 'token-failed'; readonly message: string; readonly isRejected: boolean }
-  /** The thread passes the further requests of its connections to the host, and sends `drained` when no change is in flight. */
+  /**
+   * The thread passes the further requests of its connections to the host, and sends `drained` when no change is in
+   * flight.
+   */
   | { readonly kind: 'retire' }
 
 export type FromThread =

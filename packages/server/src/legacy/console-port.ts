@@ -1,4 +1,6 @@
-/** Serves the console on a loopback port of its own, its address in earlier releases. Today the client port serves it. */
+/**
+ * Serves the console on a loopback port of its own, its address in earlier releases. Today the client port serves it.
+ */
 import { type Connection, NetworkError, NodeNetwork } from '@ottla/base/network'
 import { BrowserConnections, type HttpServices, type StartOptions } from '@ottla/broker/options'
 

@@ -1,6 +1,7 @@
 /**
- * The entry point of each broker process under `ottla start --brokers 3`. It reaches the metadata store through the supervisor
- * (supervisor.ts), and never outlives the supervisor. On SIGTERM it shuts down cleanly, and is restarted if the other brokers keep running.
+ * The entry point of each broker process under `ottla start --brokers 3`. It reaches the metadata store through the
+ * supervisor (supervisor.ts), and never outlives the supervisor. On SIGTERM it shuts down cleanly, and is restarted if
+ * the other brokers keep running.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: A program handles its arguments, signals and exit code.
 import { deferred } from '@ottla/base'

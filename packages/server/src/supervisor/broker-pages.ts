@@ -1,6 +1,7 @@
 /**
- * The HTTP pages of one broker process on a host with `brokers.per.host`. Every broker sends its own pages to the supervisor on request. The
- * first broker keeps the host's HTTP port, and serves the pages that the supervisor has combined (host-pages.ts).
+ * The HTTP pages of one broker process on a host with `brokers.per.host`. Every broker sends its own pages to the
+ * supervisor on request. The first broker keeps the host's HTTP port, and serves the pages that the supervisor has
+ * combined (host-pages.ts).
  */
 import type { AdminPages } from '@ottla/broker/options'
 import type { FromBroker, PagePart } from './ipc-messages.ts'
@@ -24,7 +25,8 @@ export class BrokerPages {
     this.#own = own
     if (!isFirst) return own
     return async (path) => {
-      // The supervisor restarts the other brokers, and no broker outlives it. So the host is live as long as this process is.
+      // The supervisor restarts the other brokers, and no broker outlives it. So the host is live as long as this
+      // process is.
       if (path === '/live') return await own(path)
       const { status, parts } = await this.#ofHost.request(path)
       if (path !== '/metrics') return { status, contentType: 'text/plain', body: parts.join('') }

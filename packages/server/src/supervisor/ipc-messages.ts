@@ -1,4 +1,7 @@
-/** The messages between a broker process (broker-main.ts) and its supervisor (supervisor.ts). All of them are plain JSON data. */
+/**
+ * The messages between a broker process (broker-main.ts) and its supervisor (supervisor.ts). All of them are plain JSON
+ * data.
+ */
 
 import type { LogLevel } from '@ottla/base/logging'
 import type { StartOptions } from '@ottla/broker/options'
@@ -81,5 +84,7 @@ export type FromBroker =
   | { readonly type: 'host-page-wanted'; readonly path: string }
   /** The broker has left the cluster, and must not be restarted. */
   | { readonly type: 'retired' }
-  /** The last message of a broker process. `why` explains the failure, and is null if the broker was stopped on request. */
+  /**
+   * The last message of a broker process. `why` explains the failure, and is null if the broker was stopped on request.
+   */
   | { readonly type: 'ended'; readonly why: Explanation | null }

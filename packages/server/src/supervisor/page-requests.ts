@@ -1,6 +1,6 @@
 /**
- * Transfers the pages of a broker's HTTP endpoint, such as /metrics, between a broker process and its supervisor. A page travels in parts,
- * so that no message blocks a broker's event loop.
+ * Transfers the pages of a broker's HTTP endpoint, such as /metrics, between a broker process and its supervisor. A
+ * page travels in parts, so that no message blocks a broker's event loop.
  */
 import { type Deferred, deferred, getOrInsert } from '@ottla/base'
 import type { HttpResponse } from '@ottla/base/http'
@@ -13,7 +13,9 @@ export interface Page {
   readonly parts: readonly string[]
 }
 
-/** Requests pages from the other process. Concurrent requests for a path share one response, which bounds their number. */
+/**
+ * Requests pages from the other process. Concurrent requests for a path share one response, which bounds their number.
+ */
 export class PageRequests {
   readonly #ask: (path: string) => void
   readonly #pending = new Map<string, { readonly parts: string[]; readonly page: Deferred<Page> }>()

@@ -1,6 +1,7 @@
 /**
- * Keeps one broker process (broker-main.ts) running until shutdown: when the process exits, a new process is started on the same ports. An
- * unresponsive process is killed (watchdog.ts). Also serves the broker's requests to the metadata store.
+ * Keeps one broker process (broker-main.ts) running until shutdown: when the process exits, a new process is started on
+ * the same ports. An unresponsive process is killed (watchdog.ts). Also serves the broker's requests to the metadata
+ * store.
  */
 
 import { type Deferred, deferred, isInstallationReplaced } from '@ottla/base'
@@ -49,13 +50,19 @@ export interface SupervisedBrokerOptions {
 
 /** The shutdown timeout of a broker. When it expires, the process is killed, which loses no acknowledged record. */
 export const STOP_MS_MAX = 60_000
-/** A broker that has run for this long is restarted immediately. A broker that exits sooner is restarted with exponential backoff. */
+/**
+ * A broker that has run for this long is restarted immediately. A broker that exits sooner is restarted with
+ * exponential backoff.
+ */
 const STEADY_MS = 10_000
 const PAUSE_MS_MIN = 250
 const PAUSE_MS_MAX = 10_000
 /** A broker that does not report its traffic within this time is omitted from the total. */
 const COUNT_MS_MAX = 1_000
-/** A broker that does not send a page within this time counts as unresponsive. It is half of Prometheus' default scrape timeout. */
+/**
+ * A broker that does not send a page within this time counts as unresponsive. It is half of Prometheus' default scrape
+ * timeout.
+ */
 const PAGE_MS_MAX = 5_000
 /** A new process would run the new version, whose messages to this process may differ. */
 const REPLACED: Explanation = {
@@ -192,8 +199,8 @@ export class SupervisedBroker implements AsyncDisposable {
     this.#child = child
     logger.info('Started broker process', { event: 'supervisor.broker-started', process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
-    // The server is disposed when the process has exited. That ends the broker's store session, so that the next process can open a new
-    // session.
+    // The server is disposed when the process has exited. That ends the broker's store session, so that the next
+    // process can open a new session.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
     const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
     using watchdog = new Watchdog({ name, child, ping, timers, logger })
@@ -261,8 +268,8 @@ export class SupervisedBroker implements AsyncDisposable {
   }
 
   /**
-   * Returns the options for the next process. It must reuse the previous ports, even if the operating system chose them, because clients
-   * have already cached them.
+   * Returns the options for the next process. It must reuse the previous ports, even if the operating system chose
+   * them, because clients have already cached them.
    */
   #startOptions(): StartOptions {
     const { options } = this.#options

@@ -1,7 +1,8 @@
 /**
- * Runs several brokers on one machine, each in its own process (`--brokers 3` or `brokers.per.host=3`), so that each can use its own core.
- * This process serves no clients. It owns the embedded metadata store, which the brokers reach over IPC; they connect to etcd or PostgreSQL
- * directly. If this process dies, the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
+ * Runs several brokers on one machine, each in its own process (`--brokers 3` or `brokers.per.host=3`), so that each
+ * can use its own core. This process serves no clients. It owns the embedded metadata store, which the brokers reach
+ * over IPC; they connect to etcd or PostgreSQL directly. If this process dies, the brokers exit too: all acknowledged
+ * data is on disk, and is recovered at the next startup.
  */
 
 import { aborted, deferred } from '@ottla/base'
@@ -36,24 +37,29 @@ export interface SupervisorOptions extends LocalClusterOptions {
   readonly ofHost?: readonly HostBroker[]
   readonly children: ChildProcesses
   /**
-   * Aborts when this process receives a shutdown request; the brokers then stop too, even during startup. A terminal and systemd signal all
-   * processes at once, and a broker that has stopped for that reason must not be restarted.
+   * Aborts when this process receives a shutdown request; the brokers then stop too, even during startup. A terminal
+   * and systemd signal all processes at once, and a broker that has stopped for that reason must not be restarted.
    */
   readonly stopping: AbortSignal
 }
 
 interface Member extends Pick<SupervisedBrokerOptions, 'name' | 'options' | 'role'> {
   /**
-   * Whether the broker starts only when the first broker is ready, which formats a new cluster and checks new ids, or is on hold, because a
-   * recovery waits for every broker. All others start at once, because each may have a long recovery, and a leader that starts late would
-   * lose its leadership.
+   * Whether the broker starts only when the first broker is ready, which formats a new cluster and checks new ids, or
+   * is on hold, because a recovery waits for every broker. All others start at once, because each may have a long
+   * recovery, and a leader that starts late would lose its leadership.
    */
   readonly waitsForFirst: boolean
 }
 
-/** If no broker is serving, and each has failed to start this many times, this process exits so that its service manager can react. */
+/**
+ * If no broker is serving, and each has failed to start this many times, this process exits so that its service manager
+ * can react.
+ */
 const FAILED_STARTS_MAX = 3
-/** How long this process waits for a broker that it has killed. The kernel cannot kill one that is blocked on disk I/O. */
+/**
+ * How long this process waits for a broker that it has killed. The kernel cannot kill one that is blocked on disk I/O.
+ */
 const KILLED_MS_MAX = 10_000
 
 export class Supervisor implements AsyncDisposable {
@@ -68,8 +74,8 @@ export class Supervisor implements AsyncDisposable {
   readonly #stack: AsyncDisposableStack
 
   /**
-   * Resolves when all brokers are ready. Rejects with BrokerProcessError, with the reason of `stopping`, or with the errors of
-   * LocalCluster, leaving nothing running.
+   * Resolves when all brokers are ready. Rejects with BrokerProcessError, with the reason of `stopping`, or with the
+   * errors of LocalCluster, leaving nothing running.
    */
   static async start(all: SupervisorOptions): Promise<Supervisor> {
     const { log, serviceNames, children, stopping, ofHost, onShutdownStep, ...given } = all

@@ -1,12 +1,13 @@
 /**
- * Kills a broker process that hangs, in an infinite loop for example, so that it is restarted. Otherwise its partitions with a single
- * replica would stay offline permanently.
+ * Kills a broker process that hangs, in an infinite loop for example, so that it is restarted. Otherwise its partitions
+ * with a single replica would stay offline permanently.
  *
- * The process is pinged every few seconds. The watchdog counts missed pings rather than elapsed time, so no process is killed because the
- * supervisor was busy or the whole machine was paused. A process that a debugger may have paused is not killed.
+ * The process is pinged every few seconds. The watchdog counts missed pings rather than elapsed time, so no process is
+ * killed because the supervisor was busy or the whole machine was paused. A process that a debugger may have paused is
+ * not killed.
  *
- * The kernel cannot kill a process that is blocked on disk I/O. In that case the data directory is still in use, so the process is not
- * replaced.
+ * The kernel cannot kill a process that is blocked on disk I/O. In that case the data directory is still in use, so the
+ * process is not replaced.
  */
 
 import type { ChildProcess } from '@ottla/base/child-processes'
@@ -15,11 +16,13 @@ import type { Timer, Timers } from '@ottla/base/time'
 
 const PING_INTERVAL_MS = 5_000
 /**
- * The number of missed pings (one minute in total) after which a process is killed. The cluster has moved the broker's partition
- * leaderships to other brokers long before that.
+ * The number of missed pings (one minute in total) after which a process is killed. The cluster has moved the broker's
+ * partition leaderships to other brokers long before that.
  */
 const MISSED_PINGS_MAX = 12
-/** The number of ping intervals after which a killed process that has not exited is assumed to be blocked on disk I/O. */
+/**
+ * The number of ping intervals after which a killed process that has not exited is assumed to be blocked on disk I/O.
+ */
 const EXIT_WAIT_PINGS_MAX = 2
 
 export interface WatchdogOptions {
@@ -42,8 +45,8 @@ export class Watchdog implements Disposable {
   }
 
   /**
-   * Called when the process has sent a message. Monitoring begins with the first message, because until then the process is loading its
-   * code.
+   * Called when the process has sent a message. Monitoring begins with the first message, because until then the
+   * process is loading its code.
    */
   received(): void {
     this.#missedPings = 0

@@ -1,4 +1,6 @@
-/** For tests: a broker with its services and an audit trail, and one successful request for each administrative route. */
+/**
+ * For tests: a broker with its services and an audit trail, and one successful request for each administrative route.
+ */
 // biome-ignore-all lint/style/noRestrictedImports: the network port cannot choose the local address of a connection.
 // biome-ignore-all lint/style/noRestrictedGlobals: that address depends on the platform.
 import assert from 'node:assert/strict'
@@ -10,7 +12,10 @@ import { SECRET, SECURED } from '@ottla/broker/testing/audited-apis.ts'
 import { ServiceHost } from '../host/service-host.ts'
 import { SERVICES } from '../services.ts'
 
-/** The address of the HTTP caller. It differs from that of the services, where the system has more than one loopback address. */
+/**
+ * The address of the HTTP caller. It differs from that of the services, where the system has more than one loopback
+ * address.
+ */
 export const CALLER_ADDRESS = process.platform === 'linux' ? '127.0.0.7' : '127.0.0.1'
 export const JWT_SECRET = `${SECRET}-${SECRET}`
 
@@ -87,7 +92,8 @@ export const ADMINISTRATIVE_ROUTES: readonly Step[] = [
     { 'leader.replication.throttled.rate': '2000000' },
     'IncrementalAlterConfigs broker 1',
   ),
-  // A single broker completes a move at once, so the routes that end moves are recognized by their removal of a throttle.
+  // A single broker completes a move at once, so the routes that end moves are recognized by their removal of a
+  // throttle.
   ofConsole('POST /moves/finish', 'POST /moves/finish', undefined, 'IncrementalAlterConfigs broker 1'),
   ofConsole(
     'PATCH /brokers/{id}/settings',

@@ -1,4 +1,7 @@
-/** For tests: several brokers in this process, each of which serves all services on its listeners, as `ottla start` does. */
+/**
+ * For tests: several brokers in this process, each of which serves all services on its listeners, as `ottla start`
+ * does.
+ */
 import { Broker, type StartOptions } from '@ottla/broker'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { ServiceHost } from '../host/service-host.ts'

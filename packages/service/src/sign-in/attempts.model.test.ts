@@ -1,4 +1,7 @@
-/** The tabs of two browsers begin and end sign-ins. A callback may arrive late, twice, or in the other browser, with a forged cookie. */
+/**
+ * The tabs of two browsers begin and end sign-ins. A callback may arrive late, twice, or in the other browser, with a
+ * forged cookie.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

@@ -1,6 +1,7 @@
 /**
- * The sign-ins that a browser has begun. An attempt travels sealed in the parameter `state`, and a cookie of its own, which holds the PKCE
- * verifier, ties it to the browser. Tabs that begin at the same moment therefore do not overwrite each other, and the cookies stay small.
+ * The sign-ins that a browser has begun. An attempt travels sealed in the parameter `state`, and a cookie of its own,
+ * which holds the PKCE verifier, ties it to the browser. Tabs that begin at the same moment therefore do not overwrite
+ * each other, and the cookies stay small.
  */
 import type { Clock } from '@ottla/base/time'
 import * as oauth from 'oauth4webapi'
@@ -24,7 +25,9 @@ export interface Attempt extends Challenge {
 /** An attempt of this console that cannot be completed: it has expired or ended, or its cookie is gone. */
 export interface StaleAttempt {
   readonly next: string
-  /** False if a restart has just failed in the same way, as in a browser that blocks cookies. Another one would loop. */
+  /**
+   * False if a restart has just failed in the same way, as in a browser that blocks cookies. Another one would loop.
+   */
   readonly mayRestart: boolean
 }
 

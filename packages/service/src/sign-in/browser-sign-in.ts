@@ -1,6 +1,7 @@
 /**
- * Handles the requests of browsers to a console with OpenID Connect: the routes below `/oidc/`, and all requests without credentials. A
- * request with a session is served with the session's access token. README.md has the invariants.
+ * Handles the requests of browsers to a console with OpenID Connect: the routes below `/oidc/`, and all requests
+ * without credentials. A request with a session is served with the session's access token. README.md has the
+ * invariants.
  */
 import { type HttpClient, type HttpResponse, httpRequest } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
@@ -57,9 +58,15 @@ interface Visit extends RequestPorts, Brokers {
 
 const SESSION_MS_MAX = 12 * 60 * 60_000
 const RENEW_EARLY_MS_MAX = 30_000
-/** After signing out, this cookie makes the provider ask for credentials. Another open tab would otherwise sign the user in again. */
+/**
+ * After signing out, this cookie makes the provider ask for credentials. Another open tab would otherwise sign the user
+ * in again.
+ */
 const SIGNED_OUT = { name: 'signed-out', lifetimeMs: 30 * DAY_MS }
-/** With this cookie, a page asks for a password. Afterwards the browser sends that with every request, which bypasses the sign-in. */
+/**
+ * With this cookie, a page asks for a password. Afterwards the browser sends that with every request, which bypasses
+ * the sign-in.
+ */
 const PASSWORD = { name: 'password', value: '1', lifetimeMs: 10 * 60_000 }
 /** The time that a tab has to store the further cookies of a large session. What it leaves behind is then cleared. */
 const STORING_MS_MAX = 60_000
@@ -67,7 +74,9 @@ const SESSION_ID_LENGTH = 4
 /** The cookies that a response clears beside setting one, and when signing out. Its headers are bounded. */
 const CLEARED_MAX = 5
 const CLEARED_AT_SIGN_OUT_MAX = 24
-/** A longer address loses its query, because it must fit into `state`, and into the headers of the callback's response. */
+/**
+ * A longer address loses its query, because it must fit into `state`, and into the headers of the callback's response.
+ */
 const NEXT_LENGTH_MAX = 500
 const NAME_LENGTH_MAX = 100
 /** Anyone can cause a warning, without credentials. */
@@ -138,7 +147,8 @@ export class BrowserSignIn {
   async #servePage(visit: Visit): Promise<HttpResponse> {
     const { session } = visit
     if (session === null && wantsPassword(visit)) return visit.pages.passwordPrompt()
-    // The attempt's cookie is set after this redirect, because the browser may have used another name than the callback will.
+    // The attempt's cookie is set after this redirect, because the browser may have used another name than the callback
+    // will.
     if (session === null || this.#clock.wallMs() >= session.renewMs)
       return redirect(`${this.#url}oidc/sign-in?${new URLSearchParams({ next: shortened(visit.request.url) })}`)
     return await visit.serve(session).catch((error) => {
@@ -155,7 +165,8 @@ export class BrowserSignIn {
         .serve(visit.session)
         .catch((error) => Promise.reject(isRejected(error) ? required(error.message) : error))
     const error = required(`Sign in at ${this.#url}, or send the header "Authorization: Bearer TOKEN"`)
-    // Clients such as wget send their password only when challenged. A page whose session has ended must not prompt for one.
+    // Clients such as wget send their password only when challenged. A page whose session has ended must not prompt for
+    // one.
     if (!wantsPassword(visit) && (!visit.hasPasswords || isFromBrowser(visit))) throw error
     const response = errorResponse(error)
     const challenges = `${PASSWORD_CHALLENGE}, ${response.headers!['www-authenticate']}`
@@ -177,7 +188,10 @@ export class BrowserSignIn {
     }
   }
 
-  /** The prompt must come from the console's root, because a browser sends a password only to the paths below that of its prompt. */
+  /**
+   * The prompt must come from the console's root, because a browser sends a password only to the paths below that of
+   * its prompt.
+   */
   #choosePassword({ hasPasswords, pages }: Visit): HttpResponse {
     if (!hasPasswords)
       return pages.failed({ status: 404, message: 'This listener has no SASL mechanism with passwords' })
@@ -230,7 +244,10 @@ export class BrowserSignIn {
     return this.#failurePage(visit, new HttpError(400, message), attempt?.next)
   }
 
-  /** The brokers verify the token first, so that a wrong audience shows as an error of the sign-in, and not as endless redirects. */
+  /**
+   * The brokers verify the token first, so that a wrong audience shows as an error of the sign-in, and not as endless
+   * redirects.
+   */
   async #newSession(visit: Visit, attempt: Attempt): Promise<{ values: string[]; lifetimeMs: number }> {
     const tokens = await this.#provider.complete(visit.query, attempt)
     const { token, user, expiresMs: tokenEndMs } = await acceptedToken(tokens, visit)
@@ -256,7 +273,10 @@ export class BrowserSignIn {
     return { values, lifetimeMs }
   }
 
-  /** Sets one further cookie of a session whose first cookie the browser has, unless another tab has signed the user in meanwhile. */
+  /**
+   * Sets one further cookie of a session whose first cookie the browser has, unless another tab has signed the user in
+   * meanwhile.
+   */
   async #setFurtherCookie({ sessions, session: current, readJson }: Visit): Promise<HttpResponse> {
     const invalid = new HttpError(400, 'This browser has not started this session')
     const done = (cookies: string[]): HttpResponse => ({ status: 204, contentType: 'text/plain', body: '', cookies })
@@ -304,7 +324,9 @@ export class BrowserSignIn {
     return cookies.has(name) ? [this.#cookies.clear(name)] : []
   }
 
-  /** Clears the cookies, even if the provider or the brokers are down. Responds with the URL that the page opens next. */
+  /**
+   * Clears the cookies, even if the provider or the brokers are down. Responds with the URL that the page opens next.
+   */
   async #signOut(visit: Visit): Promise<HttpResponse> {
     const { session } = visit
     const returnUrl = `${this.#url}oidc/signed-out`

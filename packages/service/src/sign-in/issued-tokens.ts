@@ -1,6 +1,7 @@
 /**
- * Decides what the console does with the two tokens of a sign-in: which one it presents to the brokers, and whether the ID token may appear
- * in the address for signing out. Providers differ in both, so the decision rests on the tokens, and not on the provider's name.
+ * Decides what the console does with the two tokens of a sign-in: which one it presents to the brokers, and whether the
+ * ID token may appear in the address for signing out. Providers differ in both, so the decision rests on the tokens,
+ * and not on the provider's name.
  */
 import { AuthenticationError } from '@ottla/client/errors'
 import { jwtPart } from '../bearer-token.ts'
@@ -43,8 +44,9 @@ export async function acceptedToken(
 }
 
 /**
- * Whether the ID token is certainly no credential, so that browser histories and proxy logs may have it (RFC 9700, 4.3.2). The brokers are
- * asked only if their audiences are unknown, because they record a rejected token as a failed authentication.
+ * Whether the ID token is certainly no credential, so that browser histories and proxy logs may have it (RFC 9700,
+ * 4.3.2). The brokers are asked only if their audiences are unknown, because they record a rejected token as a failed
+ * authentication.
  */
 export async function isHarmless(idToken: string, { audiences, verify }: Brokers): Promise<boolean> {
   if (audiences !== undefined) return !isFor(idToken, audiences)

@@ -1,4 +1,7 @@
-/** The console's side of OpenID Connect: discovery, the authorization code flow with PKCE, and the address for signing out. */
+/**
+ * The console's side of OpenID Connect: discovery, the authorization code flow with PKCE, and the address for signing
+ * out.
+ */
 import { errorMessageOf, unmetClaim } from '@ottla/base'
 import { type HttpClient, ProviderUrlError, providerUrl } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
@@ -32,9 +35,15 @@ export interface Tokens {
   readonly name: string | null
 }
 
-/** The code of a sign-in whose authorization code, or whose sign-in page at Keycloak, has expired. Another attempt can succeed. */
+/**
+ * The code of a sign-in whose authorization code, or whose sign-in page at Keycloak, has expired. Another attempt can
+ * succeed.
+ */
 export const STALE = 'STALE_SIGN_IN'
-/** The code of an error with which the provider has answered the authorization request itself, and not the person's choice. */
+/**
+ * The code of an error with which the provider has answered the authorization request itself, and not the person's
+ * choice.
+ */
 export const REQUEST_REFUSED = 'SIGN_IN_REQUEST_REFUSED'
 /** Google has no `prompt=login`, and shows an error page for it, from which the browser does not return. */
 const GOOGLE_CLIENT = /\.apps\.googleusercontent\.com$/
@@ -60,8 +69,8 @@ export class OpenIdProvider {
   }
 
   /**
-   * Returns the URL at which the browser signs in. Rejects with HttpError. The metadata is not taken from the cache, because a browser that
-   * is sent to a provider that is down cannot be offered a password instead.
+   * Returns the URL at which the browser signs in. Rejects with HttpError. The metadata is not taken from the cache,
+   * because a browser that is sent to a provider that is down cannot be offered a password instead.
    */
   async signInUrl(
     { state, nonce, codeChallenge }: Challenge,
@@ -101,7 +110,10 @@ export class OpenIdProvider {
     }
   }
 
-  /** Returns the URL at which the browser ends its session with the provider, or null if there is none. Rejects with HttpError. */
+  /**
+   * Returns the URL at which the browser ends its session with the provider, or null if there is none. Rejects with
+   * HttpError.
+   */
   async signOutUrl({ idToken, returnUrl }: { idToken: string | null; returnUrl: string }): Promise<string | null> {
     const { end_session_endpoint: published } = await this.#currentServer()
     const endpoint = this.#options.logoutUrl ?? published
@@ -137,7 +149,8 @@ export class OpenIdProvider {
     const maxAge = parameters.get('max_age') ?? ''
     const expected = { expectedNonce: nonce, ...(/^\d{1,15}$/.test(maxAge) && { maxAge: Number(maxAge) }) }
     const tokens = await oauth.processAuthorizationCodeResponse(server, client, response, expected)
-    // The library caches the keys for each metadata object. With a copy it fetches them anew, so a rotated key is known at once.
+    // The library caches the keys for each metadata object. With a copy it fetches them anew, so a rotated key is known
+    // at once.
     await oauth.validateApplicationLevelSignature({ ...server }, response, this.#transport)
     const claims = oauth.getValidatedIdTokenClaims(tokens)!
     // The library checks `azp` only if there are several audiences.
@@ -216,7 +229,10 @@ export class OpenIdProvider {
   }
 }
 
-/** Unlike the library's function, this leaves characters such as `-` and `_` unescaped, because some providers do not decode them. */
+/**
+ * Unlike the library's function, this leaves characters such as `-` and `_` unescaped, because some providers do not
+ * decode them.
+ */
 function clientSecretBasic(secret: string): oauth.ClientAuth {
   return (...[, client, , headers]) => {
     headers.set('authorization', `Basic ${btoa([client.client_id, secret].map(encodeURIComponent).join(':'))}`)

@@ -1,6 +1,7 @@
 /**
- * The console's cookies. Scripts cannot read them, and browsers do not send them with the subrequests of other sites. A sealed value is a
- * compact JWE (RFC 7516) with AES-256-GCM. Each purpose has its own key, which HKDF derives from the client secret and the console's URL.
+ * The console's cookies. Scripts cannot read them, and browsers do not send them with the subrequests of other sites. A
+ * sealed value is a compact JWE (RFC 7516) with AES-256-GCM. Each purpose has its own key, which HKDF derives from the
+ * client secret and the console's URL.
  */
 import { createHash, hkdfSync } from 'node:crypto'
 import { JOSEError } from 'jose/errors'

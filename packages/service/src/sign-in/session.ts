@@ -1,8 +1,9 @@
 /**
- * The session of a signed-in browser, and its form in cookies. The session is JSON, in which the claims of each token are decoded from
- * base64, so that they compress well. It is compressed and sealed, and is the cookie `session-0` if it fits. A larger one is split into
- * `session-ID-0`, `session-ID-1` and so on, with an id of its own, so that two tabs cannot mix their sessions. The first value begins with
- * the number of cookies and a dot. 0.5.0 gave large sessions no id; they still open.
+ * The session of a signed-in browser, and its form in cookies. The session is JSON, in which the claims of each token
+ * are decoded from base64, so that they compress well. It is compressed and sealed, and is the cookie `session-0` if it
+ * fits. A larger one is split into `session-ID-0`, `session-ID-1` and so on, with an id of its own, so that two tabs
+ * cannot mix their sessions. The first value begins with the number of cookies and a dot. 0.5.0 gave large sessions no
+ * id; they still open.
  */
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { SealedCookies } from './sealed-cookies.ts'
@@ -35,7 +36,10 @@ export interface StoredSession {
 
 /** With the other headers of the callback's response, one cookie must fit into nginx's `proxy_buffer_size` of 4 KiB. */
 const COOKIE_LENGTH_MAX = 2_200
-/** The first cookie of a large session has only the JWE's header and initialization vector, because each waiting tab has one. */
+/**
+ * The first cookie of a large session has only the JWE's header and initialization vector, because each waiting tab has
+ * one.
+ */
 const HEAD_LENGTH = 57
 export const COOKIES_MAX = 12
 export const SESSION_LENGTH_MAX = COOKIES_MAX * COOKIE_LENGTH_MAX
@@ -82,7 +86,9 @@ export async function storedSessions(
   return stored.toSorted((a, b) => rank(b) - rank(a))
 }
 
-/** `valueAt` returns the value of each cookie. Resolves with null unless they form a session, which may have expired. */
+/**
+ * `valueAt` returns the value of each cookie. Resolves with null unless they form a session, which may have expired.
+ */
 export async function openSession(
   valueAt: (index: number) => string | undefined,
   cookies: SealedCookies,

@@ -1,4 +1,7 @@
-/** The pages that a browser sees without a session, in the console's languages. They are self-contained, because its files need a session. */
+/**
+ * The pages that a browser sees without a session, in the console's languages. They are self-contained, because its
+ * files need a session.
+ */
 import { createHash } from 'node:crypto'
 import type { HttpResponse } from '@ottla/base/http'
 import { html, raw } from 'hono/html'

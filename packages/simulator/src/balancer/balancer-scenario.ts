@@ -1,7 +1,8 @@
 /**
- * The scenario in which the continuous balancer runs under all faults. All topics start on three of four brokers, so it has replicas to
- * spread, and it replaces brokers that a fault keeps away. Its waits pass faster than the cluster's time, so that it acts within a run.
- * Besides the invariants of checker.ts, it must come to rest after the faults, and no acknowledged record may be lost.
+ * The scenario in which the continuous balancer runs under all faults. All topics start on three of four brokers, so it
+ * has replicas to spread, and it replaces brokers that a fault keeps away. Its waits pass faster than the cluster's
+ * time, so that it acts within a run. Besides the invariants of checker.ts, it must come to rest after the faults, and
+ * no acknowledged record may be lost.
  */
 import { createTopics } from '@ottla/client/admin'
 import { checkProduced } from '../checkers/history.ts'

@@ -1,4 +1,7 @@
-/** Runs continuous balancers in a simulated cluster, each in a client process that can be killed, and passes their steps to the checker. */
+/**
+ * Runs continuous balancers in a simulated cluster, each in a client process that can be killed, and passes their steps
+ * to the checker.
+ */
 import { Balancer, type BalancerSettings, type ReasonedMove, type Step } from '@ottla/balance'
 import type { Client } from '@ottla/client'
 import type { SimulatedCluster } from '../cluster.ts'

@@ -1,4 +1,7 @@
-/** Checks the invariants of the continuous balancer (packages/balance/README.md) against the metadata store. Their numbers are those of that list. */
+/**
+ * Checks the invariants of the continuous balancer (packages/balance/README.md) against the metadata store. Their
+ * numbers are those of that list.
+ */
 import type { BalancerSettings, ReasonedMove, Step } from '@ottla/balance'
 import { dynamicConfig, isReassigned, type PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
@@ -77,7 +80,9 @@ export class BalancerChecker {
     }
   }
 
-  /** Called when the cluster has been calm for a while, with the number of moves that have started since it was even. */
+  /**
+   * Called when the cluster has been calm for a while, with the number of moves that have started since it was even.
+   */
   atRest(lateMoves: number): void {
     for (const setting of this.#throttles()) this.#violate(2, `${setting} was left behind`)
     if (lateMoves > 0) this.#violate(4, `${lateMoves} moves have started in a calm and even cluster`)

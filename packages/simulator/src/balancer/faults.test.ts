@@ -1,4 +1,7 @@
-/** A cluster grows and loses a broker under load, while brokers, the store, the network and the balancers themselves fail. */
+/**
+ * A cluster grows and loses a broker under load, while brokers, the store, the network and the balancers themselves
+ * fail.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

@@ -1,6 +1,6 @@
 /**
- * Checks that the balancer weakens no partition, against the metadata store. It does not use the balancer's code for the rule, but tries the
- * loss of each rack and each broker. In the simulator, every broker has its own host.
+ * Checks that the balancer weakens no partition, against the metadata store. It does not use the balancer's code for
+ * the rule, but tries the loss of each rack and each broker. In the simulator, every broker has its own host.
  */
 import type { ReasonedMove } from '@ottla/balance'
 import type { PartitionImage } from '@ottla/metadata'
@@ -20,7 +20,10 @@ export class RedundancyChecker {
     this.#noticeMs = noticeMs
   }
 
-  /** Returns a violation if the partition has lost a new replica that was in sync. Only the balancer may change the partition. */
+  /**
+   * Returns a violation if the partition has lost a new replica that was in sync. Only the balancer may change the
+   * partition.
+   */
   inspect(name: string, { replicas, isr, addingReplicas = [] }: PartitionImage): string | null {
     const nowMs = this.#cluster.time.monotonicMs()
     const dropped = this.#copies
@@ -35,7 +38,9 @@ export class RedundancyChecker {
     return dropped === undefined ? null : `${name} has lost its new replica on broker ${dropped}, which was in sync`
   }
 
-  /** Returns a violation if the move leaves fewer replicas after the worst loss than were in sync when its step began. */
+  /**
+   * Returns a violation if the move leaves fewer replicas after the worst loss than were in sync when its step began.
+   */
   check({ topic, partition, from, to }: ReasonedMove, beganMs: number): string | null {
     const name = `${topic}-${partition}`
     const before = from.filter((id) => this.#wasInSync(`${name} ${id}`, beganMs))

@@ -1,6 +1,6 @@
 /**
- * Derives the records that a read_committed consumer must see from the transaction markers alone, independently of the brokers' transaction
- * index, which is under test. Pure.
+ * Derives the records that a read_committed consumer must see from the transaction markers alone, independently of the
+ * brokers' transaction index, which is under test. Pure.
  */
 import { FetchedBatch } from '@ottla/client/consumer'
 import { ZERO_UUID } from '@ottla/protocol'
@@ -36,7 +36,8 @@ export function committedIn(bytes: Buffer, topicPartition: TopicPartition): Comm
       open.set(producerId, [...records, ...recordsOf(batch, topicPartition)])
       continue
     }
-    // An empty control batch means that compaction has removed the marker. The batch still ends the transaction, and aborts no records.
+    // An empty control batch means that compaction has removed the marker. The batch still ends the transaction, and
+    // aborts no records.
     const marker = readBatchHeader(batch, 0).recordCount === 0 ? null : readControlRecord(batch)
     if (marker !== null && marker.kind !== 'end-transaction') continue
     if (marker === null || marker.commit) committed.push(...records)

@@ -1,6 +1,6 @@
 /**
- * Checks one replica of a compacted topic. The latest record of each key must exist at its offset, and every reader that reached the end
- * must have read all remaining records. Pure.
+ * Checks one replica of a compacted topic. The latest record of each key must exist at its offset, and every reader
+ * that reached the end must have read all remaining records. Pure.
  */
 import type { Reading, Sent } from '../workloads/produce-and-read.ts'
 import { type FinalLog, isAt, nameOf, type Seen } from '../workloads/workload.ts'
@@ -37,7 +37,9 @@ function lost(log: FinalLog, sent: readonly Sent[], readings: readonly Reading[]
   })
 }
 
-/** Checks that every retained record was sent, occurs once, has the acknowledged offset, and is in its producer's order. */
+/**
+ * Checks that every retained record was sent, occurs once, has the acknowledged offset, and is in its producer's order.
+ */
 function misplaced({ records }: FinalLog, sent: readonly Sent[]): string[] {
   const byValue = new Map(sent.map((one) => [one.value, one]))
   const last = new Map<string, number>()
@@ -64,7 +66,8 @@ function misread(log: FinalLog, { consumer, records, error, position }: Reading)
   const read = new Map(records.map(({ offset, value }) => [offset, value]))
   const passed = log.records.filter(({ offset }) => offset < position())
   const newest = new Map(passed.map(({ key, offset }) => [key, offset]))
-  // Each replica is compacted separately. If a key has a newer record, another replica may have removed the older records.
+  // Each replica is compacted separately. If a key has a newer record, another replica may have removed the older
+  // records.
   const unlike = passed.filter(({ key, offset, value }) => {
     return read.has(offset) ? read.get(offset) !== value : newest.get(key) === offset
   })

@@ -1,6 +1,7 @@
 /**
- * Checks what the members of a group consumed. No session skips records, rewinds, or starts before a previously committed offset. No commit
- * succeeds after the partition was assigned to another member. Together, the members consume all records. Pure.
+ * Checks what the members of a group consumed. No session skips records, rewinds, or starts before a previously
+ * committed offset. No commit succeeds after the partition was assigned to another member. Together, the members
+ * consume all records. Pure.
  */
 import type { GroupHistory, GroupSession } from '../workloads/group-history.ts'
 import { type FinalLog, isAt, nameOf } from '../workloads/workload.ts'
@@ -28,7 +29,9 @@ function skips(sessions: readonly GroupSession[]): string[] {
   })
 }
 
-/** Checks that each session starts at or after the last commit that was acknowledged before the partition was assigned. */
+/**
+ * Checks that each session starts at or after the last commit that was acknowledged before the partition was assigned.
+ */
 function regressions(sessions: readonly GroupSession[]): string[] {
   return sessions.flatMap(({ member, assignedMs, records }) => {
     const first = records[0]?.offset
@@ -44,8 +47,8 @@ function regressions(sessions: readonly GroupSession[]): string[] {
 }
 
 /**
- * Finds commits that were stored although another member owned the partition when the commit was sent. A partitioned member may not have
- * detected yet that it lost its assignment, but its commits must be rejected.
+ * Finds commits that were stored although another member owned the partition when the commit was sent. A partitioned
+ * member may not have detected yet that it lost its assignment, but its commits must be rejected.
  */
 function strangers(sessions: readonly GroupSession[]): string[] {
   return sessions.flatMap(({ member, assignedMs, commits }) =>

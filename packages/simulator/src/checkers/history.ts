@@ -1,6 +1,6 @@
 /**
- * Compares the client history with the final log. No acknowledged record is lost, moved, duplicated or reordered relative to other records
- * of the same producer.
+ * Compares the client history with the final log. No acknowledged record is lost, moved, duplicated or reordered
+ * relative to other records of the same producer.
  * Consumers read exactly the records of the log, without gaps. Pure.
  */
 import type { Reading, Sent } from '../workloads/produce-and-read.ts'
@@ -30,8 +30,8 @@ export function checkProduced(log: FinalLog, sent: readonly Sent[]): string[] {
 }
 
 /**
- * A single broker writes a record with acks=1 before acknowledging it. So only a power failure after the acknowledgement, at or before
- * `lostPowerMs`, can lose the record. A process crash cannot.
+ * A single broker writes a record with acks=1 before acknowledging it. So only a power failure after the
+ * acknowledgement, at or before `lostPowerMs`, can lose the record. A process crash cannot.
  */
 export function checkWritten(log: FinalLog, sent: readonly Sent[], lostPowerMs: number): string[] {
   const values = new Map(log.records.map(({ offset, value }) => [offset, value]))
@@ -88,8 +88,8 @@ export function checkConsumed(log: FinalLog, reading: Reading): string[] {
 }
 
 /**
- * For topics where records with acks=1 may be lost: a record with acks=all that a reader has seen must still be at the same
- * offset.
+ * For topics where records with acks=1 may be lost: a record with acks=all that a reader has seen must still be at the
+ * same offset.
  */
 export function checkSeen(log: FinalLog, reading: Reading, sent: readonly Sent[]): string[] {
   const name = `${reading.consumer} of ${log.topic}-${log.partition}`

@@ -1,8 +1,9 @@
 /**
- * Continuously checks the invariant that elections rely on: every replica in the ISR or ELR, according to the metadata store, has fsynced
- * all committed records. A client would notice a violation only after that replica was elected.
+ * Continuously checks the invariant that elections rely on: every replica in the ISR or ELR, according to the metadata
+ * store, has fsynced all committed records. A client would notice a violation only after that replica was elected.
  *
- * Applies only to topics where all records use acks=all. Records with acks=1 are committed before the leader fsyncs them.
+ * Applies only to topics where all records use acks=all. Records with acks=1 are committed before the leader fsyncs
+ * them.
  */
 
 import type { Partition } from '@ottla/broker/testing/internals.ts'
@@ -31,8 +32,8 @@ export class InSyncSets {
   }
 
   /**
-   * Records that a client consumed the record at this offset, or received an acknowledgement for it. Only committed records may be exposed
-   * in this way.
+   * Records that a client consumed the record at this offset, or received an acknowledgement for it. Only committed
+   * records may be exposed in this way.
    */
   exposed({ topicId, index }: Pick<Replica['partition'], 'topicId' | 'index'>, offset: number): void {
     const key = `${topicId} ${index}`

@@ -1,6 +1,6 @@
 /**
- * Checks that the cluster recovers under load. Some seconds after all faults have ended, each partition has a leader, all
- * replicas are in sync, and all reassignments have ended. Pure.
+ * Checks that the cluster recovers under load. Some seconds after all faults have ended, each partition has a leader,
+ * all replicas are in sync, and all reassignments have ended. Pure.
  */
 import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
@@ -33,8 +33,8 @@ export class Liveness {
   }
 
   /**
-   * Reports problems that have outlasted the recovery deadline. `calmSinceMs` is the time at which the last fault ended, or null during a
-   * fault.
+   * Reports problems that have outlasted the recovery deadline. `calmSinceMs` is the time at which the last fault
+   * ended, or null during a fault.
    */
   inspect(calmSinceMs: number | null, nowMs: number): void {
     if (calmSinceMs === null || nowMs - calmSinceMs <= RECOVERY_MS_MAX) return

@@ -1,4 +1,6 @@
-/** Scans the brokers' log messages to count events, and reports messages that contain a programming error as anomalies. */
+/**
+ * Scans the brokers' log messages to count events, and reports messages that contain a programming error as anomalies.
+ */
 import { AssertionError } from '@ottla/base'
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { HANGING_ABORTED, LOST_MARKER } from '@ottla/broker/testing/internals.ts'
@@ -49,12 +51,13 @@ export class LogLines {
     const { recordsRead = 0, recordsKept = 0 } = line.fields as { recordsRead?: number; recordsKept?: number }
     // The topic's readers run throughout the simulation, so this compaction ran concurrently with reads.
     if (event === 'compaction' && recordsKept < recordsRead) this.#events.count('compaction under read')
-    // A lost marker is always an anomaly: topics with transactions never have unclean elections, and markers are durable even with
-    // `write.caching`.
+    // A lost marker is always an anomaly: topics with transactions never have unclean elections, and markers are
+    // durable even with `write.caching`.
     if (line.message === LOST_MARKER || line.message === HANGING_ABORTED)
       this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
     const { topic, partition, path } = line.fields
-    // A corrupt base offset or leader epoch looks like a divergence, so a follower saves records that its leader still has.
+    // A corrupt base offset or leader epoch looks like a divergence, so a follower saves records that its leader still
+    // has.
     const isStrict =
       this.#strictTopics.includes(String(topic)) && !this.#cluster.corruptHeaders.has(`${topic}-${partition}`)
     if (isStrict && String(path).includes('/committed/')) {

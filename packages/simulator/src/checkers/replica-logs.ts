@@ -32,8 +32,8 @@ export function replicaLog(disk: Disk, brokerId: number, topicPartition: TopicPa
 }
 
 /**
- * The offsets of the records in the segments that a running broker serves. While compacted segments are being renamed, the segments that
- * they replace are already excluded.
+ * The offsets of the records in the segments that a running broker serves. While compacted segments are being renamed,
+ * the segments that they replace are already excluded.
  */
 export function storedOffsets(disk: Disk, topicPartition: TopicPartition): Set<number> {
   const directory = partitionDirectory(disk, topicPartition)
@@ -56,8 +56,8 @@ export function savedRecords(disk: Disk, topicPartition: TopicPartition): Seen[]
 }
 
 /**
- * Returns the directories of partitions whose checkpoint indicates durable records. The broker detects the loss of such a directory at
- * startup.
+ * Returns the directories of partitions whose checkpoint indicates durable records. The broker detects the loss of such
+ * a directory at startup.
  */
 export function checkpointedDirectories(disk: Disk): string[] {
   return LOG_DIRECTORIES.flatMap((path) => {
@@ -91,8 +91,8 @@ export function logPaths(disk: Disk, directory: string): string[] {
 }
 
 /**
- * The records of a log, and the first error in its batches. A compacted log may have gaps, and a log with deleted records
- * may begin at any offset.
+ * The records of a log, and the first error in its batches. A compacted log may have gaps, and a log with deleted
+ * records may begin at any offset.
  */
 export function recordsIn(
   { bytes }: ReplicaLog,

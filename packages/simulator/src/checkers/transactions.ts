@@ -1,6 +1,7 @@
 /**
- * Compares the history of transactional producers with the committed records in the final logs. Each transaction, including its offsets, is
- * applied atomically and at most once. Readers with read_committed read exactly these records. Pure.
+ * Compares the history of transactional producers with the committed records in the final logs. Each transaction,
+ * including its offsets, is applied atomically and at most once. Readers with read_committed read exactly these
+ * records. Pure.
  */
 import type { Reading } from '../workloads/produce-and-read.ts'
 import type { RecordedTransaction } from '../workloads/transaction-history.ts'
@@ -26,7 +27,10 @@ export function checkTransactions(
   return [...logs.flatMap(hanging), ...wrong.slice(0, REPORTED_MAX), ...read]
 }
 
-/** Returns the number of the last committed transaction of this transactional id that included offsets, or 0 if there is none. */
+/**
+ * Returns the number of the last committed transaction of this transactional id that included offsets, or 0 if there is
+ * none.
+ */
 export function lastCommitted(
   transactionalId: string,
   { logs, transactions }: { logs: readonly CommittedLog[]; transactions: readonly RecordedTransaction[] },

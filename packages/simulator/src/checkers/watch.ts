@@ -1,6 +1,6 @@
 /**
- * Checks the cluster every few milliseconds of a run, and counts events. At every moment a leader's high watermark must lie
- * within its log, and must not decrease within a leader epoch.
+ * Checks the cluster every few milliseconds of a run, and counts events. At every moment a leader's high watermark must
+ * lie within its log, and must not decrease within a leader epoch.
  */
 
 import { type Partition, possibleLeaders } from '@ottla/broker/testing/internals.ts'
@@ -217,9 +217,10 @@ function isUnchanged(before: Observed, now: Omit<Observed, 'stableOffset'>): boo
 }
 
 /**
- * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses none of the data that
- * it has written. From a power failure until it rejoins the ISR, a replica lacks the data that was only in the page cache. The controller
- * compares the logs of all candidates, so records may be lost only if every candidate lost power. Pure.
+ * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses
+ * none of the data that it has written. From a power failure until it rejoins the ISR, a replica lacks the data that
+ * was only in the page cache. The controller compares the logs of all candidates, so records may be lost only if every
+ * candidate lost power. Pure.
  */
 export class Keepers {
   readonly #isServing: (id: number) => boolean
@@ -261,8 +262,9 @@ export class Keepers {
 }
 
 /**
- * Calls `verify()` on each broker component. Internal invariants reveal a bug long before a client can notice it. A call checks the
- * component's whole in-memory state, so a partition is verified only periodically while it changes, and once at the end.
+ * Calls `verify()` on each broker component. Internal invariants reveal a bug long before a client can notice it. A
+ * call checks the component's whole in-memory state, so a partition is verified only periodically while it changes, and
+ * once at the end.
  */
 class Invariants {
   readonly #anomalies: string[]

@@ -1,7 +1,7 @@
 /**
- * Applications consume a topic as a group, using every consumer option: each consumption API, concurrency, retries, dead letters and
- * transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances, responses are lost and members are cut
- * off. No faults are injected into the broker: this scenario tests the client.
+ * Applications consume a topic as a group, using every consumer option: each consumption API, concurrency, retries,
+ * dead letters and transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances,
+ * responses are lost and members are cut off. No faults are injected into the broker: this scenario tests the client.
  */
 import type { Random } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -20,7 +20,10 @@ import { Member } from './member.ts'
 
 const STEP_MS_MAX = 400
 const CATCH_UP_MS_MAX = 120_000
-/** The durations of outages. The longest exceeds both the session timeout and the delivery timeout of the transactional producers. */
+/**
+ * The durations of outages. The longest exceeds both the session timeout and the delivery timeout of the transactional
+ * producers.
+ */
 const OUTAGES_MS = [200, 1500, 8000] as const
 
 const CUT_OFF_AFTER_MS = 1000

@@ -44,12 +44,16 @@ export function drawSetup(trial: Trial) {
     pauses: trial.has('pause'),
     leaves: trial.has('leave'),
     /**
-     * Whether timers commit offsets. Disabled for a transactional loop, because a commit would include the records of the open transaction.
+     * Whether timers commit offsets. Disabled for a transactional loop, because a commit would include the records of
+     * the open transaction.
      */
     commitsInTimers: !(isLoop && isTransactional) && trial.has('timer-commits'),
     hasSecondMember: trial.has('second-member'),
     losesResponses: trial.has('lost-responses'),
-    /** Whether a member with a backlog is cut off for longer than its session, while a second member is there to take over. */
+    /**
+     * Whether a member with a backlog is cut off for longer than its session, while a second member is there to take
+     * over.
+     */
     cutsOff: trial.has('cut-off', 4),
     fences: isTransactional && trial.has('fenced', 3),
   }

@@ -1,4 +1,7 @@
-/** A group member's record handler. It checks each delivery against the model, and then simulates processing, a commit or a failure. */
+/**
+ * A group member's record handler. It checks each delivery against the model, and then simulates processing, a commit
+ * or a failure.
+ */
 
 import type { Random } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -56,7 +59,10 @@ export class Handler {
   readonly #member: Member
   /** The transactional producers, one for each partition, if the run uses transactions. */
   readonly #producers: Producer[]
-  /** Maps each thrown error to the partition pass in which it occurred, so that the resulting dead letter can be checked. */
+  /**
+   * Maps each thrown error to the partition pass in which it occurred, so that the resulting dead letter can be
+   * checked.
+   */
   readonly #thrown = new WeakMap<object, { readonly pass: Pass; readonly failures: number }>()
   #tick: Promise<void> | null = null
   #hasTimer = false
@@ -116,8 +122,8 @@ export class Handler {
   }
 
   /**
-   * Starts a timer that inherits the async context of the handler call. While that call is running, commits from the timer would be
-   * attributed to the handler.
+   * Starts a timer that inherits the async context of the handler call. While that call is running, commits from the
+   * timer would be attributed to the handler.
    */
   async #startTimer(running: Promise<void> | undefined): Promise<void> {
     this.#hasTimer = true

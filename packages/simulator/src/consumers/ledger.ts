@@ -1,4 +1,7 @@
-/** The model of the `consumers` scenario: which records exist, which are processed, and which record a member may deliver next. */
+/**
+ * The model of the `consumers` scenario: which records exist, which are processed, and which record a member may
+ * deliver next.
+ */
 import type { Trial } from '../search/trial.ts'
 import { type ConsumerSetup, PARTITIONS } from './consumer-setup.ts'
 
@@ -17,7 +20,9 @@ interface Entry {
 
 /** A member's sequential read of one partition, from an assignment or seek until the next assignment or seek. */
 export class Pass {
-  /** The start offset of this pass. Null until the first record is delivered if the pass starts at the committed offset. */
+  /**
+   * The start offset of this pass. Null until the first record is delivered if the pass starts at the committed offset.
+   */
   fromOffset: number | null
   readonly processed = new Set<number>()
   /** Offsets whose redelivery depends on the outcome of a commit. */
@@ -55,7 +60,10 @@ export class Ledger {
     return [...this.#anomalies.values()]
   }
 
-  /** Records an anomaly if the condition is false. Throwing would not work: the consumer would treat it as an ordinary handler failure. */
+  /**
+   * Records an anomaly if the condition is false. Throwing would not work: the consumer would treat it as an ordinary
+   * handler failure.
+   */
   expect(isTrue: boolean, anomaly: string): void {
     const [kind = ''] = anomaly.split(':')
     if (isTrue || this.#anomalies.has(kind)) return
@@ -139,8 +147,8 @@ export class Ledger {
   }
 
   /**
-   * With transactions, each record has exactly one output unless a seek redelivered it. A record whose last transaction failed is still
-   * pending.
+   * With transactions, each record has exactly one output unless a seek redelivered it. A record whose last transaction
+   * failed is still pending.
    */
   checkOutput(values: readonly string[]): void {
     if (this.#setup.commits !== 'transactions') return

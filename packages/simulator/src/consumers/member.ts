@@ -1,5 +1,6 @@
 /**
- * One consumer instance in an application, from `join` to `leave`: how it consumes, and which operations its handlers and timers perform.
+ * One consumer instance in an application, from `join` to `leave`: how it consumes, and which operations its handlers
+ * and timers perform.
  */
 import { type ConsumerRecord, GroupConsumer, type GroupPartition, type HandlerContext } from '@ottla/client/consumer'
 import { DisposedError, ProducerFencedError } from '@ottla/client/errors'
@@ -95,8 +96,8 @@ export class Member {
   }
 
   /**
-   * Performs random actions periodically, like an application timer. If a handler starts the timer, the timer inherits the handler's async
-   * context.
+   * Performs random actions periodically, like an application timer. If a handler starts the timer, the timer inherits
+   * the handler's async context.
    */
   async actRegularly(): Promise<void> {
     const { time, random, setup, calm } = this.#options
@@ -127,8 +128,8 @@ export class Member {
   }
 
   /**
-   * Retries a record by seeking back and returning without processing it, as applications do with other clients. The partition may be about
-   * to be revoked.
+   * Retries a record by seeking back and returning without processing it, as applications do with other clients. The
+   * partition may be about to be revoked.
    */
   async retryBySeek(partition: number): Promise<void> {
     const { ledger, trial } = this.#options

@@ -1,6 +1,7 @@
 /**
- * The cluster, the load and the checker of disks-scenario.ts. Each topic has one partition, and stands for one limit of a demotion. Brokers 1
- * and 2 take the roles `sick` and `peer` in either order, so that the sick broker is the controller in half of the runs.
+ * The cluster, the load and the checker of disks-scenario.ts. Each topic has one partition, and stands for one limit of
+ * a demotion. Brokers 1 and 2 take the roles `sick` and `peer` in either order, so that the sick broker is the
+ * controller in half of the runs.
  */
 import type { Random } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -115,7 +116,10 @@ export class DiskRun {
     return until()
   }
 
-  /** Returns how long a write takes, on connections of its own. If a fault is given, the producer has already written before it. */
+  /**
+   * Returns how long a write takes, on connections of its own. If a fault is given, the producer has already written
+   * before it.
+   */
   async writeMs(topic: Topic, fault?: () => Promise<void>): Promise<number> {
     const { time } = this.cluster
     const client = await this.cluster.client({ isSteady: true })

@@ -1,6 +1,6 @@
 /**
- * A disk becomes slow, hangs, dies or corrupts a batch, and recovers. Clients must soon be served by the other replicas, within the limits
- * that disk-run.ts checks. The events that only resemble a slow disk must move nothing.
+ * A disk becomes slow, hangs, dies or corrupts a batch, and recovers. Clients must soon be served by the other
+ * replicas, within the limits that disk-run.ts checks. The events that only resemble a slow disk must move nothing.
  */
 import { dirname } from 'node:path'
 import { alterPartitionReassignments, describeTopics, incrementalAlterConfigs } from '@ottla/client/admin'
@@ -225,7 +225,10 @@ async function injectSecondFault(run: DiskRun): Promise<void> {
   else await cluster.startBroker(id)
 }
 
-/** Inverts the same byte of one batch of `led` on these brokers: of its version, offset, length, CRC or records. Returns the undo. */
+/**
+ * Inverts the same byte of one batch of `led` on these brokers: of its version, offset, length, CRC or records. Returns
+ * the undo.
+ */
 function corrupt(run: DiskRun, ids: readonly number[], choose: (count: number) => number = () => 0): () => void {
   const { cluster, trial } = run
   const disk = cluster.disk(ids[0]!)
@@ -237,7 +240,8 @@ function corrupt(run: DiskRun, ids: readonly number[], choose: (count: number) =
       const content = disk.readFile(`${directory}/${name}`)
       return Array.from(batchesIn(content), (batch) => ({ name, start: batch.byteOffset - content.byteOffset }))
     })
-  // Replicas may roll their segments at different offsets, so only their first batches are sure to be at the same place.
+  // Replicas may roll their segments at different offsets, so only their first batches are sure to be at the same
+  // place.
   const { name, start } = batches[choose(batches.length - 1)]!
   const position = start + trial.pick('corrupt-byte', [16, 4, 7, 9, 18, 70])
   const invert = (): void => {

@@ -1,6 +1,6 @@
 /**
- * Restarts a broker with a modified disk at a time when the broker could be elected leader. If the modification removed data and the
- * cluster does not detect this, the other replicas truncate to this broker's log.
+ * Restarts a broker with a modified disk at a time when the broker could be elected leader. If the modification removed
+ * data and the cluster does not detect this, the other replicas truncate to this broker's log.
  */
 import type { FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
@@ -17,10 +17,13 @@ interface Restart extends DiskChange {
   readonly processes: ProcessFaults
 }
 
-/** The maximum time for which the modified broker is the only running broker. It is usually long enough for an election. */
+/**
+ * The maximum time for which the modified broker is the only running broker. It is usually long enough for an election.
+ */
 const ALONE_MS_MAX = 4_000
 /**
- * One in this many crashes kills only the process, so the page cache survives and recovery needs no journal. The others are power failures.
+ * One in this many crashes kills only the process, so the page cache survives and recovery needs no journal. The others
+ * are power failures.
  */
 const KILLED_ONE_IN = 4
 /** The delay between two broker shutdowns. */
@@ -47,7 +50,8 @@ function firstOfAll({ cluster, random, later, start }: FaultHost, restart: Resta
 }
 
 /**
- * Restarts the modified broker while a second broker is down, and shuts a third broker down as soon as the modified broker has restarted.
+ * Restarts the modified broker while a second broker is down, and shuts a third broker down as soon as the modified
+ * broker has restarted.
  */
 function whileAnotherIsDown({ cluster, random, after, later, pick, start }: FaultHost, restart: Restart): void {
   const { id, processes } = restart

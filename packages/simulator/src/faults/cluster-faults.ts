@@ -23,11 +23,14 @@ const FULL_MS_MAX = 4000
 
 /** Describes which faults the workloads of a run tolerate. All fields default to false. */
 export interface Tolerance {
-  /** Whether one broker at a time may lose data: every topic has `min.insync.replicas` of 2 or more, and none has `write.caching`. */
+  /**
+   * Whether one broker at a time may lose data: every topic has `min.insync.replicas` of 2 or more, and none has
+   * `write.caching`.
+   */
   readonly losesDisks?: boolean
   /**
-   * Whether a workload fills disks and measures retention (`workloads/expiring-records.ts`). If so, disk-full and clock faults are
-   * disabled.
+   * Whether a workload fills disks and measures retention (`workloads/expiring-records.ts`). If so, disk-full and clock
+   * faults are disabled.
    */
   readonly hasExpiringRecords?: boolean
   /** Whether any topic stores its records in the object store. */

@@ -1,8 +1,8 @@
 /**
- * An object store that simulates the faults of real object stores. It may be slow, reject requests, hang, lose responses, or abort uploads.
- * A request may take effect long after its sender has timed out, and a duplicate of a successful request may arrive late.
- * It can also limit the writes to each key, and have the quirks of stores that are only partly compatible with S3. The objects are held in
- * a backing store.
+ * An object store that simulates the faults of real object stores. It may be slow, reject requests, hang, lose
+ * responses, or abort uploads. A request may take effect long after its sender has timed out, and a duplicate of a
+ * successful request may arrive late. It can also limit the writes to each key, and have the quirks of stores that are
+ * only partly compatible with S3. The objects are held in a backing store.
  */
 import { deferred, type Random } from '@ottla/base'
 import {
@@ -35,8 +35,8 @@ export type ObjectFault = 'refused' | 'answer lost' | 'silent' | 'late' | 'copie
 export type ObjectOperation = 'get' | 'put' | 'list' | 'delete'
 
 /**
- * S3 incompatibilities: Ceph rejects a matching ETag if it is quoted, and a bucket policy can deny the initial check for conditional
- * writes.
+ * S3 incompatibilities: Ceph rejects a matching ETag if it is quoted, and a bucket policy can deny the initial check
+ * for conditional writes.
  */
 export type ObjectQuirk = 'rejects matching If-Match' | 'denies conditional writes'
 
@@ -61,7 +61,10 @@ export class FailingObjects implements ObjectStore {
   /** A write is throttled if its key was written less than this time ago, as in Google Cloud Storage. */
   rewriteIntervalMs = 0
   throttledWrites = 0
-  /** The base latency of each operation, in addition to any delay from injected faults. A request takes 50% to 100% of this value. */
+  /**
+   * The base latency of each operation, in addition to any delay from injected faults. A request takes 50% to 100% of
+   * this value.
+   */
   readonly latencyMs: Record<ObjectOperation, number> = { get: 0, put: 0, list: 0, delete: 0 }
   /** The additional time for the upload of a segment. Simulated segments are small, but real ones take seconds. */
   segmentUploadMs = 0

@@ -1,6 +1,7 @@
 /**
- * Decides which faults a run injects, and when and where. A run uses a few kinds of faults. Some start at random times; the others start
- * within milliseconds of a broker reaching a probe point, usually on that broker. `heal` ends all remaining faults.
+ * Decides which faults a run injects, and when and where. A run uses a few kinds of faults. Some start at random times;
+ * the others start within milliseconds of a broker reaching a probe point, usually on that broker. `heal` ends all
+ * remaining faults.
  */
 import type { Random } from '@ottla/base'
 import type { StateName } from '@ottla/base/probes'
@@ -17,7 +18,10 @@ export interface FaultScheduleOptions {
   readonly faults: (host: FaultHost) => readonly Fault[]
   /** The fault kinds that matter most for the scenario. Every run has one or two of them. */
   readonly favored?: readonly string[]
-  /** Matches the probed states in the area that the scenario covers. These states trigger faults more often than other states. */
+  /**
+   * Matches the probed states in the area that the scenario covers. These states trigger faults more often than other
+   * states.
+   */
   readonly area?: RegExp | undefined
   /** The maximum pause between two randomly timed faults. Default: derived from the seed. */
   readonly pauseMsMax?: number
@@ -26,12 +30,15 @@ export interface FaultScheduleOptions {
 const KINDS = [2, 3, 3, 4, 5] as const
 const FAVORED_KINDS = [1, 2] as const
 /**
- * The possible limits on pending fault steps. No new fault starts at the limit. Some faults need a cluster that has recovered from the
- * previous fault.
+ * The possible limits on pending fault steps. No new fault starts at the limit. Some faults need a cluster that has
+ * recovered from the previous fault.
  */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/** The possible values of N, where one in N faults is long. Long faults are rare because an unavailable cluster exercises little code. */
+/**
+ * The possible values of N, where one in N faults is long. Long faults are rare because an unavailable cluster
+ * exercises little code.
+ */
 const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
 /** The maximum durations of long faults. Most of them exceed the broker session timeout. */
@@ -45,7 +52,10 @@ const QUIET_MS = [0, 300, 300, 600] as const
 const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
 /** One in this many triggered faults targets a random broker instead of the broker that hit the probe. */
 const ELSEWHERE_ONE_IN = 4
-/** The maximum cooldown of all triggers after a triggered fault. The trigger that fired has a cooldown four times as long. */
+/**
+ * The maximum cooldown of all triggers after a triggered fault. The trigger that fired has a cooldown four times as
+ * long.
+ */
 const TRIGGER_PAUSE_MS_MAX = 1_000
 const RESTART_PAUSE_MS = 500
 
@@ -63,7 +73,9 @@ export class FaultSchedule {
   /** The pending steps of active faults. */
   readonly #pending = new Map<Timer, () => void>()
   readonly #atTheEnd: (() => void)[] = []
-  /** The earliest time at which each state may trigger a fault. Only the states that are triggers in this run are armed. */
+  /**
+   * The earliest time at which each state may trigger a fault. Only the states that are triggers in this run are armed.
+   */
   readonly #armedMs = new Map<StateName, number>()
   #allArmedMs: number
   #random: Random
@@ -98,7 +110,8 @@ export class FaultSchedule {
   }
 
   /**
-   * The time since which no fault has been active and all brokers have been serving, or null otherwise. It is sampled on each call.
+   * The time since which no fault has been active and all brokers have been serving, or null otherwise. It is sampled
+   * on each call.
    */
   get calmSinceMs(): number | null {
     const cluster = this.#cluster

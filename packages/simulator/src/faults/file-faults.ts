@@ -46,8 +46,8 @@ export class FileFaults {
   }
 
   /**
-   * Makes reads of the matching files fail without changing their content. In two of three cases, the broker has to recover while the files
-   * are unreadable.
+   * Makes reads of the matching files fail without changing their content. In two of three cases, the broker has to
+   * recover while the files are unreadable.
    */
   #failReads(id: number, paths: RegExp): void {
     const { cluster, events, random, log, later } = this.#host
@@ -61,9 +61,9 @@ export class FileFaults {
   }
 
   /**
-   * Flips a bit that recovery must handle. Like Kafka, the broker does not verify the files that recovery skips, so the bit is restored if
-   * it is still flipped when the broker starts serving. A leader epoch that recovery has adopted is not restored, because that would
-   * corrupt the running log.
+   * Flips a bit that recovery must handle. Like Kafka, the broker does not verify the files that recovery skips, so the
+   * bit is restored if it is still flipped when the broker starts serving. A leader epoch that recovery has adopted is
+   * not restored, because that would corrupt the running log.
    */
   #flipBit(id: number, paths: RegExp): void {
     const { cluster, events, random, log } = this.#host

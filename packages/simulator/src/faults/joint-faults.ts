@@ -1,6 +1,6 @@
 /**
- * Compound faults: all machines lose power; a broker restarts repeatedly while the leader's ISR updates for that broker are delayed;
- * several leaders crash in succession.
+ * Compound faults: all machines lose power; a broker restarts repeatedly while the leader's ISR updates for that broker
+ * are delayed; several leaders crash in succession.
  */
 import { NO_CONTROLLER, NO_LEADER } from '@ottla/metadata'
 import { SECOND_DIRECTORY } from '../machine.ts'
@@ -33,8 +33,8 @@ export class JointFaults {
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
   /**
-   * Whether a follower is flapping. Only one may flap at a time, because a second flapping fault would heal the links that the first has
-   * partitioned.
+   * Whether a follower is flapping. Only one may flap at a time, because a second flapping fault would heal the links
+   * that the first has partitioned.
    */
   #isFlapping = false
   #isHealed = false
@@ -90,8 +90,8 @@ export class JointFaults {
   }
 
   /**
-   * Simulates an operator who shuts all brokers down and changes their `log.dirs`. A broker with one log directory gets a second directory,
-   * and a second directory without partitions is removed.
+   * Simulates an operator who shuts all brokers down and changes their `log.dirs`. A broker with one log directory gets
+   * a second directory, and a second directory without partitions is removed.
    */
   #changeDirectories(): void {
     const { cluster, events, log, start } = this.#host
@@ -125,8 +125,8 @@ export class JointFaults {
   }
 
   /**
-   * A follower is briefly partitioned, and restarts or loses its session right after each reconnection. The leader's ISR updates reach the
-   * controller when they are already stale (KIP-497, KIP-903).
+   * A follower is briefly partitioned, and restarts or loses its session right after each reconnection. The leader's
+   * ISR updates reach the controller when they are already stale (KIP-497, KIP-903).
    */
   #flapFollower(): void {
     const roles = this.#isFlapping ? null : this.#roles()
@@ -164,8 +164,8 @@ export class JointFaults {
   }
 
   /**
-   * A leader dies while one follower lags. The lagging follower leads next, writes records that the other follower never fetches, and
-   * dies too. The remaining replica then leads with a longer log from an older epoch (KIP-279).
+   * A leader dies while one follower lags. The lagging follower leads next, writes records that the other follower
+   * never fetches, and dies too. The remaining replica then leads with a longer log from an older epoch (KIP-279).
    */
   #leadersDieInTurn(first: number): void {
     const { cluster, events, random, log, after, later } = this.#host
@@ -194,8 +194,9 @@ export class JointFaults {
   }
 
   /**
-   * Two replicas are in sync when one of them loses power. The other replica is killed, and so loses no written data. The first replica
-   * restarts without its unsynced data, which with `write.caching` includes acknowledged records (KIP-966).
+   * Two replicas are in sync when one of them loses power. The other replica is killed, and so loses no written data.
+   * The first replica restarts without its unsynced data, which with `write.caching` includes acknowledged records
+   * (KIP-966).
    */
   #dieOneByOne(first: number): void {
     const { cluster, events, random, log, after } = this.#host

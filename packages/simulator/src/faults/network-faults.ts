@@ -1,4 +1,6 @@
-/** Network faults: partitions, latency, connection resets, and responses that are lost after the request was executed. */
+/**
+ * Network faults: partitions, latency, connection resets, and responses that are lost after the request was executed.
+ */
 import type { Fault, FaultHost } from './fault.ts'
 
 const SLOW_MS_MAX = 300
@@ -39,7 +41,10 @@ export class NetworkFaults {
     log(`${from} ${isOneWay ? 'does not reach' : 'is cut off from'} ${to} until ${endMs}`)
   }
 
-  /** Isolates the broker from the other brokers and the metadata store, but not from its clients. The links heal one by one. */
+  /**
+   * Isolates the broker from the other brokers and the metadata store, but not from its clients. The links heal one by
+   * one.
+   */
   #isolate(id: number): void {
     const { cluster, events, log, later } = this.#host
     events.count('isolation')

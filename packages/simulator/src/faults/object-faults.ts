@@ -1,4 +1,7 @@
-/** Object store faults, for topics that store their records there: the store fails requests, or is unavailable, slow or full. */
+/**
+ * Object store faults, for topics that store their records there: the store fails requests, or is unavailable, slow or
+ * full.
+ */
 import type { ObjectOperation } from './failing-objects.ts'
 import type { Fault, FaultHost } from './fault.ts'
 

@@ -1,4 +1,7 @@
-/** Brokers that restart with stale data: from a backup or snapshot, or from a log directory whose disk was temporarily unmounted. */
+/**
+ * Brokers that restart with stale data: from a backup or snapshot, or from a log directory whose disk was temporarily
+ * unmounted.
+ */
 import { type DiskChange, restartChanged } from './changed-restart.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
@@ -11,8 +14,8 @@ export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   /**
-   * Whether a backup is waiting to be restored. Only one is allowed at a time, because a second backup would replace the first before that
-   * one became stale.
+   * Whether a backup is waiting to be restored. Only one is allowed at a time, because a second backup would replace
+   * the first before that one became stale.
    */
   #isAging = false
 
@@ -61,7 +64,10 @@ export class OldDataFaults {
     return { isLoss: true, change }
   }
 
-  /** Unmounts a log directory. Until it is remounted, `log.dirs` either points to the empty mount point or omits the directory. */
+  /**
+   * Unmounts a log directory. Until it is remounted, `log.dirs` either points to the empty mount point or omits the
+   * directory.
+   */
   #unmountDirectory(id: number): DiskChange | null {
     const { cluster, events, random, log } = this.#host
     if (cluster.secondDirectory(id) === 'there') {

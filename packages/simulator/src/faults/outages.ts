@@ -1,13 +1,16 @@
 /**
- * Repeated outages of a single broker in quick succession: a power failure at a disk operation, a kill, or a clean shutdown. The power can
- * also fail during startup.
+ * Repeated outages of a single broker in quick succession: a power failure at a disk operation, a kill, or a clean
+ * shutdown. The power can also fail during startup.
  */
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 const ABSENCE_MS_MAX = 30
 const SYNC_MS_MAX = 100
-/** The maximum number of disk operations before the power failure. With a small value, the failure often occurs during startup. */
+/**
+ * The maximum number of disk operations before the power failure. With a small value, the failure often occurs during
+ * startup.
+ */
 const OPERATIONS_MAX = [30, 100, 300] as const
 
 export class Outages {

@@ -1,5 +1,6 @@
 /**
- * Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. Every broker eventually recovers.
+ * Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. Every broker
+ * eventually recovers.
  */
 import { checkpointedDirectories, type LogFile, logFilesOf, logPaths } from '../checkers/replica-logs.ts'
 import type { Fault, FaultHost } from './fault.ts'
@@ -29,9 +30,9 @@ export class ProcessFaults {
   }
 
   /**
-   * Whether the cluster can tolerate the loss of the broker's disk: each partition has another serving in-sync replica. Three brokers
-   * survive one disk loss at a time. A broker that lost its disk stays in the ISR until it registers without its data, and rejoins once it
-   * has caught up.
+   * Whether the cluster can tolerate the loss of the broker's disk: each partition has another serving in-sync replica.
+   * Three brokers survive one disk loss at a time. A broker that lost its disk stays in the ISR until it registers
+   * without its data, and rejoins once it has caught up.
    */
   isSpare(id: number): boolean {
     const { cluster } = this.#host
@@ -71,7 +72,10 @@ export class ProcessFaults {
     })
   }
 
-  /** Simulates a power failure. Half of the time, the disk is slowed down first, so that more unsynced data can be lost or torn. */
+  /**
+   * Simulates a power failure. Half of the time, the disk is slowed down first, so that more unsynced data can be lost
+   * or torn.
+   */
   #losePower(id: number): void {
     const { cluster, random, after } = this.#host
     if (random.below(2) === 0 || !cluster.isRunning(id)) return this.#crash(id, { power: true })
@@ -101,7 +105,9 @@ export class ProcessFaults {
     })
   }
 
-  /** Suspends the process. If it also loses its lease, another broker becomes leader, even if the process resumes soon. */
+  /**
+   * Suspends the process. If it also loses its lease, another broker becomes leader, even if the process resumes soon.
+   */
   #pause(id: number, { losesLease }: { losesLease: boolean }): void {
     const { cluster, events, log, later } = this.#host
     if (cluster.serving(id) === null) return
@@ -129,7 +135,9 @@ export class ProcessFaults {
     this.#host.later(() => this.#host.start(id))
   }
 
-  /** Deletes one partition from a stopped broker: either the whole directory, or only the files that contain records. */
+  /**
+   * Deletes one partition from a stopped broker: either the whole directory, or only the files that contain records.
+   */
   #removeLog(id: number): void {
     const { cluster, events, random, pick, log } = this.#host
     const directories = checkpointedDirectories(cluster.disk(id))
@@ -142,7 +150,10 @@ export class ProcessFaults {
   }
 }
 
-/** Classifies the damage that a crash caused in the logs: whether bytes are missing, and whether bytes were changed or added. */
+/**
+ * Classifies the damage that a crash caused in the logs: whether bytes are missing, and whether bytes were changed or
+ * added.
+ */
 export function damage(before: readonly LogFile[], after: readonly LogFile[]): [isLost: boolean, isTorn: boolean] {
   const left = new Map(after.map(({ path, bytes }) => [path, bytes]))
   const both = before.map(({ path, bytes }) => [bytes, left.get(path) ?? Buffer.alloc(0)] as const)

@@ -1,6 +1,6 @@
 /**
- * Metadata store faults: the store is unreachable from one broker, is down or slow for all brokers, or expires the session of a live
- * broker. This file also injects clock skew.
+ * Metadata store faults: the store is unreachable from one broker, is down or slow for all brokers, or expires the
+ * session of a live broker. This file also injects clock skew.
  */
 import type { Fault, FaultHost } from './fault.ts'
 
@@ -8,12 +8,15 @@ const SLOW_STORE_MS_MAX = 400
 const CONGESTION_MS_MAX = 800
 /** Each follower sends at least one fetch in this period. */
 const FETCH_PERIOD_MS = 550
-/** The maximum stall. It is below two seconds, because a broker that has had no session for that long rejects client requests. */
+/**
+ * The maximum stall. It is below two seconds, because a broker that has had no session for that long rejects client
+ * requests.
+ */
 const STALL_MS_MAX = 1_500
 const DOWN_MS_MAX = 6000
 /**
- * The maximum skew of each clock. Two clocks must differ by less than an hour, because records further in the future are rejected, as in
- * Kafka.
+ * The maximum skew of each clock. Two clocks must differ by less than an hour, because records further in the future
+ * are rejected, as in Kafka.
  */
 const CLOCK_OFF_MS_MAX = 25 * 60_000
 
@@ -55,8 +58,8 @@ export class StoreFaults {
   }
 
   /**
-   * The store expires the broker's session, and the broker keeps running with stale leader metadata. In half of the cases the
-   * cause is congestion, which also delays traffic from the other brokers.
+   * The store expires the broker's session, and the broker keeps running with stale leader metadata. In half of the
+   * cases the cause is congestion, which also delays traffic from the other brokers.
    */
   #replaceUnawares(id: number): void {
     const { cluster, random, after, later } = this.#host
@@ -72,7 +75,10 @@ export class StoreFaults {
     })
   }
 
-  /** Like `#replaceUnawares`, but traffic from the other brokers stalls in the network and arrives only after a new leader is elected. */
+  /**
+   * Like `#replaceUnawares`, but traffic from the other brokers stalls in the network and arrives only after a new
+   * leader is elected.
+   */
   #replaceDuringStall(chosenId: number): void {
     const { cluster, random, after, log, pick } = this.#host
     // Prefer a coordinator, because coordinators depend most on follower fetches to confirm their leadership.

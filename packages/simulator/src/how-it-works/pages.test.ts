@@ -1,6 +1,6 @@
 /**
- * Runs the scenario of each page of docs/how-it-works/, and compares its transcript with the page's `text` block. With UPDATE_MANUAL=1, it
- * rewrites that block instead. Then read the diff, and change the translation too.
+ * Runs the scenario of each page of docs/how-it-works/, and compares its transcript with the page's `text` block. With
+ * UPDATE_MANUAL=1, it rewrites that block instead. Then read the diff, and change the translation too.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

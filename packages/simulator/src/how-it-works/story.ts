@@ -1,6 +1,7 @@
 /**
- * Writes the transcript of a scenario for a page of docs/how-it-works/: its narration, and the state of the cluster after each step.
- * The transcript must not depend on the seed, so a scenario waits for the state that it describes, and prints no times or generated IDs.
+ * Writes the transcript of a scenario for a page of docs/how-it-works/: its narration, and the state of the cluster
+ * after each step. The transcript must not depend on the seed, so a scenario waits for the state that it describes, and
+ * prints no times or generated IDs.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Partition } from '@ottla/broker/testing/internals.ts'

@@ -1,6 +1,7 @@
 /**
- * The cluster of one run of the `operator-mistakes` scenario. Clients produce to a local, a tiered and a diskless topic, read them, and
- * commit offsets. Nothing is old enough to expire, so every acknowledged record, offset and topic must be there at the end.
+ * The cluster of one run of the `operator-mistakes` scenario. Clients produce to a local, a tiered and a diskless
+ * topic, read them, and commit offsets. Nothing is old enough to expire, so every acknowledged record, offset and topic
+ * must be there at the end.
  */
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import type { Client } from '@ottla/client'
@@ -30,7 +31,10 @@ const CONFIGS = {
 const TOPIC_PARTITIONS: readonly TopicPartition[] = Object.keys(CONFIGS).flatMap((topic) =>
   [0, 1].map((partition) => ({ topic, partition })),
 )
-/** Groups that commit only before the mistake, or once during it. Consecutive names belong to different partitions of the offsets topic. */
+/**
+ * Groups that commit only before the mistake, or once during it. Consecutive names belong to different partitions of
+ * the offsets topic.
+ */
 const IDLE_GROUPS = ['idle-1', 'idle-2']
 const IDLE_OFFSET = 1
 
@@ -42,7 +46,9 @@ const FREQUENT_TASKS = {
   'leader.imbalance.check.interval.seconds': '1',
 }
 const STEP_MS = 20
-/** The deadline for quiescence after the correction. Clients may need their timeouts after the cluster has recovered. */
+/**
+ * The deadline for quiescence after the correction. Clients may need their timeouts after the cluster has recovered.
+ */
 const REST_MS_MAX = 3 * RECOVERY_MS_MAX
 
 export async function commitIdleGroups(client: Client): Promise<void> {
@@ -146,7 +152,10 @@ export class MistakeRun {
     this.trial.log(`${acknowledged} of ${this.#traffic.sent.length} records are acknowledged`)
   }
 
-  /** Lets the load run until the condition holds, for at most the time that a recovery may take. Resolves to whether it holds. */
+  /**
+   * Lets the load run until the condition holds, for at most the time that a recovery may take. Resolves to whether it
+   * holds.
+   */
   async passUntil(condition: () => boolean): Promise<boolean> {
     const { time } = this.cluster
     const endMs = time.monotonicMs() + RECOVERY_MS_MAX
@@ -173,7 +182,9 @@ export class MistakeRun {
     this.trial.log(`broker ${id} has started`)
   }
 
-  /** Called after the correction. Waits until the cluster has converged under load, stops it, and returns all anomalies. */
+  /**
+   * Called after the correction. Waits until the cluster has converged under load, stops it, and returns all anomalies.
+   */
   async finish(): Promise<string[]> {
     const { time } = this.cluster
     const endMs = time.monotonicMs() + REST_MS_MAX

@@ -1,6 +1,6 @@
 /**
- * An operator makes one mistake while the cluster is under load, and corrects it a few seconds later. Nothing may be lost or changed, the
- * cluster must converge (mistake-run.ts), and a broker that cannot work must name the cause.
+ * An operator makes one mistake while the cluster is under load, and corrects it a few seconds later. Nothing may be
+ * lost or changed, the cluster must converge (mistake-run.ts), and a broker that cannot work must name the cause.
  */
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
@@ -28,7 +28,10 @@ interface Mistake {
 
 const BY_BROKER_TIME = [{ 'message.timestamp.type': 'LogAppendTime' }, { 'retention.time.basis': 'append' }] as const
 
-/** The seed selects the mistake by its position, so a change of this list must keep the mistakes of the regression seeds. */
+/**
+ * The seed selects the mistake by its position, so a change of this list must keep the mistakes of the regression
+ * seeds.
+ */
 const MISTAKES: readonly Mistake[] = [
   { make: mistypeMetadataStore, canBeStandalone: false },
   { make: setClockBehind, canBeStandalone: true, configs: BY_BROKER_TIME },
@@ -124,7 +127,10 @@ async function keptLeadership(run: MistakeRun): Promise<string[]> {
   return (await run.passUntil(() => !leads())) ? [] : [`no handover: broker ${id} leads without its object store`]
 }
 
-/** A broker with `cluster.id.file` finds neither data nor metadata, as a standalone broker does if its disk is not mounted. */
+/**
+ * A broker with `cluster.id.file` finds neither data nor metadata, as a standalone broker does if its disk is not
+ * mounted.
+ */
 async function mistypeDirectory(run: MistakeRun): Promise<string[]> {
   const { cluster, trial, id } = run
   const settings = { 'cluster.id.file': '/cluster.id' }
@@ -145,7 +151,10 @@ async function mistypeDirectory(run: MistakeRun): Promise<string[]> {
   return unexplained(run.lines, /there is no cluster in/)
 }
 
-/** A broker starts on a backup of its disk, and later on its current disk again. A partition that only it has must get its leader back. */
+/**
+ * A broker starts on a backup of its disk, and later on its current disk again. A partition that only it has must get
+ * its leader back.
+ */
 async function startOnOldCopy(run: MistakeRun): Promise<string[]> {
   const { cluster, trial, id, client } = run
   const copy = (): DiskCopy =>
@@ -214,8 +223,8 @@ async function setClockBehind(run: MistakeRun): Promise<string[]> {
 }
 
 /**
- * The wall clock is set days ahead or behind, and later right, each time while the broker runs or while it is stopped. A standalone broker follows its
- * clock after an hour by design, so the mistake lasts that long only in a cluster.
+ * The wall clock is set days ahead or behind, and later right, each time while the broker runs or while it is stopped.
+ * A standalone broker follows its clock after an hour by design, so the mistake lasts that long only in a cluster.
  */
 async function setClock(run: MistakeRun, direction: 1 | -1): Promise<void> {
   const { cluster, trial, id } = run
@@ -228,7 +237,8 @@ async function setClock(run: MistakeRun, direction: 1 | -1): Promise<void> {
     cluster.jumpClock(id, byMs)
     if (restarts) await run.restart()
   }
-  // Hours are too long to simulate, so they are skipped. The brokers first get the round that they would have had meanwhile.
+  // Hours are too long to simulate, so they are skipped. The brokers first get the round that they would have had
+  // meanwhile.
   if (lastsHours) cluster.time.stall(CLOCK_ROUND_MS)
   await run.pass(100)
   await jump(aheadMs, 'wrong-clock-at-start')
@@ -239,7 +249,10 @@ async function setClock(run: MistakeRun, direction: 1 | -1): Promise<void> {
   await jump(-aheadMs, 'right-clock-at-start')
 }
 
-/** A snapshot of a broker's disk starts against an empty metadata store. Its users believe that they cannot harm the original. */
+/**
+ * A snapshot of a broker's disk starts against an empty metadata store. Its users believe that they cannot harm the
+ * original.
+ */
 async function startClone(run: MistakeRun): Promise<string[]> {
   const { cluster, trial, id } = run
   const clone = cluster.launchClone(id)

@@ -1,6 +1,7 @@
 /**
- * A healthy cluster with correct clocks is switched off or suspended for hours, under load. Nothing may be lost (mistake-run.ts), retention
- * must keep up with new records, and the command that the log names must end the wait of older ones.
+ * A healthy cluster with correct clocks is switched off or suspended for hours, under load. Nothing may be lost
+ * (mistake-run.ts), retention must keep up with new records, and the command that the log names must end the wait of
+ * older ones.
  */
 import { createTopics, trustClock } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'

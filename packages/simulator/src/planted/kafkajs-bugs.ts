@@ -1,4 +1,7 @@
-/** Bugs in the kafkajs adapter and in the client below it. The comparison of generated programs with real kafkajs must find them. */
+/**
+ * Bugs in the kafkajs adapter and in the client below it. The comparison of generated programs with real kafkajs must
+ * find them.
+ */
 import type { PlantedBug } from './plant.ts'
 
 const focus = 'packages/kafkajs/src/adapter/generated.test.ts'

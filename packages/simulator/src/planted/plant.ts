@@ -1,7 +1,7 @@
 /**
- * Plants a bug in this process by rewriting source files while Node loads them, before type stripping. The production code therefore needs
- * no switches and has no overhead, and runs unchanged except for the edits. A file that is already loaded cannot be patched, so import the
- * code under test afterwards.
+ * Plants a bug in this process by rewriting source files while Node loads them, before type stripping. The production
+ * code therefore needs no switches and has no overhead, and runs unchanged except for the edits. A file that is already
+ * loaded cannot be patched, so import the code under test afterwards.
  */
 import { registerHooks } from 'node:module'
 import { assert } from '@ottla/base'

@@ -1,5 +1,6 @@
 /**
- * The history of a run: the observations of producers and handlers, and the cluster's outages. All times are simulated monotonic ms. Pure.
+ * The history of a run: the observations of producers and handlers, and the cluster's outages. All times are simulated
+ * monotonic ms. Pure.
  */
 import type { TopicPartition } from '../workloads/workload.ts'
 
@@ -42,7 +43,9 @@ export interface Period {
 
 /** After an outage, clients and brokers need this long to reconnect and to complete their retries. */
 export const RECOVERY_MS = 2_500
-/** The maximum acknowledgement delay. A worker acknowledges only after its current fetch, which waits for up to 500 ms. */
+/**
+ * The maximum acknowledgement delay. A worker acknowledges only after its current fetch, which waits for up to 500 ms.
+ */
 const ACK_MS_MAX = 1_000
 
 export class JobHistory {

@@ -1,6 +1,6 @@
 /**
- * The producers of a run. They send single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job specifies how its handler
- * behaves.
+ * The producers of a run. They send single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job
+ * specifies how its handler behaves.
  */
 import type { Random } from '@ottla/base'
 import { DAY_MS } from '@ottla/base/time'
@@ -88,7 +88,8 @@ export class JobSource {
   }
 
   /**
-   * Sends delayed jobs with due times in random order, followed by one job without a delay. As with cron, many jobs may share a due time.
+   * Sends delayed jobs with due times in random order, followed by one job without a delay. As with cron, many jobs may
+   * share a due time.
    */
   #sendSchedule(): void {
     const { plan, trial } = this.#context

@@ -36,8 +36,8 @@ export function checkLateJobs(history: JobHistory, { jobs, shortages, lockMs }: 
 }
 
 /**
- * Whether the job was available during the whole period. This requires a later delivery attempt, which proves that the job was not
- * archived.
+ * Whether the job was available during the whole period. This requires a later delivery attempt, which proves that the
+ * job was not archived.
  */
 function waitsThroughout({ stored, dueMs, attempts }: Job, fromMs: number, toMs: number): boolean {
   const next = attempts.findIndex(({ startMs }) => startMs > toMs)

@@ -5,7 +5,10 @@ import { FaultSchedule } from '../faults/fault-schedule.ts'
 import type { Trial } from '../search/trial.ts'
 import type { JobHistory } from './job-history.ts'
 
-/** Clock faults are excluded, because delayed jobs become due by the leader's clock while the checkers use the true time. */
+/**
+ * Clock faults are excluded, because delayed jobs become due by the leader's clock while the checkers use the true
+ * time.
+ */
 const EXCLUDED_FAULTS = ['broker-clock', 'client-clock']
 const RECOVERY_MS_MAX = 60_000
 

@@ -1,7 +1,7 @@
 /**
- * Checks the outcome of each job at the end of a run. Either a handler accepted it, or the group archived it after a rejection or after
- * it reached the delivery limit and every delivery reached a handler. An archived job has a dead letter if the group has a dead-letter
- * topic. Pure.
+ * Checks the outcome of each job at the end of a run. Either a handler accepted it, or the group archived it after a
+ * rejection or after it reached the delivery limit and every delivery reached a handler. An archived job has a dead
+ * letter if the group has a dead-letter topic. Pure.
  */
 import type { DeadRange } from '@ottla/broker/testing/internals.ts'
 import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
@@ -23,8 +23,8 @@ export interface FinalState {
 }
 
 /**
- * Checks the outcomes of `jobs`. Their sends must have been acknowledged, and the group must have processed all due jobs in their
- * partitions.
+ * Checks the outcomes of `jobs`. Their sends must have been acknowledged, and the group must have processed all due
+ * jobs in their partitions.
  */
 export function checkOutcomes(
   history: JobHistory,
@@ -70,8 +70,8 @@ function checkLetter(
 }
 
 /**
- * Whether deliveries may have been lost. The delivery count increases even if the worker is killed or the response is lost before a handler
- * runs.
+ * Whether deliveries may have been lost. The delivery count increases even if the worker is killed or the response is
+ * lost before a handler runs.
  */
 function mayHaveLostDeliveries(history: JobHistory, { dueMs }: Job, untilMs: number): boolean {
   return history.isDisturbed(dueMs, untilMs) || history.hasKill(dueMs, untilMs)

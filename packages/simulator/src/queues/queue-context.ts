@@ -20,7 +20,9 @@ export interface QueueContext {
   readonly history: JobHistory
   /** The client that producers and operators use. */
   readonly client: Client
-  /** Aborts when the load ends. After that, producers send no jobs, operators make no changes, and slow handlers return. */
+  /**
+   * Aborts when the load ends. After that, producers send no jobs, operators make no changes, and slow handlers return.
+   */
   readonly draining: AbortSignal
   readonly anomalies: string[]
 }

@@ -1,13 +1,21 @@
-/** The random choices for one run: the group's settings, the kinds of jobs, and the operations on workers and topics. */
+/**
+ * The random choices for one run: the group's settings, the kinds of jobs, and the operations on workers and topics.
+ */
 import type { Trial } from '../search/trial.ts'
 
 const SCHEDULED_JOBS = 200
-/** A job count that is large enough to split a state snapshot into two slices, if half of the jobs are due after the run. */
+/**
+ * A job count that is large enough to split a state snapshot into two slices, if half of the jobs are due after the
+ * run.
+ */
 const SLICED_JOBS = 1_200
 
 export type QueuePlan = ReturnType<typeof queuePlan>
 
-/** Generates the random configuration of a run. `areSnapshotsSmall` is true if the run has lowered `share.snapshot-runs-max`. */
+/**
+ * Generates the random configuration of a run. `areSnapshotsSmall` is true if the run has lowered
+ * `share.snapshot-runs-max`.
+ */
 export function queuePlan(trial: Trial, areSnapshotsSmall: boolean) {
   const workers = {
     count: trial.pick('workers:count', [1, 2, 3, 3, 4]),

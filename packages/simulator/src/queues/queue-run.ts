@@ -1,6 +1,6 @@
 /**
- * One run of a share group as a job queue. The load runs first with faults, and then without faults, to expose any lasting effects of the
- * faults.
+ * One run of a share group as a job queue. The load runs first with faults, and then without faults, to expose any
+ * lasting effects of the faults.
  * Then the queue must drain, and the checkers compare the handlers' observations with the cluster's stored state.
  */
 import { PLAIN_RUNS_MAX } from '@ottla/broker/testing/internals.ts'
@@ -66,7 +66,8 @@ class QueueRun {
   async run(): Promise<void> {
     const context = this.#context
     const { cluster, trial, plan, client } = context
-    // Wait for the start offsets to be initialized, because a group that starts at the latest offset would skip earlier jobs.
+    // Wait for the start offsets to be initialized, because a group that starts at the latest offset would skip earlier
+    // jobs.
     if (plan.group.startsAtLatest) await this.#awaitOffsets()
     const parts = [new JobSource(context), this.#fleet, new TopicOperator(context)]
     const loads = Promise.all(parts.map((part) => part.run()))
@@ -88,7 +89,10 @@ class QueueRun {
     while ((await this.#readLags()).size < jobPartitions(this.#context.cluster).length)
   }
 
-  /** Waits until the queue is drained or the handlers have been idle for a long time. Resolves with the lag of each partition. */
+  /**
+   * Waits until the queue is drained or the handlers have been idle for a long time. Resolves with the lag of each
+   * partition.
+   */
   async #drain(): Promise<ReadonlyMap<string, number>> {
     const { cluster, history, plan } = this.#context
     const lastDueMs = Math.max(this.#nowMs, ...history.jobs.map(({ dueMs, isFar }) => (isFar ? 0 : dueMs)))
@@ -187,7 +191,9 @@ class QueueRun {
   }
 }
 
-/** Checks that no job was delivered early, delivered from an aborted transaction, or redelivered without a reason. Pure. */
+/**
+ * Checks that no job was delivered early, delivered from an aborted transaction, or redelivered without a reason. Pure.
+ */
 export function checkAttempts(history: JobHistory): string[] {
   return history.jobs.flatMap((job) => {
     const redeliveries = job.attempts
@@ -209,7 +215,8 @@ function checkRedelivery(
   history: JobHistory,
   { job, before, next }: { readonly job: Job; readonly before: Attempt; readonly next: Attempt },
 ): string | null {
-  // Ignore this case after an outage: a worker may still buffer a record whose lock was lost, and handle it after a later delivery.
+  // Ignore this case after an outage: a worker may still buffer a record whose lock was lost, and handle it after a
+  // later delivery.
   if (history.isDisturbed(next.heldSinceMs, next.startMs)) return null
   const again = `started again on ${next.worker} at ${seconds(next.startMs)}`
   if (next.startMs < before.endMs) {

@@ -1,4 +1,7 @@
-/** The `queues` scenario: a job queue, used either through share consumers (queue-run.ts) or through `kafka.queue` (library/). */
+/**
+ * The `queues` scenario: a job queue, used either through share consumers (queue-run.ts) or through `kafka.queue`
+ * (library/).
+ */
 import { SHARE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { runLibrary } from './library/library-run.ts'

@@ -17,7 +17,9 @@ export function jobPartitions({ image }: SimulatedCluster): TopicPartition[] {
   return topics.flatMap(({ name, partitions }) => partitions.map(({ index }) => ({ topic: name, partition: index })))
 }
 
-/** Returns the broker's count of unacknowledged records, by partition name. Partitions with an unknown lag are omitted. */
+/**
+ * Returns the broker's count of unacknowledged records, by partition name. Partitions with an unknown lag are omitted.
+ */
 export async function readLags({ client }: QueueContext): Promise<Map<string, number>> {
   const response = await new Coordinator(client, GROUP)
     .request({

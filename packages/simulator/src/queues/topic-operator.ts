@@ -1,6 +1,6 @@
 /**
- * An operator who changes the topics of a queue under load: creates and recreates them, adds partitions, deletes records, and makes the
- * dead-letter topic reject writes.
+ * An operator who changes the topics of a queue under load: creates and recreates them, adds partitions, deletes
+ * records, and makes the dead-letter topic reject writes.
  */
 import type { Random } from '@ottla/base'
 import { createPartitions, createTopics, deleteRecords, deleteTopics } from '@ottla/client/admin'
@@ -43,8 +43,8 @@ export class TopicOperator {
   async #createExtra(): Promise<void> {
     const { cluster, client, plan, trial, history } = this.#context
     if (cluster.image.topicsByName.has(EXTRA)) {
-      // Skip this operation during an outage, when a stale leader may acknowledge a job for the deleted topic, or a retry may delete the
-      // new topic.
+      // Skip this operation during an outage, when a stale leader may acknowledge a job for the deleted topic, or a
+      // retry may delete the new topic.
       if (!plan.topics.isRecreated || history.hasOpenOutage) return
       trial.log(`${EXTRA} is deleted`)
       trial.count('job topic deleted')
@@ -84,8 +84,8 @@ export class TopicOperator {
   }
 
   /**
-   * Makes the dead-letter topic reject writes by enabling compaction: a compacted topic rejects records without a key. This is treated as
-   * an outage, because jobs whose dead letters are pending count against the lock limit.
+   * Makes the dead-letter topic reject writes by enabling compaction: a compacted topic rejects records without a key.
+   * This is treated as an outage, because jobs whose dead letters are pending count against the lock limit.
    */
   async #breakDeadLetters(): Promise<void> {
     const { cluster, history, plan, trial } = this.#context

@@ -1,6 +1,6 @@
 /**
- * Orchestrates the workers: maintains the worker count, performs rolling updates, scales the fleet and kills workers. Also records the
- * periods in which workers were starved.
+ * Orchestrates the workers: maintains the worker count, performs rolling updates, scales the fleet and kills workers.
+ * Also records the periods in which workers were starved.
  */
 import type { Random } from '@ottla/base'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
@@ -25,7 +25,10 @@ export class WorkerFleet {
     this.#replenish()
   }
 
-  /** Manages the workers, and resolves when the load has ended. From then on, at least one worker subscribes to all topics. */
+  /**
+   * Manages the workers, and resolves when the load has ended. From then on, at least one worker subscribes to all
+   * topics.
+   */
   async run(): Promise<void> {
     const { areRolledOut, areScaled, areKilled, pauseMsMax, count } = this.#context.plan.workers
     const changes = [
@@ -67,8 +70,8 @@ export class WorkerFleet {
   }
 
   /**
-   * The topics to which a new worker subscribes. A topic that is created during the run is included either from the start or once it
-   * exists.
+   * The topics to which a new worker subscribes. A topic that is created during the run is included either from the
+   * start or once it exists.
    */
   get #topics(): string[] {
     const { cluster, plan, trial } = this.#context

@@ -1,6 +1,6 @@
 /**
- * One worker process, written as docs/develop/consumers.md recommends: `forEach` with a handler, and abort, wait and close for a graceful
- * shutdown.
+ * One worker process, written as docs/develop/consumers.md recommends: `forEach` with a handler, and abort, wait and
+ * close for a graceful shutdown.
  */
 import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
@@ -30,7 +30,10 @@ export class Worker {
   #client: Client | null = null
   #consumer: ShareConsumer | null = null
   #freeSinceMs = Infinity
-  /** The last time at which a handler had to wait for a record. All records that the worker holds were acquired after this time. */
+  /**
+   * The last time at which a handler had to wait for a record. All records that the worker holds were acquired after
+   * this time.
+   */
   #heldSinceMs = 0
 
   constructor(context: QueueContext, topics: readonly string[]) {
@@ -51,7 +54,9 @@ export class Worker {
     return this.releasedMs < Infinity
   }
 
-  /** The start of the current period in which `forEach` has had an idle handler, or Infinity if all handlers are busy. */
+  /**
+   * The start of the current period in which `forEach` has had an idle handler, or Infinity if all handlers are busy.
+   */
   get freeSinceMs(): number {
     return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
   }
@@ -61,8 +66,9 @@ export class Worker {
   }
 
   /**
-   * Returns the partitions that have delivered no job to an idle handler since `sinceMs`. A worker reads every partition of its topics that
-   * is `assigned` to any worker. The partitions are observed only during calls of this method.
+   * Returns the partitions that have delivered no job to an idle handler since `sinceMs`. A worker reads every
+   * partition of its topics that is `assigned` to any worker. The partitions are observed only during calls of this
+   * method.
    */
   quietPartitions(sinceMs: number, assigned: readonly TopicPartition[]): TopicPartition[] {
     const assignment = assigned.filter(({ topic }) => this.assignment.length > 0 && this.topics.includes(topic))
@@ -84,7 +90,10 @@ export class Worker {
     timer.cancel()
   }
 
-  /** Kills the worker. If its host is lost too, the brokers see no connection reset, so its locks are held until they expire. */
+  /**
+   * Kills the worker. If its host is lost too, the brokers see no connection reset, so its locks are held until they
+   * expire.
+   */
   kill({ isHostLost }: { readonly isHostLost: boolean }): void {
     if (this.hasExited) return
     const { cluster, trial, history, plan } = this.#context
@@ -92,7 +101,8 @@ export class Worker {
     trial.count('worker killed')
     for (const attempt of this.#running) this.#end(attempt, 'killed')
     if (isHostLost) cluster.network.cut(this.name)
-    // Allow extra time before the records are considered released, because the worker's last fetch can still acquire records.
+    // Allow extra time before the records are considered released, because the worker's last fetch can still acquire
+    // records.
     this.#exit(isHostLost ? plan.group.lockMs + 1_000 : 100)
     history.addKill(this.name, { fromMs: this.#nowMs, toMs: this.releasedMs })
   }

@@ -1,7 +1,8 @@
 /**
- * Aims at the ranges of files that fetches lend. A reader stalls in the middle of a response, its segment is deleted, replaced, moved or
- * truncated, and the reader continues. It must receive the bytes that the segment had, or, after a truncation or a long stall, nothing.
- * `MemoryFileSender` checks each piece that is sent. In the other scenarios, responses are too small to stall.
+ * Aims at the ranges of files that fetches lend. A reader stalls in the middle of a response, its segment is deleted,
+ * replaced, moved or truncated, and the reader continues. It must receive the bytes that the segment had, or, after a
+ * truncation or a long stall, nothing. `MemoryFileSender` checks each piece that is sent. In the other scenarios,
+ * responses are too small to stall.
  */
 import { RawClient } from '@ottla/broker/testing/raw-client.ts'
 import type { Client } from '@ottla/client'

@@ -1,6 +1,7 @@
 /**
- * Aims at the mechanisms that protect ordinary topics from a single stale or damaged party. Each run stages one fault, whose details the
- * seed chooses. Random fault schedules seldom produce these situations, or avoid them because records may be lost by design.
+ * Aims at the mechanisms that protect ordinary topics from a single stale or damaged party. Each run stages one fault,
+ * whose details the seed chooses. Random fault schedules seldom produce these situations, or avoid them because records
+ * may be lost by design.
  */
 import { TRANSACTION_TOPIC } from '@ottla/broker/testing/internals.ts'
 import { incrementalAlterConfigs } from '@ottla/client/admin'
@@ -129,8 +130,8 @@ async function corruptHeader(run: SafeguardRun): Promise<string[]> {
 }
 
 /**
- * The partition's leader misses a commit, and the coordinator stops before it can resend the marker. After a long outage, the coordinator
- * returns, with or without its state.
+ * The partition's leader misses a commit, and the coordinator stops before it can resend the marker. After a long
+ * outage, the coordinator returns, with or without its state.
  */
 async function interruptTransaction(run: SafeguardRun): Promise<string[]> {
   const { cluster, trial } = run

@@ -1,4 +1,7 @@
-/** The serializable description of a run: the input needed to replay it, and its result. Both are sent between processes. Pure. */
+/**
+ * The serializable description of a run: the input needed to replay it, and its result. Both are sent between
+ * processes. Pure.
+ */
 
 export interface Case {
   /** A scenario, or the path of a file with model or property tests. */
@@ -24,7 +27,10 @@ export interface Result {
   readonly features: readonly string[]
   readonly counts: { readonly [event: string]: number }
   readonly pairs: readonly string[]
-  /** The CPU time of the run, including process startup for the first run of a process. For a test file, this is the elapsed time. */
+  /**
+   * The CPU time of the run, including process startup for the first run of a process. For a test file, this is the
+   * elapsed time.
+   */
   readonly cpuMs: number
 }
 

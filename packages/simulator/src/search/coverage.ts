@@ -1,4 +1,7 @@
-/** Summarizes the runs of a search: their cost, and the states, pairs of states and events that no run has reached. Pure. */
+/**
+ * Summarizes the runs of a search: their cost, and the states, pairs of states and events that no run has reached.
+ * Pure.
+ */
 import { isTestFile, type Result } from './case.ts'
 
 /** The name under which the runs of all test files are aggregated. */
@@ -46,8 +49,8 @@ export class Coverage {
   }
 
   /**
-   * Counts the pairs of states that occurred, and lists the missing pairs: those where a scenario reached both states, but never in quick
-   * succession on the same broker.
+   * Counts the pairs of states that occurred, and lists the missing pairs: those where a scenario reached both states,
+   * but never in quick succession on the same broker.
    */
   get pairs(): { readonly met: number; readonly neverMet: readonly string[] } {
     const possible = [...this.#reached.values()].flatMap((states) => {

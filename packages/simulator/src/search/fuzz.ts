@@ -1,4 +1,7 @@
-/** The fuzzer: reports and shrinks each failure, adds it to the regression list that the tests run, and summarizes the coverage. */
+/**
+ * The fuzzer: reports and shrinks each failure, adds it to the regression list that the tests run, and summarizes the
+ * coverage.
+ */
 // biome-ignore-all lint/style/noRestrictedImports: The search for seeds runs outside the simulation.
 import { appendFileSync, readFileSync } from 'node:fs'
 import { regressions } from '@ottla/base/testing/seeds.ts'
@@ -90,8 +93,9 @@ function* summaryOf(coverage: Coverage, { focuses, showsCoverage }: FuzzOptions)
 }
 
 /**
- * Shrinks a failing case while it still fails with the same kind of anomaly. Shortens the fault duration, and disables features and
- * individual faults, by delta debugging (Zeller and Hildebrandt, 2002). The result is small, but not minimal.
+ * Shrinks a failing case while it still fails with the same kind of anomaly. Shortens the fault duration, and disables
+ * features and individual faults, by delta debugging (Zeller and Hildebrandt, 2002). The result is small, but not
+ * minimal.
  */
 export async function shrink(failed: Result, run: (one: Case) => Promise<Result>): Promise<Result> {
   let smallest = failed

@@ -1,4 +1,7 @@
-/** Benchmarks the fuzzer: searches for each planted bug or known fault separately, and reports the CPU time needed to find it. */
+/**
+ * Benchmarks the fuzzer: searches for each planted bug or known fault separately, and reports the CPU time needed to
+ * find it.
+ */
 import { PLANTED_BUGS } from '../planted/bugs.ts'
 import { type Case, type Result, replayCommand } from './case.ts'
 import { Coverage } from './coverage.ts'
@@ -20,7 +23,10 @@ export interface HuntOptions extends Pick<SearchOptions, 'from' | 'durationMs' |
   readonly print: (line: string) => void
 }
 
-/** Matches any anomaly except a crash, because the process also crashes if a bug's patch no longer applies to the source. */
+/**
+ * Matches any anomaly except a crash, because the process also crashes if a bug's patch no longer applies to the
+ * source.
+ */
 const NO_CRASH = /^(?!crash:)/
 const ANOMALY_CHARACTERS_MAX = 110
 

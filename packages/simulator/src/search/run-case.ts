@@ -23,7 +23,10 @@ export async function runCase(one: Case): Promise<Omit<Result, 'cpuMs'>> {
   }
 }
 
-/** Returns the features to disable. Two known faults may share a feature, which stays enabled if either fault is the search target. */
+/**
+ * Returns the features to disable. Two known faults may share a feature, which stays enabled if either fault is the
+ * search target.
+ */
 function featuresOfKnownFaults({ knownFaults }: Scenario, wanted: string | undefined): string[] {
   const enabled = knownFaults.find(({ name }) => name === wanted)?.features ?? []
   return knownFaults.flatMap(({ features }) => features).filter((feature) => !enabled.includes(feature))

@@ -8,17 +8,23 @@ export interface Scenario {
   readonly summary: string
   /** The default duration of fault injection, in simulated time. */
   readonly faultsMs: number
-  /** The probed states and events that the scenario is expected to cover. The fuzzer reports those that no run has reached. */
+  /**
+   * The probed states and events that the scenario is expected to cover. The fuzzer reports those that no run has
+   * reached.
+   */
   readonly expected: readonly string[]
   readonly knownFaults: readonly KnownFault[]
   /**
-   * Resolves with the anomalies, each as `kind: details`. Shrinking preserves the kind of the first anomaly. The same trial must produce
-   * the same transcript.
+   * Resolves with the anomalies, each as `kind: details`. Shrinking preserves the kind of the first anomaly. The same
+   * trial must produce the same transcript.
    */
   run(trial: Trial): Promise<readonly string[]>
 }
 
-/** A known bug that is not fixed yet. The search disables the features that expose the bug, unless `--known` names the bug. */
+/**
+ * A known bug that is not fixed yet. The search disables the features that expose the bug, unless `--known` names the
+ * bug.
+ */
 export interface KnownFault {
   readonly name: string
   /** The user-visible symptom. */

@@ -1,5 +1,6 @@
 /**
- * Distributes cases to workers until a limit is reached. Each scenario or test file gets the same CPU time, or the same number of seeds.
+ * Distributes cases to workers until a limit is reached. Each scenario or test file gets the same CPU time, or the same
+ * number of seeds.
  */
 import { systemClock } from '@ottla/base/time'
 import { type Case, isTestFile, type Result } from './case.ts'
@@ -20,7 +21,10 @@ export interface SearchOptions {
   readonly runsMax: number
   readonly jobs: number
   readonly coverage: Coverage
-  /** Called for each failure. It may use the worker, for example to shrink the case. Resolves with true if the search should continue. */
+  /**
+   * Called for each failure. It may use the worker, for example to shrink the case. Resolves with true if the search
+   * should continue.
+   */
   readonly onFailure: (failed: Result, worker: Worker) => Promise<boolean>
 }
 

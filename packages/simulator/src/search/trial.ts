@@ -1,8 +1,8 @@
 /**
  * One simulated run: the choices derived from its seed, and the events that it recorded.
  *
- * Each choice has a name, and depends only on the seed and that name. So one feature can be disabled while all other choices stay
- * the same. Shrinking and the list of known faults rely on this.
+ * Each choice has a name, and depends only on the seed and that name. So one feature can be disabled while all other
+ * choices stay the same. Shrinking and the list of known faults rely on this.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -55,7 +55,10 @@ export class Trial {
     return values[values[index] !== values[0] && this.#enable(feature) ? index : 0]!
   }
 
-  /** Picks `count` of the features, or fewer if some of the chosen features are disabled (swarm testing: Groce et al., ISSTA 2012). */
+  /**
+   * Picks `count` of the features, or fewer if some of the chosen features are disabled (swarm testing: Groce et al.,
+   * ISSTA 2012).
+   */
   some<Feature extends string>(features: readonly Feature[], count: number): Feature[] {
     return [...new Set(features)]
       .map((feature) => ({ feature, rank: this.random(feature).float() }))

@@ -1,6 +1,6 @@
 /**
- * Runs cases in a child process, one at a time. A case that crashes the process or hangs is reported as an ordinary anomaly, and the next
- * case gets a new process.
+ * Runs cases in a child process, one at a time. A case that crashes the process or hangs is reported as an ordinary
+ * anomaly, and the next case gets a new process.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: The search for seeds runs outside the simulation.
 // biome-ignore-all lint/style/noRestrictedImports: The search for seeds runs outside the simulation.
@@ -11,9 +11,15 @@ import { systemClock } from '@ottla/base/time'
 import { bareResult, type Case, isTestFile, type Result } from './case.ts'
 import type { Job } from './worker-main.ts'
 
-/** Enlarges V8's young generation, which reduces garbage collection overhead because runs create many short-lived objects. */
+/**
+ * Enlarges V8's young generation, which reduces garbage collection overhead because runs create many short-lived
+ * objects.
+ */
 const NODE_FLAGS = ['--max-semi-space-size=32']
-/** The wall-clock timeout of a run, excluding the fault duration. It is generous so that runs do not time out on a busy machine. */
+/**
+ * The wall-clock timeout of a run, excluding the fault duration. It is generous so that runs do not time out on a busy
+ * machine.
+ */
 const RUN_MS_MAX = 300_000
 const STDERR_CHARACTERS_MAX = 4_000
 const TEST_OUTPUT_BYTES_MAX = 64 * 1024 * 1024
@@ -28,11 +34,15 @@ export class Worker implements Disposable {
     this.#plant = plant
   }
 
-  /** Runs a case. A test file runs consecutive seeds, starting at the case's seed. With `isReplay`, it first runs that seed alone. */
+  /**
+   * Runs a case. A test file runs consecutive seeds, starting at the case's seed. With `isReplay`, it first runs that
+   * seed alone.
+   */
   async run(one: Case, { isReplay = false } = {}): Promise<Result> {
     if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
     const result = await runTestFile(one, { isReplay, plant: this.#plant })
-    // If the seed alone passes, run the whole range, because a crash, hang or uncaught error is attributed to the first seed of the range.
+    // If the seed alone passes, run the whole range, because a crash, hang or uncaught error is attributed to the first
+    // seed of the range.
     return isReplay && result.anomalies.length === 0
       ? await runTestFile(one, { isReplay: false, plant: this.#plant })
       : result
@@ -86,12 +96,14 @@ function runTestFile(
   { isReplay, plant }: { isReplay: boolean; plant: string | undefined },
 ): Promise<Result> {
   const startMs = systemClock.monotonicMs()
-  // Remove NODE_TEST_CONTEXT, which would make the child report to the parent test runner instead of printing its results.
+  // Remove NODE_TEST_CONTEXT, which would make the child report to the parent test runner instead of printing its
+  // results.
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
   const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
   const planting =
     plant === undefined ? [] : ['--import', new URL(`../planted/preload.ts?bug=${plant}`, import.meta.url).href]
-  // Keep process isolation enabled, because otherwise node:test ignores an error that a file throws after declaring a test.
+  // Keep process isolation enabled, because otherwise node:test ignores an error that a file throws after declaring a
+  // test.
   const args = [...planting, '--test', '--test-reporter=spec', one.focus]
   const options = { cwd: REPOSITORY_ROOT, env, timeout: RUN_MS_MAX, maxBuffer: TEST_OUTPUT_BYTES_MAX }
   const { promise, resolve } = deferred<Result>()

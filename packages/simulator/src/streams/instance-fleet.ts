@@ -1,6 +1,6 @@
 /**
- * The application instances in the `streams` scenario. Each slot has a state directory, and runs successive instances until the
- * faults end.
+ * The application instances in the `streams` scenario. Each slot has a state directory, and runs successive instances
+ * until the faults end.
  */
 import type { Random } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'

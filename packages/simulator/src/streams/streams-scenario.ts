@@ -1,6 +1,7 @@
 /**
- * The `streams` scenario: an `ottla/streams` application whose instances are killed, paused, stopped or upgraded, or lose their state
- * directories, in a cluster with faults. Its committed output must equal the output of a fault-free run, and queries must return its state.
+ * The `streams` scenario: an `ottla/streams` application whose instances are killed, paused, stopped or upgraded, or
+ * lose their state directories, in a cluster with faults. Its committed output must equal the output of a fault-free
+ * run, and queries must return its state.
  */
 import type { Client } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'

@@ -90,7 +90,10 @@ function hasRecords(key: string): boolean {
   return !key.startsWith(DELETED_PREFIX) && !key.startsWith(OWNER_PREFIX) && !key.endsWith(DESCRIPTOR_NAME)
 }
 
-/** Returns the manifest of the only partition in the object store, and the keys of all data objects. Null if there is no manifest. */
+/**
+ * Returns the manifest of the only partition in the object store, and the keys of all data objects. Null if there is no
+ * manifest.
+ */
 export async function manifestIn({ objects, time }: SimulatedCluster): Promise<{
   readonly keys: readonly string[]
   readonly keyOf: (name: string) => string

@@ -1,6 +1,6 @@
 /**
- * Direct access to the bucket, like an operator's access through the store's own tools. It bypasses the faults and latency that affect
- * brokers.
+ * Direct access to the bucket, like an operator's access through the store's own tools. It bypasses the faults and
+ * latency that affect brokers.
  */
 
 import { seededRandom } from '@ottla/base'
@@ -92,7 +92,10 @@ export class Bucket {
     }
   }
 
-  /** Equivalent to `ottla bucket rebuild --skip-lost` for a topic's first partition. Resolves with true if it changed anything. */
+  /**
+   * Equivalent to `ottla bucket rebuild --skip-lost` for a topic's first partition. Resolves with true if it changed
+   * anything.
+   */
   async rebuild(topicId: string): Promise<boolean> {
     const { access, folder } = await this.#folderOf(topicId)
     const partition = await recoverPartition(access, folder)
@@ -114,7 +117,10 @@ export class Bucket {
     return !containsPosition(history, owner?.position ?? null)
   }
 
-  /** Runs the `ottla bucket claim` that a broker has logged since the last restore. Resolves with true if that was necessary. */
+  /**
+   * Runs the `ottla bucket claim` that a broker has logged since the last restore. Resolves with true if that was
+   * necessary.
+   */
   async claim(): Promise<boolean> {
     const { clusterId, history } = this.#cluster.image
     if (!(await this.isAheadOf(history))) return false
@@ -125,7 +131,10 @@ export class Bucket {
     return position !== undefined
   }
 
-  /** Runs the `ottla bucket claim --initialize` that a broker has logged for an empty bucket. Resolves with true if that was necessary. */
+  /**
+   * Runs the `ottla bucket claim --initialize` that a broker has logged for an empty bucket. Resolves with true if that
+   * was necessary.
+   */
   async initialize(): Promise<boolean> {
     const { clusterId } = this.#cluster.image
     if (this.#logged('object-store.wrong-location').length === 0) return false

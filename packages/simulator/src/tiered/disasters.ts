@@ -1,7 +1,7 @@
 /**
- * Faults that leave the parts of a cluster with inconsistent histories: a backup is restored against a newer bucket, the bucket or a
- * manifest is rolled back, objects are lost, a broker is replaced while its old process keeps running, or a clone of the cluster starts
- * alongside it.
+ * Faults that leave the parts of a cluster with inconsistent histories: a backup is restored against a newer bucket,
+ * the bucket or a manifest is rolled back, objects are lost, a broker is replaced while its old process keeps running,
+ * or a clone of the cluster starts alongside it.
  */
 
 import type { Client } from '@ottla/client'
@@ -76,7 +76,10 @@ export class Disasters {
     ]
   }
 
-  /** Follows the manual's procedure. After the restore, no broker reports an unclean shutdown, and the elections are clean. */
+  /**
+   * Follows the manual's procedure. After the restore, no broker reports an unclean shutdown, and the elections are
+   * clean.
+   */
   #stopAndBackUp(): void {
     const { cluster, after, start, atTheEnd } = this.#host
     if (this.#hasBackup || cluster.ids.some((id) => cluster.serving(id) === null)) return
@@ -92,7 +95,10 @@ export class Disasters {
     }
   }
 
-  /** Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket is not restored. */
+  /**
+   * Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket is not
+   * restored.
+   */
   #backUp(ageMsMin = 0): void {
     const { cluster, random, log, after } = this.#host
     const { topics, deletions } = this.#operator
@@ -148,7 +154,8 @@ export class Disasters {
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
     const prefix = this.#bucket.prefixOf(topic.id)
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
-    // Disabling tiering deletes the uploaded records, so the log does not continue after them. Enabling it again changes the folder.
+    // Disabling tiering deletes the uploaded records, so the log does not continue after them. Enabling it again
+    // changes the folder.
     const isUntiered = (): boolean =>
       this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false' ||
       this.#bucket.prefixOf(topic.id) !== prefix
@@ -156,7 +163,8 @@ export class Disasters {
     // If the newest segment is lost together with its manifest entry, nothing shows that its offsets were used.
     const isErased = (): boolean =>
       topic.damagedTo > backupEndOffset && topic.damagedTo >= copiedEndOffset && MANIFEST_LOSSES.some(happened)
-    // Without the manifest, a rebuild cannot distinguish the late upload of a replaced process from the records that followed it.
+    // Without the manifest, a rebuild cannot distinguish the late upload of a replaced process from the records that
+    // followed it.
     const isMistaken = (): boolean => MANIFEST_LOSSES.some(happened) && this.#hasListedLateUpload(topic)
     const isHindered = (): boolean => isUntiered() || isErased() || isMistaken() || happened('bucket rolled back')
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
@@ -175,7 +183,10 @@ export class Disasters {
       )
   }
 
-  /** Isolates a machine from everything except the bucket, and assigns its `node.id` to an empty machine (docs/operate/production.md). */
+  /**
+   * Isolates a machine from everything except the bucket, and assigns its `node.id` to an empty machine
+   * (docs/operate/production.md).
+   */
   #replaceProcess(id: number): void {
     const { cluster, start, later, atTheEnd } = this.#host
     if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return
@@ -258,8 +269,8 @@ export class Disasters {
 }
 
 /**
- * A clone runs alongside the cluster on the same bucket, as when a backup is restored for a test. Its users produce, delete records and
- * delete topics. None of this may cause data loss in the original.
+ * A clone runs alongside the cluster on the same bucket, as when a backup is restored for a test. Its users produce,
+ * delete records and delete topics. None of this may cause data loss in the original.
  */
 class ClusterCopy {
   readonly #host: FaultHost

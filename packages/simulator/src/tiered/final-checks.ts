@@ -1,6 +1,6 @@
 /**
- * The checks that run after the faults in a tiered trial. Clients make progress, background work finishes, each replica in turn serves
- * every acknowledged record that was not deleted, and the bucket has exactly the required objects.
+ * The checks that run after the faults in a tiered trial. Clients make progress, background work finishes, each replica
+ * in turn serves every acknowledged record that was not deleted, and the bucket has exactly the required objects.
  */
 
 import type { KnobName } from '@ottla/base/probes'
@@ -15,8 +15,8 @@ import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
 /**
- * The timeout of each step. A request that gets no response from the store takes up to 30 s, and the operator may wait for two such
- * requests.
+ * The timeout of each step. A request that gets no response from the store takes up to 30 s, and the operator may wait
+ * for two such requests.
  */
 const WAIT_MS_MAX = 100_000
 const POLL_MS = 250
@@ -72,8 +72,8 @@ export class FinalChecks {
   }
 
   /**
-   * Makes each of the other replicas the leader in turn. Each new leader takes over the manifest, and must serve the same records as the
-   * first leader.
+   * Makes each of the other replicas the leader in turn. Each new leader takes over the manifest, and must serve the
+   * same records as the first leader.
    */
   async #checkFollowers(
     topic: TopicLoad,
@@ -92,7 +92,8 @@ export class FinalChecks {
   }
 
   /**
-   * Checks that an incompatible object store does not keep growing while nothing is produced. Afterwards the operator repairs the store.
+   * Checks that an incompatible object store does not keep growing while nothing is produced. Afterwards the operator
+   * repairs the store.
    */
   async #checkGrowth(): Promise<void> {
     const { cluster, trial } = this.#options
@@ -107,8 +108,8 @@ export class FinalChecks {
   }
 
   /**
-   * A leader keeps an unlisted segment until the manifest has passed its first offset. After a restore, these offsets may be in the active
-   * segment, so the object cannot be deleted before more records arrive.
+   * A leader keeps an unlisted segment until the manifest has passed its first offset. After a restore, these offsets
+   * may be in the active segment, so the object cannot be deleted before more records arrive.
    */
   async #passUnlistedSegments(topic: TopicLoad): Promise<void> {
     await this.#await(async () => {
@@ -222,7 +223,8 @@ export class FinalChecks {
 }
 
 /**
- * Retries the read if retention has advanced the log start offset meanwhile, which may cause a consumer to fail with OFFSET_OUT_OF_RANGE.
+ * Retries the read if retention has advanced the log start offset meanwhile, which may cause a consumer to fail with
+ * OFFSET_OUT_OF_RANGE.
  */
 async function readAll(topic: TopicLoad): Promise<Reading> {
   const logStartOffset = (): number | undefined => topic.replica(topic.state.leader)?.logStartOffset
@@ -262,8 +264,8 @@ export interface PartitionView {
   readonly leader: ReplicaView
   readonly followers: readonly ReplicaView[]
   /**
-   * The upper bound on a follower's log start offset. It may exceed the leader's log start offset, because a former leader may have deleted
-   * more records.
+   * The upper bound on a follower's log start offset. It may exceed the leader's log start offset, because a former
+   * leader may have deleted more records.
    */
   readonly deletableTo: number
   /** The segments that the manifest lists. */
@@ -274,8 +276,9 @@ export interface PartitionView {
 }
 
 /**
- * Checks whether replication, uploads, merges and deletions have finished for a partition that receives no more records. Returns the first
- * unfinished task as an anomaly, or null if there is none. Assumes that `local.retention.bytes` is 1. Pure.
+ * Checks whether replication, uploads, merges and deletions have finished for a partition that receives no more
+ * records. Returns the first unfinished task as an anomaly, or null if there is none. Assumes that
+ * `local.retention.bytes` is 1. Pure.
  */
 export function unfinishedWork(view: PartitionView): string | null {
   const { isDiskless, leader, followers, segments, deletableTo } = view

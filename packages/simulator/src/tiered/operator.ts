@@ -1,6 +1,6 @@
 /**
- * Simulates an operator of tiered and diskless topics, using the admin API: creates and deletes them, changes their settings, moves
- * their replicas and deletes records. The topic's history tracks which records each action may delete.
+ * Simulates an operator of tiered and diskless topics, using the admin API: creates and deletes them, changes their
+ * settings, moves their replicas and deletes records. The topic's history tracks which records each action may delete.
  */
 import type { Random } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -63,7 +63,8 @@ const DRAIN_MS = 6000
 const HANGING_FAULTS = ['fault:failing-object-store', 'fault:object-store-outage']
 const REQUEST_TIMEOUT_MS = 31_000
 /**
- * The settings that are applied after the faults end. They make the brokers upload everything, so that reads are served from the bucket.
+ * The settings that are applied after the faults end. They make the brokers upload everything, so that reads are served
+ * from the bucket.
  */
 const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', 'remote.copy.lag.ms': null }
 const UNTIERED_MS_MAX = [500, 3000, 8000] as const
@@ -77,7 +78,10 @@ export class Operator {
   /** The topics that exist. */
   readonly topics: TopicLoad[] = []
   readonly deletedTopics: TopicLoad[] = []
-  /** Counts the actions that intentionally delete data or change the set of topics. Such an action invalidates earlier backups. */
+  /**
+   * Counts the actions that intentionally delete data or change the set of topics. Such an action invalidates earlier
+   * backups.
+   */
   deletions = 0
   readonly #options: OperatorOptions
   readonly #running = new Set<Promise<unknown>>()
@@ -128,7 +132,10 @@ export class Operator {
     for (const topic of this.topics) topic.stop()
   }
 
-  /** Applies the final settings, and deletes the records whose objects were lost (docs/operate/tiered-storage.md). Retries indefinitely. */
+  /**
+   * Applies the final settings, and deletes the records whose objects were lost (docs/operate/tiered-storage.md).
+   * Retries indefinitely.
+   */
   async finish(): Promise<void> {
     await this.#retry(() => this.#configure('', { 'log.cleanup.policy': null }))
     for (const topic of this.topics) {
@@ -140,11 +147,12 @@ export class Operator {
         if (topic.damagedTo === 0) return true
         if (!leader) return false
         const endOffset = Math.min(topic.damagedTo, leader.logEndOffset)
-        // DeleteRecords cannot pass the high watermark, which may not advance until the gap is deleted and the followers catch up.
+        // DeleteRecords cannot pass the high watermark, which may not advance until the gap is deleted and the
+        // followers catch up.
         const offset = Math.min(endOffset, leader.highWatermark)
         if (await this.#deleteRecords(topic, offset)) return offset === endOffset
-        // After the loss of an object and a rollback of the manifest, the gap also covers intact objects. The leader logs that
-        // `ottla bucket verify` must run, and that command asks for a rebuild.
+        // After the loss of an object and a rollback of the manifest, the gap also covers intact objects. The leader
+        // logs that `ottla bucket verify` must run, and that command asks for a rebuild.
         if (this.#options.trial.counts.has('manifest rolled back')) await this.#rebuild(topic)
         return false
       })
@@ -152,8 +160,8 @@ export class Operator {
   }
 
   /**
-   * Runs the command that a stopped leader names, which `ottla topic describe` shows. Returns an anomaly for each stop that no disaster
-   * explains, because the faults of the fault model must heal by themselves.
+   * Runs the command that a stopped leader names, which `ottla topic describe` shows. Returns an anomaly for each stop
+   * that no disaster explains, because the faults of the fault model must heal by themselves.
    */
   async remedyStops(): Promise<string[]> {
     const { cluster, trial } = this.#options
@@ -165,8 +173,8 @@ export class Operator {
     for (const topic of this.topics) {
       const error = topic.replica(topic.state.leader)?.tiering.remote?.lastError
       if (!error || this.#remedied.has(error)) continue
-      // A manifest that lacks only the last upload shows as a gap, for which `ottla bucket verify` asks for a rebuild. So does a lost
-      // manifest, once a leader whose log still had all offsets has written a new one.
+      // A manifest that lacks only the last upload shows as a gap, for which `ottla bucket verify` asks for a rebuild.
+      // So does a lost manifest, once a leader whose log still had all offsets has written a new one.
       const isOutdated =
         error.message.includes('run "ottla bucket verify') &&
         topic.damagedTo === 0 &&
@@ -260,7 +268,10 @@ export class Operator {
     await this.#create({ ...topic.plan, untiered: null })
   }
 
-  /** Disables tiering, which deletes the records that are only in the bucket. Tiering is enabled again after a few seconds. */
+  /**
+   * Disables tiering, which deletes the records that are only in the bucket. Tiering is enabled again after a few
+   * seconds.
+   */
   async #disableTiering(topic: TopicLoad, random: Random): Promise<void> {
     const { trial, cluster } = this.#options
     if (topic.untiered !== null || topic.sent < RECORDS_BEFORE_DISABLING) return
@@ -268,7 +279,8 @@ export class Operator {
     if (topic.wasTieringDisabled && !trial.has('tiering-disabled-again', 4)) return
     const mode = pick(random, ['keep', 'retention', 'compact'] as const)
     const forMs = random.below(pick(random, UNTIERED_MS_MAX))
-    // The broker must reject this change for a diskless topic, so the change cannot justify any data loss in such a topic.
+    // The broker must reject this change for a diskless topic, so the change cannot justify any data loss in such a
+    // topic.
     const disabled = { ...DISABLED, ...UNTIERED[mode] }
     if (topic.plan.isDiskless) return void (await this.#configure(topic.name, disabled))
     topic.untiered = mode
@@ -295,7 +307,9 @@ export class Operator {
     await this.#enableTieringAfter(topic, async () => {})
   }
 
-  /** Faults can delay the deletion of a topic's objects indefinitely, so this method first waits for the faults to end. */
+  /**
+   * Faults can delay the deletion of a topic's objects indefinitely, so this method first waits for the faults to end.
+   */
   async #awaitCleanup(): Promise<void> {
     await this.#retry(async () => this.#isStopped)
     await this.#drain(2 * DRAIN_MS)
@@ -348,7 +362,10 @@ export class Operator {
     await electLeaders(client, 'preferred', { ...REQUEST, partitions: [topic.topicPartition] }).catch(() => [])
   }
 
-  /** Alters the configuration of the topic `name`, or of all brokers if `name` is empty. Resolves with true if the change is confirmed. */
+  /**
+   * Alters the configuration of the topic `name`, or of all brokers if `name` is empty. Resolves with true if the
+   * change is confirmed.
+   */
   async #configure(name: string, values: Changes): Promise<boolean> {
     const { client, trial } = this.#options
     const changes = Object.entries(values).map(([setting, value]) => {

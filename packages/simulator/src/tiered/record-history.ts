@@ -1,6 +1,6 @@
 /**
- * The client history of one partition: the acknowledged records, and the records that consumers have read. Decides whether a missing record
- * is explained by a deletion or by compaction. Pure.
+ * The client history of one partition: the acknowledged records, and the records that consumers have read. Decides
+ * whether a missing record is explained by a deletion or by compaction. Pure.
  */
 
 export interface SentRecord {
@@ -82,7 +82,10 @@ export class RecordHistory {
     this.#deletableTo = Math.max(this.#deletableTo, beforeOffset)
   }
 
-  /** Allows any record to be deleted until the returned function is called. Its argument is an upper bound on the deleted offsets. */
+  /**
+   * Allows any record to be deleted until the returned function is called. Its argument is an upper bound on the
+   * deleted offsets.
+   */
   allowAnyDeletion(): (beforeOffset: number) => void {
     this.#isUnbounded = true
     return (beforeOffset) => {
@@ -104,8 +107,9 @@ export class RecordHistory {
   }
 
   /**
-   * Handles a restore from a backup. Records that are neither in the backup nor in the bucket are lost, and their offsets may be reused.
-   * Once `isHindered` is true, the same applies to records that are only in the bucket. Requests and reads in flight are ignored.
+   * Handles a restore from a backup. Records that are neither in the backup nor in the bucket are lost, and their
+   * offsets may be reused. Once `isHindered` is true, the same applies to records that are only in the bucket. Requests
+   * and reads in flight are ignored.
    */
   rollBack({ backupEndOffset, copiedEndOffset, isHindered }: Restore): void {
     this.#anomalies.push(...this.#readings.flatMap((reading) => this.#checkReading(reading)))
@@ -135,7 +139,8 @@ export class RecordHistory {
   }
 
   /**
-   * Returns the anomalies of all reads. `last` must have read the whole partition, from `startOffset` on, after all faults have ended.
+   * Returns the anomalies of all reads. `last` must have read the whole partition, from `startOffset` on, after all
+   * faults have ended.
    */
   check(last: Reading, startOffset: number): string[] {
     const lost = this.#required(startOffset, Number.POSITIVE_INFINITY).filter((offset) => !last.records.has(offset))
@@ -147,8 +152,8 @@ export class RecordHistory {
   }
 
   /**
-   * Returns the offsets at which two leaders served different records. Differences are allowed if a requested deletion removed more records
-   * on the second leader, or if they result from each replica compacting its own log.
+   * Returns the offsets at which two leaders served different records. Differences are allowed if a requested deletion
+   * removed more records on the second leader, or if they result from each replica compacting its own log.
    */
   differences(first: Reading, second: Reading): number[] {
     const [secondStart = Number.POSITIVE_INFINITY] = second.records.keys()

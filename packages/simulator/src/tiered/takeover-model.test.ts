@@ -9,7 +9,10 @@ async function outcome(kind: TopicKind, events: readonly ModelEvent[]): Promise<
   return [served.length, [...new Set(errors)]]
 }
 
-/** The backup ends inside a merged segment whose last leader epoch is not in the backup, and the shared objects are deleted. */
+/**
+ * The backup ends inside a merged segment whose last leader epoch is not in the backup, and the shared objects are
+ * deleted.
+ */
 const MERGED = ['unmerged', 'backup', 'unmerged', 'unmerged', 'unmerged', 'local-retention', 'restore'] as const
 
 for (const fault of ['stale-manifest', 'lose-manifest'] as const) {

@@ -1,11 +1,14 @@
 /**
- * Checks the takeover of a tiered or diskless partition after every short sequence of restores, manifest faults and ordinary events. Each
- * event that needs a broker starts a real broker on a copy of the disk, the metadata and the bucket, so each start is also a leader change.
+ * Checks the takeover of a tiered or diskless partition after every short sequence of restores, manifest faults and
+ * ordinary events. Each event that needs a broker starts a real broker on a copy of the disk, the metadata and the
+ * bucket, so each start is also a leader change.
  *
  * Invariants:
- * - An acknowledged record that was uploaded is served at its offset, once the operator has run the commands that the broker names.
+ * - An acknowledged record that was uploaded is served at its offset, once the operator has run the commands that the
+ *   broker names.
  * - A leader stops only after a manifest fault, and accepts no record while it cannot read the manifest.
- * - The served records belong to one history. The value of a record is the path of all records before it, so a prefix check is sufficient.
+ * - The served records belong to one history. The value of a record is the path of all records before it, so a prefix
+ *   check is sufficient.
  *
  * ../explore-takeovers.ts searches deeper than the test does.
  */
@@ -63,7 +66,8 @@ export interface ModelState {
   readonly backup: Pick<ModelState, 'machine' | 'metadata'> | null
   readonly objects: ReadonlyMap<string, Buffer>
   /**
-   * The manifest that `stale-manifest` restores: the manifest at the time of the last backup, or the first manifest if there was no backup.
+   * The manifest that `stale-manifest` restores: the manifest at the time of the last backup, or the first manifest if
+   * there was no backup.
    */
   readonly oldManifest: readonly [string, Buffer] | null
   /** The values of the uploaded records. */
@@ -95,8 +99,8 @@ export async function* explore(state: ModelState, depth: number): AsyncGenerator
 }
 
 /**
- * Between two takeovers, only one ordering of the operator's events needs testing, and only the last change to the disk or the manifest has
- * an effect.
+ * Between two takeovers, only one ordering of the operator's events needs testing, and only the last change to the disk
+ * or the manifest has an effect.
  */
 function isRedundant(previous: ModelEvent | undefined, event: ModelEvent): boolean {
   const rank = (one: OperatorEvent): number => (one === 'backup' ? 0 : one.endsWith('manifest') ? 2 : 1)
@@ -189,7 +193,10 @@ function accessOf({ objects: store, time }: BrokerFixture) {
   return { store, clock: time, timers: time, random: seededRandom(time.wallMs()), signal: new AbortController().signal }
 }
 
-/** Runs `ottla cluster elect-leaders --unclean` if the controller has asked for it. Only the loss of a disk's data is a reason. */
+/**
+ * Runs `ottla cluster elect-leaders --unclean` if the controller has asked for it. Only the loss of a disk's data is a
+ * reason.
+ */
 async function acceptLostDisk(
   { logger, time }: BrokerFixture,
   { client, events }: { readonly client: RawClient; readonly events: readonly ModelEvent[] },

@@ -7,7 +7,9 @@ import { Disasters } from './disasters.ts'
 import type { Operation, Operator } from './operator.ts'
 import type { TieredPlan } from './tiered-plan.ts'
 
-/** The faults that change leaders, interrupt background work or delay metadata. The cluster scenarios cover the others. */
+/**
+ * The faults that change leaders, interrupt background work or delay metadata. The cluster scenarios cover the others.
+ */
 const BROKER_FAULTS = [
   'kill',
   'power-loss',
@@ -21,7 +23,10 @@ const BROKER_FAULTS = [
   'slow-store',
   'slow-fsync',
 ]
-/** The number of candidate faults drawn from each group, so that a group's size does not determine how often its faults occur. */
+/**
+ * The number of candidate faults drawn from each group, so that a group's size does not determine how often its faults
+ * occur.
+ */
 const OFFERED = { brokers: 4, objects: 3, operations: 2 }
 /** The fraction of runs with a disaster. Most disasters permit data loss, which could mask bugs. */
 const DISASTER_ONE_IN: { readonly [name: string]: number } = {
@@ -32,7 +37,8 @@ const DISASTER_ONE_IN: { readonly [name: string]: number } = {
 }
 const OTHER_DISASTER_ONE_IN = 6
 /**
- * The range in which a disaster first occurs, as fractions of the fault duration. The effects of these disasters appear only much later.
+ * The range in which a disaster first occurs, as fractions of the fault duration. The effects of these disasters appear
+ * only much later.
  */
 const FIRST_SHARES: { readonly [name: string]: readonly [number, number] } = {
   'replaced-process': [0, 0.2],
@@ -64,7 +70,8 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
     ...offer('operations', triggered),
   ]
   const disasters = disastersOf(host, options)
-  // Each disaster occurs at least once, and early enough to have consequences. Most of them need records in the bucket first.
+  // Each disaster occurs at least once, and early enough to have consequences. Most of them need records in the bucket
+  // first.
   for (const [name, begin] of disasters) {
     const random = trial.random(`first ${name}`)
     const id = host.cluster.ids[random.below(plan.brokers)]!

@@ -1,6 +1,6 @@
 /**
- * The random choices that a trial of the tiered scenario makes before it begins: brokers, settings, topics and the properties of the object
- * store.
+ * The random choices that a trial of the tiered scenario makes before it begins: brokers, settings, topics and the
+ * properties of the object store.
  */
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import type { ObjectOperation, ObjectQuirk } from '../faults/failing-objects.ts'
@@ -28,7 +28,10 @@ const EMPHASES: { readonly [name: string]: Emphasis } = {
     never: [...DISRUPTIVE, ...DISRUPTIVE_OPERATIONS, 'operation:preferred-election', 'tiered-later', 'created-later'],
   },
 }
-/** Aims at the deletion of shared objects. It omits the disk cache and the permitted losses, which would mask a wrong deletion. */
+/**
+ * Aims at the deletion of shared objects. It omits the disk cache and the permitted losses, which would mask a wrong
+ * deletion.
+ */
 export const SWEEPS: Emphasis = {
   always: ['diskless', 'created-later', 'large-segments', 'disaster:replaced-process'],
   often: ['always-slow-list'],
@@ -39,7 +42,10 @@ export const SWEEPS: Emphasis = {
   ],
   settings: { 'diskless.cache.bytes': '0' },
 }
-/** Aims at the takeover after a restore. It omits the operations that invalidate a backup, and the disasters that permit a loss. */
+/**
+ * Aims at the takeover after a restore. It omits the operations that invalidate a backup, and the disasters that permit
+ * a loss.
+ */
 export const RESTORES: Emphasis = {
   always: ['disaster:restored-backup'],
   never: [
@@ -82,12 +88,17 @@ export interface TieredPlan {
   readonly has: HasFeature
   readonly brokers: number
   readonly settings: Configs
-  /** Whether unclean elections are allowed and any disk may be lost, in which case acknowledged records may be lost too. */
+  /**
+   * Whether unclean elections are allowed and any disk may be lost, in which case acknowledged records may be lost too.
+   */
   readonly isUnclean: boolean
   readonly topics: readonly TopicPlan[]
   /** The latency of the object store during the whole run. */
   readonly latencyMs: Readonly<Record<ObjectOperation, number>>
-  /** The extra latency of a segment upload. It applies only during the faults, because the uploads would otherwise never catch up. */
+  /**
+   * The extra latency of a segment upload. It applies only during the faults, because the uploads would otherwise never
+   * catch up.
+   */
   readonly segmentUploadMs: number
   readonly listPageLength: number
   readonly quirk: ObjectQuirk | null
@@ -107,7 +118,8 @@ const CLEAN = { 'min.insync.replicas': '2' }
 const UNCLEAN = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' }
 const RETENTION_BYTES = 30_000
 /**
- * Relative to the smallest request timeout that the probes choose, this latency is equivalent to 100 ms with the production defaults.
+ * Relative to the smallest request timeout that the probes choose, this latency is equivalent to 100 ms with the
+ * production defaults.
  */
 const SLOW_GET_MS = 400
 const SLOW_LIST_MS = 2000
@@ -176,7 +188,10 @@ function topicPlanOf(
   }
 }
 
-/** Like `Trial.has`. For a per-topic feature such as `a/diskless`, the run's focus is matched against the name after the slash. */
+/**
+ * Like `Trial.has`. For a per-topic feature such as `a/diskless`, the run's focus is matched against the name after the
+ * slash.
+ */
 type HasFeature = (feature: string, oneIn?: number) => boolean
 
 export interface Emphasis {
@@ -188,9 +203,9 @@ export interface Emphasis {
 }
 
 /**
- * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features that would end its
- * scenarios prematurely. If all features were drawn independently, hardly any run would have the five or six features that a rare state
- * needs.
+ * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features
+ * that would end its scenarios prematurely. If all features were drawn independently, hardly any run would have the
+ * five or six features that a rare state needs.
  */
 function drawEmphasis(trial: Trial): Emphasis {
   const name = CHOICES[trial.random('emphasis').below(CHOICES.length)] ?? null

@@ -1,4 +1,7 @@
-/** One run of the tiered scenario: starts the cluster, injects faults and operator actions, and then runs the final checks. */
+/**
+ * One run of the tiered scenario: starts the cluster, injects faults and operator actions, and then runs the final
+ * checks.
+ */
 
 import type { StateName } from '@ottla/base/probes'
 import { REMOTE_PROBES } from '@ottla/base/testing/internals.ts'
@@ -21,14 +24,16 @@ const STEP_MS = 250
 const REMEDY_STEPS = 8
 const OPERATION_PAUSE_MS_MAX = 2500
 const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
-/** The fraction of runs in which the object store fails requests from the start, and the fraction of requests that fail. */
+/**
+ * The fraction of runs in which the object store fails requests from the start, and the fraction of requests that fail.
+ */
 const FLAKY_ONE_IN = 4
 const FLAKY_REQUESTS_ONE_IN = 5
 const REQUEST_DELAY_MS_MAX = 10_000
 const ROLLBACKS = /^disaster:(.*-rollback|restored-backup|lost-manifest)$/
 /**
- * The states that may trigger faults. Replication states are excluded, because they are far more frequent and would crowd out the other
- * triggers.
+ * The states that may trigger faults. Replication states are excluded, because they are far more frequent and would
+ * crowd out the other triggers.
  */
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
@@ -120,7 +125,10 @@ class TieredTrial {
     }
   }
 
-  /** Advances the time until `acting` ends or an anomaly occurs. Data loss is reported first, because it is visible to users. */
+  /**
+   * Advances the time until `acting` ends or an anomaly occurs. Data loss is reported first, because it is visible to
+   * users.
+   */
   async #watch(acting: Promise<void>): Promise<string[]> {
     const { cluster, plan } = this.#options
     const outcome: { isDone: boolean; error?: unknown } = { isDone: false }
@@ -159,8 +167,8 @@ class TieredTrial {
   }
 
   /**
-   * Checks that no manifest reverts to an earlier version, or shrinks at its end. Conditional writes prevent a delayed request from
-   * restoring an earlier manifest, so only a disaster may do that.
+   * Checks that no manifest reverts to an earlier version, or shrinks at its end. Conditional writes prevent a delayed
+   * request from restoring an earlier manifest, so only a disaster may do that.
    */
   async #inspectManifests(): Promise<void> {
     const { cluster, trial } = this.#options

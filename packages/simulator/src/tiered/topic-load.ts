@@ -1,4 +1,7 @@
-/** One topic with one partition, and its clients: a producer, and a consumer that reads from the beginning or a random offset. */
+/**
+ * One topic with one partition, and its clients: a producer, and a consumer that reads from the beginning or a random
+ * offset.
+ */
 import type { Random } from '@ottla/base'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
 import type { Client } from '@ottla/client'
@@ -16,7 +19,10 @@ const VALUE_BYTES_MIN = 100
 const VALUE_BYTES_MAX = 1000
 /** Twice the size of a record in the log, because retention estimates the size of a partial segment. */
 const RETAINED_BYTES_MAX = 2400
-/** The producer of a compacted topic alternates between inserts and updates of one key. These are the average burst lengths. */
+/**
+ * The producer of a compacted topic alternates between inserts and updates of one key. These are the average burst
+ * lengths.
+ */
 const BURST_RECORDS = { inserts: 2, updates: 7 }
 
 export interface TopicLoadOptions {
@@ -32,12 +38,14 @@ export class TopicLoad {
   readonly plan: TopicPlan
   readonly history = new RecordHistory()
   /**
-   * The topic's mode from the request that disables tiering until the response that confirms that tiering is enabled again. Null at all
-   * other times.
+   * The topic's mode from the request that disables tiering until the response that confirms that tiering is enabled
+   * again. Null at all other times.
    */
   untiered: UntieredMode | null
   wasTieringDisabled = false
-  /** The offset below which the operator has to delete records because objects were lost. Infinity means all records. */
+  /**
+   * The offset below which the operator has to delete records because objects were lost. Infinity means all records.
+   */
   damagedTo = 0
   /** The segments whose objects a disaster has deleted. */
   readonly lostSegments: OffsetRange[] = []
@@ -98,8 +106,8 @@ export class TopicLoad {
   }
 
   /**
-   * Requests a leader epoch above `forgottenEpoch`, and returns whether the partition has reached such an epoch. This has the same effect
-   * on the clients as the restart that docs/operate/backup.md prescribes after a restore.
+   * Requests a leader epoch above `forgottenEpoch`, and returns whether the partition has reached such an epoch. This
+   * has the same effect on the clients as the restart that docs/operate/backup.md prescribes after a restore.
    */
   passForgottenEpoch(): boolean {
     const { leader, leaderEpoch } = this.state

@@ -1,6 +1,6 @@
 /**
- * A simulated operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome,
- * so only acknowledged deletions are checked.
+ * A simulated operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have
+ * an unknown outcome, so only acknowledged deletions are checked.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -130,13 +130,16 @@ export interface Bounds {
   readonly startOffset: number
   /** The offset below which the broker has confirmed the deletion of records. */
   readonly deletedTo: number
-  /** The highest log start offset of any leader. A later leader's start offset may be lower if a deletion was not confirmed. Default: 0. */
+  /**
+   * The highest log start offset of any leader. A later leader's start offset may be lower if a deletion was not
+   * confirmed. Default: 0.
+   */
   readonly highestStart?: number
 }
 
 /**
- * Checks a topic whose oldest records are deleted by retention and by DeleteRecords. No record at or after the log start offset is
- * missing, readers have skipped only deleted records, and deleted records stay deleted. Pure.
+ * Checks a topic whose oldest records are deleted by retention and by DeleteRecords. No record at or after the log
+ * start offset is missing, readers have skipped only deleted records, and deleted records stay deleted. Pure.
  */
 export function checkBounded(
   log: FinalLog,

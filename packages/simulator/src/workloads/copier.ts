@@ -1,7 +1,7 @@
 /**
- * A consume-transform-produce application: it consumes as a group member and produces a copy of each record, in transactions that also
- * commit the group's offsets. This is the loop from docs/develop/transactions.md. The application restarts the loop after any error, until it
- * leaves the group or crashes, or until its producer is fenced.
+ * A consume-transform-produce application: it consumes as a group member and produces a copy of each record, in
+ * transactions that also commit the group's offsets. This is the loop from docs/develop/transactions.md. The
+ * application restarts the loop after any error, until it leaves the group or crashes, or until its producer is fenced.
  */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -129,7 +129,10 @@ export class Copier {
     )
   }
 
-  /** Called right before the commit. May drop the responses to the commit and its retries until the application times out. */
+  /**
+   * Called right before the commit. May drop the responses to the commit and its retries until the application times
+   * out.
+   */
   #mayMissTheOutcome(): void {
     const { random, calm, time, deliveryTimeoutMs } = this.#options
     if (calm.aborted || random.below(UNHEARD_ONE_IN) > 0) return

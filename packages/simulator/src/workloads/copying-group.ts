@@ -1,6 +1,6 @@
 /**
- * A group that copies one topic to another exactly once, using transactions, while its members join, leave, crash, or are restarted
- * while still running. The committed output must equal the committed input, in the same order.
+ * A group that copies one topic to another exactly once, using transactions, while its members join, leave, crash, or
+ * are restarted while still running. The committed output must equal the committed input, in the same order.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { CommittedLog } from '../checkers/committed-records.ts'
@@ -16,8 +16,8 @@ export interface CopyingGroupOptions
   readonly readingOf: (topicPartition: TopicPartition) => Reading
   readonly committed: (topicPartition: TopicPartition) => CommittedLog
   /**
-   * The log start offset, for input topics whose oldest records are deleted. A lagging copier finds its committed offset out of range, and
-   * resets to the earliest offset.
+   * The log start offset, for input topics whose oldest records are deleted. A lagging copier finds its committed
+   * offset out of range, and resets to the earliest offset.
    */
   readonly startOffset?: (topicPartition: TopicPartition) => number | null
 }
@@ -26,7 +26,10 @@ const SLOTS = 2
 const LIFETIME_MS_MIN = 1_000
 const LIFETIME_MS_MAX = 6_000
 const ABSENCE_MS_MAX = 1_000
-/** The ways in which an instance can end. An instance that keeps running becomes a zombie and is fenced by its successor. */
+/**
+ * The ways in which an instance can end. An instance that keeps running becomes a zombie and is fenced by its
+ * successor.
+ */
 const ENDS = ['leaves', 'dies', 'dies', 'goes on'] as const
 const DELIVERY_TIMEOUTS_MS = [600, 1_500, 10_000] as const
 const POLL_MS = 300

@@ -1,10 +1,10 @@
 /**
- * Creates topic after topic, and idempotent producers write to each without waiting for it. Like librdkafka, and unlike Ottla's producer,
- * they pipeline their very first batches. After an error they wait for all responses, and then retry from the earliest batch that is not
- * acknowledged. Some give that batch up instead, and continue in a new epoch.
+ * Creates topic after topic, and idempotent producers write to each without waiting for it. Like librdkafka, and unlike
+ * Ottla's producer, they pipeline their very first batches. After an error they wait for all responses, and then retry
+ * from the earliest batch that is not acknowledged. Some give that batch up instead, and continue in a new epoch.
  *
- * Invariant: in each epoch of a producer, the log has the batches from the first on, in order, and each once. The earliest unacknowledged
- * batch is never out of order, which would be fatal for librdkafka. Every producer finishes.
+ * Invariant: in each epoch of a producer, the log has the batches from the first on, in order, and each once. The
+ * earliest unacknowledged batch is never out of order, which would be fatal for librdkafka. Every producer finishes.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'

@@ -1,6 +1,6 @@
 /**
- * The records of an idle topic expire while the leader's disk is full. Retention must free space, and the log must stay readable, because
- * no append has failed.
+ * The records of an idle topic expire while the leader's disk is full. Retention must free space, and the log must stay
+ * readable, because no append has failed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -46,8 +46,8 @@ export class ExpiringRecords implements Workload {
   readonly #random: Random
   readonly #anomalies: string[] = []
   /**
-   * The brokers whose disks have been filled. Each disk is filled only once, because a broker backs off exponentially after repeated log
-   * failures.
+   * The brokers whose disks have been filled. Each disk is filled only once, because a broker backs off exponentially
+   * after repeated log failures.
    */
   readonly #filled = new Set<number>()
   readonly #calm = new AbortController()
@@ -119,7 +119,8 @@ export class ExpiringRecords implements Workload {
     while (time.monotonicMs() < endMs + CONFIRMATION_MS_MAX) {
       this.#isOverdue = time.monotonicMs() >= endMs
       if (this.#isOverdue && replica!.segments === 1) break
-      // Without the store, a broker deletes only on a disk that is nearly full, and a journal checkpoint may have freed much of this one.
+      // Without the store, a broker deletes only on a disk that is nearly full, and a journal checkpoint may have freed
+      // much of this one.
       if (this.#isOverdue) refill()
       // The end of the faults does not excuse an overdue deletion.
       await (this.#isOverdue ? time.sleep(POLL_MS) : this.#pause(POLL_MS))
@@ -130,7 +131,8 @@ export class ExpiringRecords implements Workload {
         this.#anomalies.push(`offline: ${what}: retention has taken a readable log offline`)
         return
       }
-      // Stop if the broker lost leadership: as a follower it must persist the new leader epoch, which fails on a full disk.
+      // Stop if the broker lost leadership: as a follower it must persist the new leader epoch, which fails on a full
+      // disk.
       if (leaderId() !== brokerId) return
     }
     events.count('expired on a full disk')

@@ -1,6 +1,6 @@
 /**
- * The assignments and commits of the members of one consumer group, recorded by the members as they happen. A session is the period during
- * which one member owns one partition.
+ * The assignments and commits of the members of one consumer group, recorded by the members as they happen. A session
+ * is the period during which one member owns one partition.
  */
 import type { Seen, TopicPartition } from './workload.ts'
 

@@ -1,6 +1,6 @@
 /**
- * A simulated consumer group: members join, leave, crash, and commit what they consumed. After the faults heal, at least one member stays,
- * consumes to the end, and commits.
+ * A simulated consumer group: members join, leave, crash, and commit what they consumed. After the faults heal, at
+ * least one member stays, consumes to the end, and commits.
  */
 
 import { type Random, seededRandom } from '@ottla/base'
@@ -16,8 +16,8 @@ import { GroupMember } from './group-member.ts'
 import { type FinalLogs, isAt, nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 /**
- * The group protocol. With `both`, members mix the two protocols as in a rolling upgrade or downgrade, and some commits are duplicated with
- * a delay.
+ * The group protocol. With `both`, members mix the two protocols as in a rolling upgrade or downgrade, and some commits
+ * are duplicated with a delay.
  */
 export type GroupProtocol = 'classic' | 'consumer' | 'both'
 
@@ -39,8 +39,8 @@ export interface GroupOptions {
 
 const SLOTS = 2
 /**
- * The number of members with mixed protocols. Three are needed so that a member can join while a second member revokes partitions that are
- * assigned to a third.
+ * The number of members with mixed protocols. Three are needed so that a member can join while a second member revokes
+ * partitions that are assigned to a third.
  */
 const SLOTS_OF_BOTH = 3
 const ABSENCE_MS_MAX = 1_500

@@ -1,6 +1,7 @@
 /**
- * The requests that heartbeats.ts sends in the two protocols with server-side assignment: consumer groups (KIP-848), and streams groups
- * (KIP-1071), where each partition is a task. An assigned item is identified by a topic id or subtopology, and a partition number.
+ * The requests that heartbeats.ts sends in the two protocols with server-side assignment: consumer groups (KIP-848),
+ * and streams groups (KIP-1071), where each partition is a task. An assigned item is identified by a topic id or
+ * subtopology, and a partition number.
  */
 import type { Coordinator } from '@ottla/client'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'

@@ -1,7 +1,7 @@
 /**
- * A group whose members stress the coordinator with heartbeats alone: they join and leave, revoke partitions slowly, and retry on a new
- * connection while the original heartbeat is still in flight. No member consumes. The `Ownership` class checks the invariants. At the end,
- * the members stay in the group, and each partition must have an owner.
+ * A group whose members stress the coordinator with heartbeats alone: they join and leave, revoke partitions slowly,
+ * and retry on a new connection while the original heartbeat is still in flight. No member consumes. The `Ownership`
+ * class checks the invariants. At the end, the members stay in the group, and each partition must have an owner.
  */
 
 import { type Random, randomUuid, seededRandom } from '@ottla/base'
@@ -118,10 +118,16 @@ class Member {
   readonly #options: MemberOptions
   readonly #id: string
   readonly #coordinator: Coordinator
-  /** The owned partitions, keyed by topic id and partition number. The value is the time at which a pending revocation completes. */
+  /**
+   * The owned partitions, keyed by topic id and partition number. The value is the time at which a pending revocation
+   * completes.
+   */
   readonly #owned = new Map<string, number>()
   #epoch = JOIN_GROUP_MEMBER_EPOCH
-  /** The member epoch at the last failed leave request. If a rejoin returns the same epoch, that leave request may still take effect. */
+  /**
+   * The member epoch at the last failed leave request. If a rejoin returns the same epoch, that leave request may still
+   * take effect.
+   */
   #epochAtFailedLeave: number | null = null
 
   constructor(options: MemberOptions) {
@@ -206,8 +212,8 @@ class Member {
 interface Owner {
   readonly partitions: Set<string>
   /**
-   * The time at which the member sent its last heartbeat that received a response. The coordinator received that heartbeat at this time or
-   * later.
+   * The time at which the member sent its last heartbeat that received a response. The coordinator received that
+   * heartbeat at this time or later.
    */
   readonly heartbeatMs: number
   /** The broker that responded to that heartbeat. */
@@ -228,12 +234,14 @@ interface Assignment extends Response {
 }
 
 /**
- * Tracks partition ownership in a group with server-side assignment (KIP-848, KIP-1071), based on the members' heartbeat responses. A
- * member owns a partition from such a response until it sends a heartbeat that omits the partition. Pure.
+ * Tracks partition ownership in a group with server-side assignment (KIP-848, KIP-1071), based on the members'
+ * heartbeat responses. A member owns a partition from such a response until it sends a heartbeat that omits the
+ * partition. Pure.
  *
- * A coordinator may reassign an owned partition only from a member that has missed heartbeats for a session timeout, with one exception. A
- * failed leave request may be in the uncommitted log of one replica. Another coordinator lets the member rejoin from the committed state,
- * without writing a record. If that replica is elected next, the leave takes effect, as in Kafka.
+ * A coordinator may reassign an owned partition only from a member that has missed heartbeats for a session timeout,
+ * with one exception. A failed leave request may be in the uncommitted log of one replica. Another coordinator lets the
+ * member rejoin from the committed state, without writing a record. If that replica is elected next, the leave takes
+ * effect, as in Kafka.
  */
 export class Ownership {
   readonly anomalies: string[] = []
@@ -245,7 +253,8 @@ export class Ownership {
   }
 
   /**
-   * Records the assignment in the response to a heartbeat sent at `sentMs`. The member also still owns the partitions that it must revoke.
+   * Records the assignment in the response to a heartbeat sent at `sentMs`. The member also still owns the partitions
+   * that it must revoke.
    */
   recordAssignment(member: string, partitions: readonly string[], response: Assignment): void {
     const { sentMs: heartbeatMs, coordinatorId, isLeaveInDoubt } = response
@@ -281,8 +290,8 @@ export class Ownership {
 }
 
 /**
- * Whether the owner may have been removed from the group. The coordinator that accepted the rejoin must reject a delayed leave request as
- * stale, so such a request cannot explain a removal by that coordinator.
+ * Whether the owner may have been removed from the group. The coordinator that accepted the rejoin must reject a
+ * delayed leave request as stale, so such a request cannot explain a removal by that coordinator.
  */
 function mayBeRemoved(owner: Owner, { nowMs, coordinatorId }: Response): boolean {
   return nowMs - owner.heartbeatMs >= SESSION_MS || (owner.isLeaveInDoubt && coordinatorId !== owner.coordinatorId)

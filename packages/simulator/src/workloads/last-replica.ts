@@ -1,7 +1,7 @@
 /**
- * The last in-sync replica is lost, and an unclean election follows, through `unclean.leader.election.enable` or an operator's command. The
- * replica with the most records must be elected, so that a record is lost only if no live replica has it. This workload stops brokers one
- * by one, so it runs after all faults have healed.
+ * The last in-sync replica is lost, and an unclean election follows, through `unclean.leader.election.enable` or an
+ * operator's command. The replica with the most records must be elected, so that a record is lost only if no live
+ * replica has it. This workload stops brokers one by one, so it runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -44,9 +44,15 @@ const TOPIC_PARTITION: TopicPartition = { topic: 'last-replica', partition: 0 }
 const CALM_MS_MIN = 3_000
 const POLL_MS = 100
 const TIMEOUT_MS = 10_000
-/** With one broker left, the shared client's request for the new leader waits behind other loads' requests, which time out one by one. */
+/**
+ * With one broker left, the shared client's request for the new leader waits behind other loads' requests, which time
+ * out one by one.
+ */
 const DELIVERY_TIMEOUT_MS = 30_000
-/** The delay between two broker restarts. It is shorter than the session timeout, which is how long an election waits for a replica. */
+/**
+ * The delay between two broker restarts. It is shorter than the session timeout, which is how long an election waits
+ * for a replica.
+ */
 const START_PAUSE_MS_MAX = 1_000
 const TIMEOUTS = { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS, requestTimeoutMs: 2_000 }
 

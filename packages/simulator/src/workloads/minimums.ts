@@ -1,6 +1,6 @@
 /**
- * An operator changes a topic's `min.insync.replicas` while replicas leave and rejoin the ISR. The ELR depends on this setting, and brokers
- * apply each change at different times. At the end, the topic reverts to the cluster default.
+ * An operator changes a topic's `min.insync.replicas` while replicas leave and rejoin the ISR. The ELR depends on this
+ * setting, and brokers apply each change at different times. At the end, the topic reverts to the cluster default.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -65,7 +65,8 @@ export class Minimums implements Workload {
       events.count('minimum altered')
       log(`${topic} has ${NAME}=${value}`)
     }
-    // Restore the default. An unacknowledged change that takes effect later is harmless, because all replicas are in sync by then.
+    // Restore the default. An unacknowledged change that takes effect later is harmless, because all replicas are in
+    // sync by then.
     do this.#isRestored = await this.#change({ name: NAME, operation: 'delete', value: null })
     while (!this.#isRestored && (await this.#pause(TIMEOUT_MS / 10, this.#stop.signal)))
   }

@@ -1,7 +1,7 @@
 /**
- * A link mirrors a topic from another cluster while the local brokers experience faults. The source is one broker on the same network,
- * and its only fault is an occasional network partition. At the end, each replica must equal the source log, byte for byte. In some runs,
- * the mirror is then promoted and accepts writes.
+ * A link mirrors a topic from another cluster while the local brokers experience faults. The source is one broker on
+ * the same network, and its only fault is an occasional network partition. At the end, each replica must equal the
+ * source log, byte for byte. In some runs, the mirror is then promoted and accepts writes.
  */
 import { assert, type Random, seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'

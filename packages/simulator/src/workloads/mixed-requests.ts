@@ -1,6 +1,6 @@
 /**
- * Pipelines requests of several APIs on one connection, while a second connection appends records. A later response must never show an
- * older state than an earlier response, because clients use the last value that they receive.
+ * Pipelines requests of several APIs on one connection, while a second connection appends records. A later response
+ * must never show an older state than an earlier response, because clients use the last value that they receive.
  *
  * End offsets are compared within a leader epoch, because the high watermark of a new leader may be lower at first.
  */

@@ -1,11 +1,11 @@
 /**
- * A compacted topic used as a table: entities are created, updated and permanently deleted, some in transactions. Slow readers repeatedly
- * build a map from the whole log. A reader that reaches the end within `delete.retention.ms` has no deleted or aborted entity in its map,
- * and receives no record that compaction removed before it started.
+ * A compacted topic used as a table: entities are created, updated and permanently deleted, some in transactions. Slow
+ * readers repeatedly build a map from the whole log. A reader that reaches the end within `delete.retention.ms` has no
+ * deleted or aborted entity in its map, and receives no record that compaction removed before it started.
  *
- * Each replica compacts independently, by its own clock. So a read is checked only if the same broker process was the leader throughout,
- * its clock did not jump, and the reader's metadata named this leader, because a deposed leader may keep serving. At the end, all replicas
- * must yield the same map.
+ * Each replica compacts independently, by its own clock. So a read is checked only if the same broker process was the
+ * leader throughout, its clock did not jump, and the reader's metadata named this leader, because a deposed leader may
+ * keep serving. At the end, all replicas must yield the same map.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -79,7 +79,8 @@ export class NewestValues implements Workload {
   }
 
   /**
-   * The workload is not quiescent while a writer runs, because a transaction that begins late would still be open when the brokers stop.
+   * The workload is not quiescent while a writer runs, because a transaction that begins late would still be open when
+   * the brokers stop.
    */
   unrest(): string | null {
     return this.#writers === 0 ? null : 'a compacted topic is still receiving writes'
@@ -195,7 +196,10 @@ interface Written {
 }
 
 interface NewestReading {
-  /** The committed records from the log start to the log end at the time of the read, in the order in which they were read. */
+  /**
+   * The committed records from the log start to the log end at the time of the read, in the order in which they were
+   * read.
+   */
   readonly records: { readonly offset: number; readonly key: string; readonly isDeletion: boolean }[]
   /** The offsets that the leader had stored when the reader began. */
   readonly storedBefore: ReadonlySet<number>

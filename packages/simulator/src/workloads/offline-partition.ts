@@ -1,6 +1,7 @@
 /**
- * One partition of a transaction is offline when the transaction commits. The producer tries to start another transaction on the other
- * partitions, and crashes. This must not block read_committed consumers of those partitions. Runs after all faults have healed.
+ * One partition of a transaction is offline when the transaction commits. The producer tries to start another
+ * transaction on the other partitions, and crashes. This must not block read_committed consumers of those partitions.
+ * Runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -33,7 +34,9 @@ const OFFLINE: TopicPartition = { topic: 'away', partition: 0 }
 const NEAR = 'near'
 /** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
-/** The time for which consumers may be blocked. Writing the markers may require a coordinator failover and slow fsyncs. */
+/**
+ * The time for which consumers may be blocked. Writing the markers may require a coordinator failover and slow fsyncs.
+ */
 const HELD_UP_MS_MAX = 10_000
 const POLL_MS = 100
 const TIMEOUT_MS = 10_000
@@ -122,8 +125,8 @@ export class OfflinePartition implements Workload {
   }
 
   /**
-   * Commits the transaction. The outcome is unknown if the coordinator cannot store the decision, which can happen because an operator may
-   * have reduced the transaction state partition to two replicas.
+   * Commits the transaction. The outcome is unknown if the coordinator cannot store the decision, which can happen
+   * because an operator may have reduced the transaction state partition to two replicas.
    */
   async #commit(requests: TransactionRequests): Promise<'committed' | 'aborted' | 'unknown'> {
     const { time } = this.#options
@@ -141,7 +144,8 @@ export class OfflinePartition implements Workload {
   }
 
   /**
-   * Checks that no new transaction can begin, because a new transaction could not end before the offline partition has received its marker.
+   * Checks that no new transaction can begin, because a new transaction could not end before the offline partition has
+   * received its marker.
    */
   async #beginNext(writes: readonly (() => Promise<ErrorName>)[]): Promise<void> {
     for (const write of writes) {

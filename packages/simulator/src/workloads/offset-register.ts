@@ -1,8 +1,8 @@
 /**
- * Treats a committed offset as a linearizable register. One client commits increasing offsets, and another fetches the offset from every
- * broker, including those that are not the coordinator. A successful response must contain an offset no lower than the last one that was
- * acknowledged before the request was sent. In half of the runs, the writer commits only once per new coordinator, right after its
- * election.
+ * Treats a committed offset as a linearizable register. One client commits increasing offsets, and another fetches the
+ * offset from every broker, including those that are not the coordinator. A successful response must contain an offset
+ * no lower than the last one that was acknowledged before the request was sent. In half of the runs, the writer commits
+ * only once per new coordinator, right after its election.
  */
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { Client } from '@ottla/client'
@@ -72,7 +72,8 @@ export class OffsetRegister implements Workload {
       const committing = id < 0 ? this.#commit(offset) : this.#commitAt(id, offset)
       const isConfirmed = await committing.catch(() => false)
       if (isConfirmed) this.#confirmed = offset
-      // Stay idle until the coordinator changes, because a deposed coordinator serves stale reads only while it has no pending commit.
+      // Stay idle until the coordinator changes, because a deposed coordinator serves stale reads only while it has no
+      // pending commit.
       do await pause(time, 1 + random.below(PAUSE_MS_MAX), signal)
       while (isConfirmed && id >= 0 && id === this.#coordinatorId() && !signal.aborted)
     }

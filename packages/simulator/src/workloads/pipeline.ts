@@ -1,6 +1,7 @@
 /**
- * Pipelines batches to a partition without waiting for responses, and never retries. A broker handles the requests of a connection in
- * order, so the stored batches must have increasing offsets. Ottla's producer does not rely on this, but other clients do.
+ * Pipelines batches to a partition without waiting for responses, and never retries. A broker handles the requests of a
+ * connection in order, so the stored batches must have increasing offsets. Ottla's producer does not rely on this, but
+ * other clients do.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'

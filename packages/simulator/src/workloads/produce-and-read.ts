@@ -1,6 +1,6 @@
 /**
- * The basic workload: clients produce numbered records to every partition, and consume each partition from the beginning. The workload
- * records the client history for the checkers.
+ * The basic workload: clients produce numbered records to every partition, and consume each partition from the
+ * beginning. The workload records the client history for the checkers.
  */
 
 import type { Random } from '@ottla/base'
@@ -123,7 +123,10 @@ export class ProduceAndRead {
     this.sent.push(...values.map((value, offset) => ({ ...common, value, number: offset, offset, ackedMs: 0 })))
   }
 
-  /** Starts a reader. With `leavesOff`, it occasionally stops, even in the middle of a batch, and resumes with a new consumer. */
+  /**
+   * Starts a reader. With `leavesOff`, it occasionally stops, even in the middle of a batch, and resumes with a new
+   * consumer.
+   */
   read(client: Client, options: ReadOptions): void {
     const readings = options.topicPartitions.map((topicPartition): Reading => {
       return { ...topicPartition, consumer: options.name, records: [], error: null, position: () => 0 }
@@ -217,8 +220,8 @@ export class ProduceAndRead {
           isolation,
           ...(rack === undefined ? {} : { rack }),
         } as const
-        // Ignore connection errors, because no broker may be reachable. A reader that never resumes is reported as stuck at the end of the
-        // run.
+        // Ignore connection errors, because no broker may be reachable. A reader that never resumes is reported as
+        // stuck at the end of the run.
         await using consumer = await AssignedConsumer.open(client, options, { signal }).catch(() => null)
         if (consumer === null) await this.#pause(REOPEN_PAUSE_MS)
         else await this.#readFrom(consumer, readings, leavesOff === true)
@@ -241,7 +244,8 @@ export class ProduceAndRead {
         reading.records.push(seenOf(record))
         this.#options.onExposed?.(reading, record.offset)
         if (--left > 0) continue
-        // Track the position here, because the consumer's own position is already after the batch and the next consumer does not exist yet.
+        // Track the position here, because the consumer's own position is already after the batch and the next consumer
+        // does not exist yet.
         reading.position = () => record.offset + 1
         return
       }

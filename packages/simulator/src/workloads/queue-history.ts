@@ -1,10 +1,10 @@
 /**
- * The history of a share group's consumers, and its invariants: a completed record stays completed, no record is held by two consumers at
- * once or delivered too early, and no record is lost.
+ * The history of a share group's consumers, and its invariants: a completed record stays completed, no record is held
+ * by two consumers at once or delivered too early, and no record is lost.
  *
- * A consumer does not always know the outcome of its requests. So a consumer is known to hold a record only until the last request in its
- * session that received a response. A record may be completed even if the response is missing, and a lost response may have contained
- * records.
+ * A consumer does not always know the outcome of its requests. So a consumer is known to hold a record only until the
+ * last request in its session that received a response. A record may be completed even if the response is missing, and
+ * a lost response may have contained records.
  */
 import { nameOf, type TopicPartition } from './workload.ts'
 
@@ -22,7 +22,10 @@ export interface Delivery extends TopicPartition {
   readonly count: number
   readonly sentMs: number
   readonly receivedMs: number
-  /** Identifies the leadership under which the record was delivered. Null if the leader may have changed during the request. */
+  /**
+   * Identifies the leadership under which the record was delivered. Null if the leader may have changed during the
+   * request.
+   */
   readonly leadership: string | null
   readonly lockMs: number
   /** Whether the record was delivered before it was due, according to its header and the leader's clock. */
@@ -87,8 +90,9 @@ function isStored({ ack }: Delivery): boolean {
 }
 
 /**
- * Describes the conflict between two deliveries of a record, or returns null if there is none. A deposed leader may deliver a record once
- * more, but its consumers cannot acknowledge that delivery. So only deliveries by the same leader are compared.
+ * Describes the conflict between two deliveries of a record, or returns null if there is none. A deposed leader may
+ * deliver a record once more, but its consumers cannot acknowledge that delivery. So only deliveries by the same leader
+ * are compared.
  */
 function conflict(one: Delivery, next: Delivery): string | null {
   if (one.leadership === null || one.leadership !== next.leadership) return null

@@ -1,6 +1,6 @@
 /**
- * One share consumer, implemented with raw protocol requests. It processes records for a while, and then accepts, releases or rejects them,
- * or lets their locks expire.
+ * One share consumer, implemented with raw protocol requests. It processes records for a while, and then accepts,
+ * releases or rejects them, or lets their locks expire.
  */
 
 import { type Random, randomUuid } from '@ottla/base'
@@ -128,7 +128,8 @@ export class QueueMember {
         this.#assigned,
         (partition) => client.metadata.leader(topic, partition)?.leaderId ?? -1,
       )
-      // Refresh the metadata explicitly: a partition without a leader is not fetched, so no fetch error would trigger a refresh.
+      // Refresh the metadata explicitly: a partition without a leader is not fetched, so no fetch error would trigger a
+      // refresh.
       if (byLeader.has(-1)) await client.metadata.refresh({ signal }).catch(() => undefined)
       for (const nodeId of new Set([...byLeader.keys(), ...this.#sessions.keys()])) {
         if (nodeId < 0 || signal.aborted) continue
@@ -240,7 +241,8 @@ export class QueueMember {
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {
       const dueMs = dueTimesOf(records ?? Buffer.alloc(0))
       const topicPartition = { topic, partition }
-      // The delivery is attributed to the responding leader only if the leadership has not changed since the request was sent.
+      // The delivery is attributed to the responding leader only if the leadership has not changed since the request
+      // was sent.
       const before = led.find((one) => one.topicPartition.partition === partition)?.text ?? null
       const { text, wallMs } = this.#options.leadership(topicPartition)
       const leadership = before === text ? before : null

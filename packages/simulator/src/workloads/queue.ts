@@ -1,7 +1,7 @@
 /**
- * A share group that processes a topic as a queue: consumers join, leave, crash, release records and abandon them. At the end, every record
- * must be acknowledged or archived, and the stored share-partition start offset must have reached the log end. queue-history.ts defines the
- * other invariants.
+ * A share group that processes a topic as a queue: consumers join, leave, crash, release records and abandon them. At
+ * the end, every record must be acknowledged or archived, and the stored share-partition start offset must have reached
+ * the log end. queue-history.ts defines the other invariants.
  */
 import { seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -56,7 +56,8 @@ export class Queue implements Workload {
   unrest(): string | null {
     const { topicPartitions, leadership, time } = this.#options
     for (const topicPartition of topicPartitions) {
-      // Skip the partition if its leader's clock is far behind, because its delayed records would become due only after the run.
+      // Skip the partition if its leader's clock is far behind, because its delayed records would become due only after
+      // the run.
       if (time.wallMs() - leadership(topicPartition).wallMs > CLOCK_LAG_MS_MAX) continue
       const end = this.#options.highWatermark(topicPartition)
       for (let offset = 0; offset < end; offset++) {

@@ -1,7 +1,7 @@
 /**
- * A topic gets a second replica while in use. Its `min.insync.replicas` is already 2, as it may be through a cluster default. Writes must
- * succeed before the new replica has fetched any records. This can be checked only without other faults, so the workload runs after all
- * faults have healed.
+ * A topic gets a second replica while in use. Its `min.insync.replicas` is already 2, as it may be through a cluster
+ * default. Writes must succeed before the new replica has fetched any records. This can be checked only without other
+ * faults, so the workload runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -15,8 +15,8 @@ export interface RaisedFactorOptions {
   readonly time: FakeTime
   readonly seed: number | string
   /**
-   * Starts a client that is exempt from faults. It needs its own connections: responses are ordered, and other records may wait for the
-   * partitioned replica.
+   * Starts a client that is exempt from faults. It needs its own connections: responses are ordered, and other records
+   * may wait for the partitioned replica.
    */
   readonly openClient: () => Promise<Client>
   readonly events: Events
@@ -30,7 +30,10 @@ export interface RaisedFactorOptions {
 
 /** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
-/** The allowed write latency. It is longer than a normal write, and shorter than the maximum time between two fetches of a follower. */
+/**
+ * The allowed write latency. It is longer than a normal write, and shorter than the maximum time between two fetches of
+ * a follower.
+ */
 const SERVED_MS_MAX = 1_500
 const POLL_MS = 200
 const TIMEOUT_MS = 5_000

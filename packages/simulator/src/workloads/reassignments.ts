@@ -1,6 +1,6 @@
 /**
- * An operator moves replicas and leaders, including those of internal topics. The fault schedule decides the timing, so a move can begin
- * right after an internal event. Every move must complete.
+ * An operator moves replicas and leaders, including those of internal topics. The fault schedule decides the timing, so
+ * a move can begin right after an internal event. Every move must complete.
  */
 
 import type { Client } from '@ottla/client'
@@ -56,8 +56,8 @@ export class Reassignments implements Workload {
   }
 
   /**
-   * Reassigns a partition of the broker to two or three replicas in a random order. A single-replica partition keeps its replication
-   * factor.
+   * Reassigns a partition of the broker to two or three replicas in a random order. A single-replica partition keeps
+   * its replication factor.
    */
   #reassign(host: FaultHost, id: number): void {
     const { cluster, random, pick } = host
@@ -98,7 +98,10 @@ export class Reassignments implements Workload {
     this.#inFlight.add(request)
   }
 
-  /** Returns the partitions that may be moved: those of internal topics, and those whose checkers can handle a change of replicas. */
+  /**
+   * Returns the partitions that may be moved: those of internal topics, and those whose checkers can handle a change of
+   * replicas.
+   */
   #movable(): Movable[] {
     return [...this.#options.cluster.image.topicsByName.values()]
       .filter(({ name }) => name.startsWith('__') || TOPIC_PARTITIONS.some(({ topic }) => topic === name))

@@ -1,6 +1,7 @@
 /**
- * A topic is repeatedly deleted, recreated under the same name and expanded, while a producer writes to it. At the end, the topic must
- * exist, accept a record on each partition, and serve those records to a consumer that reads from the beginning.
+ * A topic is repeatedly deleted, recreated under the same name and expanded, while a producer writes to it. At the end,
+ * the topic must exist, accept a record on each partition, and serve those records to a consumer that reads from the
+ * beginning.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -141,8 +142,8 @@ export class RecreatedTopic implements Workload {
   }
 
   /**
-   * Verifies that, after all faults have healed, a long-lived client can produce a record to the current topic and that the record can be
-   * consumed.
+   * Verifies that, after all faults have healed, a long-lived client can produce a record to the current topic and that
+   * the record can be consumed.
    */
   async #finish(): Promise<void> {
     this.#left = 'the topic does not exist'

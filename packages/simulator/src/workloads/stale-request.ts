@@ -1,7 +1,7 @@
 /**
- * Faults of individual requests. Duplication: a request stalls in the network, and the client considers the connection broken and retries
- * on a new connection; the original request takes effect later, possibly after many other requests. Response loss: a request is executed,
- * but its response is dropped.
+ * Faults of individual requests. Duplication: a request stalls in the network, and the client considers the connection
+ * broken and retries on a new connection; the original request takes effect later, possibly after many other requests.
+ * Response loss: a request is executed, but its response is dropped.
  */
 import type { MemoryNetwork } from '@ottla/base/network'
 import type { Timers } from '@ottla/base/time'
@@ -20,7 +20,10 @@ export interface RequestFaultOptions {
 /** The maximum delay of the duplicate. */
 const COPY_MS_MAX = 4_000
 const TRAFFIC_DELAY_MS_MAX = 400
-/** A delay that is long enough for a request to reach a broker, and for that broker's own request to reach a second broker. */
+/**
+ * A delay that is long enough for a request to reach a broker, and for that broker's own request to reach a second
+ * broker.
+ */
 const MOMENT_MS = 20
 
 /** Duplicates the next request of the host. It must be called right before the request is sent. */
@@ -37,8 +40,8 @@ export function copyWhatLeavesNow({ network, host, brokers, timers, events, sign
 }
 
 /**
- * Briefly delays traffic from the other brokers to the given broker, so that this traffic arrives after later traffic on other connections.
- * Resolves when the window ends.
+ * Briefly delays traffic from the other brokers to the given broker, so that this traffic arrives after later traffic
+ * on other connections. Resolves when the window ends.
  */
 export async function delayTrafficTo(
   brokerId: number,
@@ -54,7 +57,10 @@ export async function delayTrafficTo(
   slow(0)
 }
 
-/** Drops the responses to requests sent within `forMs`, although the broker executes them. Call it right before sending the request. */
+/**
+ * Drops the responses to requests sent within `forMs`, although the broker executes them. Call it right before sending
+ * the request.
+ */
 export async function loseResponses(forMs: number, options: Omit<RequestFaultOptions, 'events'>): Promise<void> {
   const { network, host, brokers, timers, signal } = options
   const ways = brokers.map((id) => `broker-${id}`)

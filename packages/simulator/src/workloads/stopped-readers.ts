@@ -1,6 +1,6 @@
 /**
- * Consumers that stall in the middle of a response, like a suspended or partitioned client, while large records arrive. Each broker's cache
- * of recent records must stay within its limit.
+ * Consumers that stall in the middle of a response, like a suspended or partitioned client, while large records arrive.
+ * Each broker's cache of recent records must stay within its limit.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'

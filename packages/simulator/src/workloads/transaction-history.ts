@@ -1,14 +1,14 @@
 /**
- * The requests and responses of transactional producers, recorded as they happen. Immediately reports any request that is accepted from a
- * fenced producer. checkers/transactions.ts checks the rest. Pure.
+ * The requests and responses of transactional producers, recorded as they happen. Immediately reports any request that
+ * is accepted from a fenced producer. checkers/transactions.ts checks the rest. Pure.
  */
 import type { TopicPartition } from './workload.ts'
 
 export interface RecordedTransaction {
   readonly transactionalId: string
   /**
-   * The number of the transaction, which starts at 1 for each transactional id. It is also the offset that the transaction commits for
-   * a group.
+   * The number of the transaction, which starts at 1 for each transactional id. It is also the offset that the
+   * transaction commits for a group.
    */
   readonly number: number
   readonly records: (TopicPartition & { readonly value: string })[]

@@ -1,6 +1,7 @@
 /**
- * The requests of one transactional producer. Each method makes one attempt and returns the error name. Protocol 2 (KIP-890) bumps the
- * epoch with each transaction, and lets partition leaders add their partitions to the transaction; protocol 1 does neither.
+ * The requests of one transactional producer. Each method makes one attempt and returns the error name. Protocol 2
+ * (KIP-890) bumps the epoch with each transaction, and lets partition leaders add their partitions to the transaction;
+ * protocol 1 does neither.
  */
 import type { Clock } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'

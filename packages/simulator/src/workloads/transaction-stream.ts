@@ -1,6 +1,7 @@
 /**
- * Application instances that run back-to-back transactions through the real producer, like a stream processor. Occasionally an instance
- * switches to a new transactional id, so that no later transaction can complete a hanging transaction.
+ * Application instances that run back-to-back transactions through the real producer, like a stream processor.
+ * Occasionally an instance switches to a new transactional id, so that no later transaction can complete a hanging
+ * transaction.
  */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -21,7 +22,10 @@ export interface TransactionStreamOptions {
   readonly client: Client
   /** Partitions of one topic, to which no other workload writes. */
   readonly topicPartitions: readonly TopicPartition[]
-  /** The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are checked. */
+  /**
+   * The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are
+   * checked.
+   */
   readonly readings: readonly Reading[] | null
   /** Called when a record was acknowledged. */
   readonly onExposed: (topicPartition: TopicPartition, offset: number) => void

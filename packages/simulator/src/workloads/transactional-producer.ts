@@ -1,6 +1,7 @@
 /**
- * One incarnation of a transactional producer that sends raw protocol requests and behaves like a worst-case client: it abandons in-flight
- * requests, retries while the original request is still in flight, and crashes mid-transaction. It runs until it receives a fencing error.
+ * One incarnation of a transactional producer that sends raw protocol requests and behaves like a worst-case client: it
+ * abandons in-flight requests, retries while the original request is still in flight, and crashes mid-transaction. It
+ * runs until it receives a fencing error.
  */
 
 import type { Random } from '@ottla/base'
@@ -77,7 +78,10 @@ export class ProducerIncarnation {
     this.#requests = new TransactionRequests({ ...options, clock: options.client.ports.clock })
   }
 
-  /** Runs transactions. Stops after the current transaction when `calm` aborts, or when the producer crashes or is fenced. */
+  /**
+   * Runs transactions. Stops after the current transaction when `calm` aborts, or when the producer crashes or is
+   * fenced.
+   */
   async live(forMs: number, calm: AbortSignal): Promise<void> {
     const { nowMs, random, signal, client } = this.#options
     const endMs = nowMs() + forMs
@@ -147,9 +151,11 @@ export class ProducerIncarnation {
     transaction.records.push(...values.map((value) => ({ ...topicPartition, value })))
     const baseSequence = this.#sequences.get(nameOf(topicPartition)) ?? 0
     const attempt = (): Promise<ErrorName> => this.#requests.produce(topicPartition, { values, baseSequence })
-    // Abort early more often on the first batch, because that batch makes the leader verify the transaction with the coordinator.
+    // Abort early more often on the first batch, because that batch makes the leader verify the transaction with the
+    // coordinator.
     if (random.below(batch === 0 ? HASTY_ONE_IN / 2 : HASTY_ONE_IN) === 0) {
-      // Abort while the leader may still be verifying the transaction, so that the marker can arrive before the verification response.
+      // Abort while the leader may still be verifying the transaction, so that the marker can arrive before the
+      // verification response.
       this.#isUncertain = true
       void attempt().catch(() => undefined)
       await delayTrafficTo(leaderOf(topicPartition), { ...this.#options, timers: client.ports.timers })
@@ -197,8 +203,8 @@ export class ProducerIncarnation {
   }
 
   /**
-   * Prepares the next transaction. With protocol 1, the producer itself must prevent delayed requests of this transaction from becoming
-   * part of the next transaction.
+   * Prepares the next transaction. With protocol 1, the producer itself must prevent delayed requests of this
+   * transaction from becoming part of the next transaction.
    */
   async #next(): Promise<boolean> {
     if (this.#options.protocol === 2) {

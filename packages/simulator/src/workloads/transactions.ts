@@ -1,7 +1,7 @@
 /**
- * Simulated transactional producers. Two producers share each transactional id, so that each fences the other when it restarts. Each
- * incarnation may use either protocol, as after an application upgrade or downgrade. After the faults heal, all producers stop; then no
- * transaction may remain open, and the committed offsets are fetched.
+ * Simulated transactional producers. Two producers share each transactional id, so that each fences the other when it
+ * restarts. Each incarnation may use either protocol, as after an application upgrade or downgrade. After the faults
+ * heal, all producers stop; then no transaction may remain open, and the committed offsets are fetched.
  */
 
 import { seededRandom } from '@ottla/base'
@@ -41,7 +41,9 @@ export interface TransactionsOptions {
 }
 
 const TRANSACTIONAL_IDS = ['first', 'second'] as const
-/** With protocol 1, clients add partitions to a transaction themselves. With protocol 2, the partition leaders add them. */
+/**
+ * With protocol 1, clients add partitions to a transaction themselves. With protocol 2, the partition leaders add them.
+ */
 const PROTOCOLS = [1, 2] as const
 const PRODUCERS_EACH = 2
 const LIFETIME_MS_MAX = 5_000

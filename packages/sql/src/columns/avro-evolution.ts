@@ -1,6 +1,6 @@
 /**
- * Applies the aliases and defaults of a subject's latest Avro schema to the records of earlier versions. Unlike Avro's schema resolution,
- * this loses nothing: a removed field stays, and a renamed field has its value under both names.
+ * Applies the aliases and defaults of a subject's latest Avro schema to the records of earlier versions. Unlike Avro's
+ * schema resolution, this loses nothing: a removed field stays, and a renamed field has its value under both names.
  */
 import type { ValueMaker } from '@ottla/schemas'
 import { type AvroType, avroReader } from '@ottla/schemas/avro'

@@ -1,6 +1,6 @@
 /**
- * Chooses the type of a column from its shape, by DuckDB's names. For JSON, the types are those that DuckDB infers for a file, except that
- * strings stay text, and that numbers become decimals if a double would round them.
+ * Chooses the type of a column from its shape, by DuckDB's names. For JSON, the types are those that DuckDB infers for
+ * a file, except that strings stay text, and that numbers become decimals if a double would round them.
  */
 import { type Field, KIND, type Shape } from './shape.ts'
 

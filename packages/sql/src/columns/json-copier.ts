@@ -1,7 +1,8 @@
 /**
- * Copies the fields that a statement reads from JSON objects to a spool. One pass over the bytes validates an object, skips the other
- * fields, and adds the copied values to the shape of the rows, so the columns come from all records rather than from a sample. DuckDB then
- * parses only the copied values. Its own inference from all records would cost five times as much as the query.
+ * Copies the fields that a statement reads from JSON objects to a spool. One pass over the bytes validates an object,
+ * skips the other fields, and adds the copied values to the shape of the rows, so the columns come from all records
+ * rather than from a sample. DuckDB then parses only the copied values. Its own inference from all records would cost
+ * five times as much as the query.
  *
  * A copied value differs from the original in one way: numbers that DuckDB's parser would round are quoted.
  */
@@ -35,7 +36,10 @@ import { COLUMNS_MAX, type Field, KIND, type Shape } from './shape.ts'
 export const SAFE_DIGITS = 15
 const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
-/** The strings that DuckDB may read as dates or times. A column of only such strings starts with one, so the first string is enough to warn. */
+/**
+ * The strings that DuckDB may read as dates or times. A column of only such strings starts with one, so the first
+ * string is enough to warn.
+ */
 const TIME_TEXT = /^(\d{1,4}-\d\d?-\d{1,4}([T ]\d\d?:.*)?|\d\d?:\d\d(:[\d.]+)?)$/
 /** These words occur among times, as in PostgreSQL, but also among other words, so the next string decides. */
 const TIME_WORD = /^([+-]?infinity|epoch)$/i
@@ -69,7 +73,10 @@ export class JsonCopier {
     this.#row = row
   }
 
-  /** Copies one JSON object as members of the current line. Throws FormatError, after which the caller must discard the line. */
+  /**
+   * Copies one JSON object as members of the current line. Throws FormatError, after which the caller must discard the
+   * line.
+   */
   copy(bytes: Buffer): void {
     this.#bytes = bytes
     this.#isValidated = this.#spool === DISCARD
@@ -208,7 +215,8 @@ export class JsonCopier {
   #longNumber(start: number, end: number): number {
     const text = this.#bytes.toString('latin1', start, end)
     const kind = text.includes('.') ? (fitsDouble(text) ? KIND.fraction : KIND.decimal) : integerKind(text)
-    // Quote a double that is not in its shortest form, because DuckDB would reformat it and so change its value in a DECIMAL column.
+    // Quote a double that is not in its shortest form, because DuckDB would reformat it and so change its value in a
+    // DECIMAL column.
     if (text.includes('.') && (kind === KIND.decimal || !isShortest(text))) {
       this.#spool.json(this.#bytes, this.#copiedTo, start)
       this.#spool.ascii(`"${text}"`)

@@ -1,6 +1,7 @@
 /**
- * Validates and skips the parts of JSON text. Each function takes the position at which a part starts, returns the position after it, and
- * throws FormatError if it is invalid. The syntax is that of DuckDB's reader, which also accepts NaN, Infinity and trailing commas.
+ * Validates and skips the parts of JSON text. Each function takes the position at which a part starts, returns the
+ * position after it, and throws FormatError if it is invalid. The syntax is that of DuckDB's reader, which also accepts
+ * NaN, Infinity and trailing commas.
  */
 import { FormatError } from '@ottla/schemas'
 

@@ -1,6 +1,7 @@
 /**
- * Gives equal keys one text, although their schema has changed, and notices the changes after which keys cannot be compared. The first
- * key sets the order of the fields and the notation of their numbers, so the keys of an unchanged schema keep their text.
+ * Gives equal keys one text, although their schema has changed, and notices the changes after which keys cannot be
+ * compared. The first key sets the order of the fields and the notation of their numbers, so the keys of an unchanged
+ * schema keep their text.
  */
 
 export interface KeyField {
@@ -10,7 +11,10 @@ export interface KeyField {
   readonly is?: 'decimal' | 'time' | undefined
 }
 
-/** The name and the type of each field. It is empty for text and bytes. Another single value is one field without a name. */
+/**
+ * The name and the type of each field. It is empty for text and bytes. Another single value is one field without a
+ * name.
+ */
 export type KeyForm = readonly (readonly [name: string, type: string])[]
 
 /** Further forms are not remembered, and not reported. */
@@ -30,7 +34,10 @@ export class KeyForms {
     this.#add(fields.map((field) => [field.name, typeOf(field)]))
   }
 
-  /** Like `add`, but first writes the key as the first one was written. A field that this has not, and that is null, is left out. */
+  /**
+   * Like `add`, but first writes the key as the first one was written. A field that this has not, and that is null, is
+   * left out.
+   */
   addRespelled(given: readonly KeyField[]): string {
     const [first] = this.forms
     const indexOf = ({ name }: KeyField): number => first?.findIndex(([known]) => known === name) ?? -1

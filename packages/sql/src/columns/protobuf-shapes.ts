@@ -1,4 +1,7 @@
-/** Derives column types from Protobuf schemas. It is a file of its own, because the Protobuf library is loaded only if a topic needs it. */
+/**
+ * Derives column types from Protobuf schemas. It is a file of its own, because the Protobuf library is loaded only if a
+ * topic needs it.
+ */
 import { isDecimalMessage } from '@ottla/schemas/protobuf'
 import type protobuf from 'protobufjs'
 import { type DeclareOptions, declareVariableDecimal, INT32_DIGITS, INT64_DIGITS, memberOf } from './schema-shapes.ts'

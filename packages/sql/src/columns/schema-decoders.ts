@@ -1,4 +1,6 @@
-/** Caches the schemas of a topic. Each schema is fetched once, and compiled to a decoder that also declares its columns. */
+/**
+ * Caches the schemas of a topic. Each schema is fetched once, and compiled to a decoder that also declares its columns.
+ */
 import { getOrInsert } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -20,8 +22,8 @@ export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'
 }
 
 /**
- * Decodes a value, and declares its columns. Returns raw bytes for JSON Schema without logical types. Otherwise, the result has the columns as
- * its members.
+ * Decodes a value, and declares its columns. Returns raw bytes for JSON Schema without logical types. Otherwise, the
+ * result has the columns as its members.
  */
 export type Decoder<T> = (head: ByteReader, body: ByteReader) => T | Buffer
 
@@ -47,14 +49,19 @@ interface DecodedColumns {
   readonly declaresMaps?: boolean
   /** Whether the top-level field is decoded. */
   reads(field: string): boolean
-  /** Called once for each type of record. Its result is called for each record of that type. `schemaId` is NaN if it is unknown. */
+  /**
+   * Called once for each type of record. Its result is called for each record of that type. `schemaId` is NaN if it is
+   * unknown.
+   */
   declarer(declare: Declare, schemaId: number): () => void
 }
 
 /** The name of the column that holds a value that is not a record. */
 export const VALUE_COLUMN = '_value'
 export const PAYLOAD_COLUMN = 'payload'
-/** Limits the schema lookups. Otherwise, each binary value that happens to start with a zero byte would cause a request. */
+/**
+ * Limits the schema lookups. Otherwise, each binary value that happens to start with a zero byte would cause a request.
+ */
 const SCHEMAS_MAX = 2_000
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 /** The size of the magic byte and the schema id. */
@@ -78,7 +85,10 @@ export class SchemaDecoders<T> {
   readonly #unknown = new Set<string>()
   readonly #envelopes: ConnectJson<T>
   readonly #payloadRowMakers = new WeakMap<AvroType, (value: T) => T>()
-  /** The latest schema of the subject in each context, or null if it is not an Avro schema. The keys are those of `contextIn`. */
+  /**
+   * The latest schema of the subject in each context, or null if it is not an Avro schema. The keys are those of
+   * `contextIn`.
+   */
   readonly #latestAvro = new Map<string | null, AvroType | null>()
 
   constructor(registry: RegistrySource, options: DecoderOptions<T>) {
@@ -94,8 +104,8 @@ export class SchemaDecoders<T> {
   }
 
   /**
-   * Decodes an envelope of Kafka Connect's JsonConverter, or returns null for other bytes. `schema` is a JSON object with only that member,
-   * and `payload` declares the column of that name and returns the row.
+   * Decodes an envelope of Kafka Connect's JsonConverter, or returns null for other bytes. `schema` is a JSON object
+   * with only that member, and `payload` declares the column of that name and returns the row.
    */
   envelope(bytes: Buffer): { schema: () => Buffer; payload: () => T } | null {
     const envelope = this.#envelopes.read(bytes)
@@ -119,7 +129,10 @@ export class SchemaDecoders<T> {
       : rejecting(`the topic has more than ${SCHEMAS_MAX} schema ids`)
   }
 
-  /** Fetches and compiles a schema. If an explicitly configured registry is unavailable, throws instead of marking records as invalid. */
+  /**
+   * Fetches and compiles a schema. If an explicitly configured registry is unavailable, throws instead of marking
+   * records as invalid.
+   */
   async load(schema: string): Promise<void> {
     const { subject } = this.#options
     this.#unknown.delete(schema)
@@ -213,7 +226,9 @@ export class SchemaDecoders<T> {
     }
   }
 
-  /** Throws if the registry cannot tell whether the subject exists, because the aliases and defaults affect the result. */
+  /**
+   * Throws if the registry cannot tell whether the subject exists, because the aliases and defaults affect the result.
+   */
   async #loadLatestAvro(context: string | null): Promise<AvroType | null> {
     const known = this.#latestAvro.get(context)
     if (known !== undefined) return known
@@ -257,8 +272,8 @@ export class SchemaDecoders<T> {
   }
 
   /**
-   * Returns a function that declares the columns of a type, and converts a value to a row. `columns` are the fields of a record, or the one
-   * column that holds the whole value.
+   * Returns a function that declares the columns of a type, and converts a value to a row. `columns` are the fields of
+   * a record, or the one column that holds the whole value.
    */
   #rowMaker(
     columns: readonly string[] | string,
@@ -284,7 +299,10 @@ export class SchemaDecoders<T> {
   }
 }
 
-/** Returns the prefix of the context that a schema belongs to, which is empty for the default context, or null if the registry does not tell. */
+/**
+ * Returns the prefix of the context that a schema belongs to, which is empty for the default context, or null if the
+ * registry does not tell.
+ */
 function contextIn({ subject, context }: RegistryResponse): string | null {
   if (typeof subject === 'string') return contextPrefixOf(subject)
   return typeof context === 'string' ? `:${context}:` : null

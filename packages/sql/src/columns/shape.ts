@@ -1,6 +1,6 @@
 /**
- * Collects what is known about a topic's columns. A `Shape` accumulates the value types found at one field path, in schemas or in records.
- * column-type.ts derives a type from it.
+ * Collects what is known about a topic's columns. A `Shape` accumulates the value types found at one field path, in
+ * schemas or in records. column-type.ts derives a type from it.
  */
 
 /** Bit flags for the value types that can occur in a column. */
@@ -54,13 +54,19 @@ export interface Field {
   readonly name: string
   /** The JSON-encoded name. */
   readonly token: Buffer
-  /** The JSON text that precedes the value in the spool. A column is spooled under its `index`, because its name is chosen last. */
+  /**
+   * The JSON text that precedes the value in the spool. A column is spooled under its `index`, because its name is
+   * chosen last.
+   */
   readonly label: string
   readonly index: number
   /** False for a column that the statement does not read. Its values are skipped, so its shape stays empty. */
   readonly isRead: boolean
   readonly shape: Shape
-  /** What identifies the field in other versions of its schema, besides its name: Avro's aliases, or Protobuf's field number. */
+  /**
+   * What identifies the field in other versions of its schema, besides its name: Avro's aliases, or Protobuf's field
+   * number.
+   */
   aliases: readonly string[]
   /** The field that followed this one in the previous object. Used to predict the field order of the next object. */
   next: Field | null
@@ -92,7 +98,10 @@ export class Shape {
   readonly counts = { text: 0, number: 0, boolean: 0, list: 0, object: 0 }
   /** Whether a time was truncated to microseconds. */
   hasLostNanos = false
-  /** Whether the first JSON string, apart from words such as "infinity", looks like a date or time. Null until there is one. */
+  /**
+   * Whether the first JSON string, apart from words such as "infinity", looks like a date or time. Null until there is
+   * one.
+   */
   hasTimeText: boolean | null = null
   /** The digits that the schemas declare and that the values are written with. */
   readonly digits: Digits = { integer: 0, scale: 0 }
@@ -192,7 +201,10 @@ export class Shape {
     field.sequence = table.sequence++
   }
 
-  /** The fields in the order in which a scan of one partition after another would find them, which does not depend on timing. */
+  /**
+   * The fields in the order in which a scan of one partition after another would find them, which does not depend on
+   * timing.
+   */
   orderedFields(): Field[] {
     return [...this.fields.values()].sort((a, b) => a.partition - b.partition || a.sequence - b.sequence)
   }

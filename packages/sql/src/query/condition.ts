@@ -1,14 +1,14 @@
 /**
- * Derives bounds on `_partition`, `_offset` and `_timestamp` from a WHERE clause. The bounds include every record that satisfies the
- * condition. DuckDB still evaluates the whole clause, so bounds that are too wide only cost time.
+ * Derives bounds on `_partition`, `_offset` and `_timestamp` from a WHERE clause. The bounds include every record that
+ * satisfies the condition. DuckDB still evaluates the whole clause, so bounds that are too wide only cost time.
  */
 
 export type BoundedColumn = '_partition' | '_offset' | '_timestamp'
 export type Operator = '=' | '<>' | '<' | '<=' | '>' | '>='
 
 /**
- * A filter condition. Timestamps are in ms since the Unix epoch. An empty `and` is always true, and represents any expression that cannot
- * be analyzed.
+ * A filter condition. Timestamps are in ms since the Unix epoch. An empty `and` is always true, and represents any
+ * expression that cannot be analyzed.
  */
 export type Condition =
   | { readonly kind: 'and' | 'or'; readonly children: readonly Condition[] }
@@ -50,8 +50,8 @@ export function boundsOf(condition: Condition, partition: number): Bounds | null
 }
 
 /**
- * Returns the range that satisfies a comparison. Fractional values widen the range, because DuckDB's cast to the column type may round up
- * or down.
+ * Returns the range that satisfies a comparison. Fractional values widen the range, because DuckDB's cast to the column
+ * type may round up or down.
  */
 function rangeOf(operator: Exclude<Operator, '<>'>, value: number): [min: number, max: number] {
   const [below, above] = [Math.floor(value), Math.ceil(value)]
@@ -70,8 +70,8 @@ function combined(lower: typeof Math.min, upper: typeof Math.min): (a: Bounds, b
 }
 
 /**
- * Removes the upper bounds, for a scan of the latest value of each key. A later record may supersede a matching record, so the scan must
- * reach the end.
+ * Removes the upper bounds, for a scan of the latest value of each key. A later record may supersede a matching record,
+ * so the scan must reach the end.
  */
 export function withoutUpperBounds(condition: Condition): Condition {
   if (condition.kind !== 'compare') return { ...condition, children: condition.children.map(withoutUpperBounds) }

@@ -1,9 +1,11 @@
 /**
- * Decides whether a query needs only some records of its topic as rows, and which. This file accepts only an allowlist of query shapes:
+ * Decides whether a query needs only some records of its topic as rows, and which. This file accepts only an allowlist
+ * of query shapes:
  *
- * - The query is one SELECT on one table, so a record that WHERE excludes cannot affect the result, except through the types of the columns.
- * - It refers to columns only by name, apart from a lone `*`. So the caller can tell whether it depends on inferred columns, and whether a
- *   partial scan has found all of them.
+ * - The query is one SELECT on one table, so a record that WHERE excludes cannot affect the result, except through the
+ *   types of the columns.
+ * - It refers to columns only by name, apart from a lone `*`. So the caller can tell whether it depends on inferred
+ *   columns, and whether a partial scan has found all of them.
  *
  * Any other query reads whole topics.
  */
@@ -65,7 +67,9 @@ function hasOnly(node: SyntaxNode, members: readonly string[]): boolean {
   return Object.keys(node).every((member) => members.includes(member))
 }
 
-/** Returns the expressions that DuckDB binds to the table, or null if a clause may refer to a column of `*` by position. */
+/**
+ * Returns the expressions that DuckDB binds to the table, or null if a clause may refer to a column of `*` by position.
+ */
 function boundExpressionsOf(select: SyntaxNode): SyntaxNode[] | null {
   const { select_list: items = [], modifiers = [], ...clauses } = select
   const orders = modifiers.flatMap((modifier) => modifier.orders ?? []).map(({ expression }) => expression)
@@ -95,7 +99,10 @@ function expressionsIn(value: unknown): SyntaxNode[] {
   return [...('class' in value ? [value as SyntaxNode] : []), ...Object.values(value).flatMap(expressionsIn)]
 }
 
-/** The parts of a dotted name that DuckDB may bind to a column: the part after the table's name, or otherwise the first part. */
+/**
+ * The parts of a dotted name that DuckDB may bind to a column: the part after the table's name, or otherwise the first
+ * part.
+ */
 function columnsOf(node: SyntaxNode, table: string): string[] {
   const parts = pathOf(node).map((part) => part.toLowerCase())
   return parts.filter((part, i) => (i === 0 ? part !== table || parts.length === 1 : parts[i - 1] === table))
@@ -135,8 +142,8 @@ class ConditionReader {
   }
 
   /**
-   * Converts an expression to a condition. NOT is pushed down to the comparisons, because negating an over-approximation could exclude
-   * matching records.
+   * Converts an expression to a condition. NOT is pushed down to the comparisons, because negating an
+   * over-approximation could exclude matching records.
    */
   async read(node: SyntaxNode, isNegated: boolean): Promise<Condition> {
     const { type, children = [] } = node
@@ -151,8 +158,8 @@ class ConditionReader {
   }
 
   /**
-   * Converts comparisons to a condition. DuckDB casts all operands of BETWEEN and IN to one type, so no comparison can be analyzed if any
-   * operand is unknown.
+   * Converts comparisons to a condition. DuckDB casts all operands of BETWEEN and IN to one type, so no comparison can
+   * be analyzed if any operand is unknown.
    */
   async #compare({ subject, isAnd, terms }: Comparisons, isNegated: boolean): Promise<Condition> {
     const name = subject.column_names?.join('\0').toLowerCase()
@@ -192,7 +199,8 @@ function comparisonsOf(node: SyntaxNode): Comparisons | null {
 function isConstant(node: SyntaxNode): boolean {
   if (node.class === 'CAST') return isConstant(node.child!)
   if (node.class !== 'FUNCTION') return node.class === 'CONSTANT'
-  // Exclude qualified calls such as `total.trunc()`, in which the qualifier may be a column passed as the first argument.
+  // Exclude qualified calls such as `total.trunc()`, in which the qualifier may be a column passed as the first
+  // argument.
   const isStable = node.qualified_name?.path?.length === 1 && STABLE_FUNCTION.test(node.function_name!)
   return isStable && (node.arguments ?? []).every((one) => isConstant(one.expression))
 }

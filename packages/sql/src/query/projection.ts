@@ -1,6 +1,7 @@
 /**
- * Determines which columns a query may read, so that a scan can skip the others. The result errs on the side of more columns: it has
- * every name that the query could bind to a column, and is `all` if the query can reach a column without naming it.
+ * Determines which columns a query may read, so that a scan can skip the others. The result errs on the side of more
+ * columns: it has every name that the query could bind to a column, and is `all` if the query can reach a column
+ * without naming it.
  */
 import type { SyntaxNode } from './syntax-tree.ts'
 
@@ -32,8 +33,8 @@ export function projectionOf(query: SyntaxNode): Projection {
 }
 
 /**
- * Like `projectionOf`, without the columns that the query only prints: those that are items of a plain SELECT, and occur nowhere else. Their
- * types cannot affect which rows the result has, or their order.
+ * Like `projectionOf`, without the columns that the query only prints: those that are items of a plain SELECT, and
+ * occur nowhere else. Their types cannot affect which rows the result has, or their order.
  */
 export function operandsOf(query: SyntaxNode): Projection {
   if (!isPlainSelect(query)) return projectionOf(query)

@@ -68,7 +68,10 @@ export function splitStatements(sql: string): { statements: string[]; rest: stri
   return { statements, rest: start < 0 ? '' : sql.slice(start) }
 }
 
-/** The tokens in lower case with spaces between them, for matching the start of a statement. Quoted names and strings become `?`. */
+/**
+ * The tokens in lower case with spaces between them, for matching the start of a statement. Quoted names and strings
+ * become `?`.
+ */
 export function outlineOf(tokens: readonly Token[]): string {
   return tokens.map(({ kind, text }) => (kind === 'word' || kind === 'symbol' ? text.toLowerCase() : '?')).join(' ')
 }
@@ -76,8 +79,8 @@ export function outlineOf(tokens: readonly Token[]): string {
 const BEFORE_TABLE = /^(from|join|copy|pivot|unpivot|pivot_wider|pivot_longer|using|describe|summarize)$/i
 
 /**
- * The dotted names that may be tables, for statements whose syntax tree DuckDB does not expose. A column may be mistaken for a table, which
- * costs a scan and does not change the result.
+ * The dotted names that may be tables, for statements whose syntax tree DuckDB does not expose. A column may be
+ * mistaken for a table, which costs a scan and does not change the result.
  */
 export function possibleTables(tokens: readonly Token[]): string[][] {
   const isName = (token: Token | undefined): boolean => token?.kind === 'word' || token?.kind === 'quoted'

@@ -43,8 +43,8 @@ export interface SyntaxNode {
 export type Path = readonly string[]
 
 /**
- * Returns the referenced tables, excluding names that a CTE shadows. A recursive CTE reference is treated as a table, which at worst causes
- * an extra scan.
+ * Returns the referenced tables, excluding names that a CTE shadows. A recursive CTE reference is treated as a table,
+ * which at worst causes an extra scan.
  */
 export function tablesIn(value: unknown, outerCtes: readonly string[] = []): Path[] {
   if (typeof value !== 'object' || value === null) return []

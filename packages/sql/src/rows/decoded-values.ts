@@ -12,7 +12,10 @@ import {
 import { numberJson } from '@ottla/schemas/display'
 import { type Digits, decimalDigits, KIND, type Shape, widen } from '../columns/shape.ts'
 
-/** A decoded value. A string is JSON text. Decimals and truncated times are kept apart, because they affect their column. */
+/**
+ * A decoded value. A string is JSON text. Decimals and truncated times are kept apart, because they affect their
+ * column.
+ */
 export type Decoded =
   | string
   | readonly Decoded[]

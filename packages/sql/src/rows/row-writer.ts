@@ -1,6 +1,7 @@
 /**
- * Writes a topic's records to a JSON Lines spool file, and infers their columns. Each record becomes one line, which has only the columns
- * that the statement reads: the fields of its value under their indexes, and the members of `MEMBER`.
+ * Writes a topic's records to a JSON Lines spool file, and infers their columns. Each record becomes one line, which
+ * has only the columns that the statement reads: the fields of its value under their indexes, and the members of
+ * `MEMBER`.
  */
 import { decodeText, markedEncoding } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -83,7 +84,10 @@ export class RowWriter {
   readonly #copier: JsonCopier
   readonly #values: SchemaDecoders<Decoded>
   readonly #keys: SchemaDecoders<Decoded>
-  /** Whether the subject TOPIC-key exists. If not, a key that resembles the registry wire format is probably just a binary integer. */
+  /**
+   * Whether the subject TOPIC-key exists. If not, a key that resembles the registry wire format is probably just a
+   * binary integer.
+   */
   #hasKeySchema: boolean | null = null
   /** The reason why the value of the current record was rejected. */
   #reason: string | null = null
@@ -140,7 +144,10 @@ export class RowWriter {
     return this.#writeValue(record)
   }
 
-  /** Writes a record and returns null. If its schema must be loaded first, returns a promise that the caller awaits before retrying. */
+  /**
+   * Writes a record and returns null. If its schema must be loaded first, returns a promise that the caller awaits
+   * before retrying.
+   */
   write(record: ConsumerRecord): Promise<unknown> | null {
     const reads = this.#reads
     const loading = this.#writeValue(record) ?? (reads.key ? this.#writeKey(record) : null)
@@ -194,7 +201,10 @@ export class RowWriter {
     return null
   }
 
-  /** Copies the `schema` member of an envelope of Kafka Connect, and returns its payload as a row. Returns other JSON unchanged. */
+  /**
+   * Copies the `schema` member of an envelope of Kafka Connect, and returns its payload as a row. Returns other JSON
+   * unchanged.
+   */
   #openEnvelope(value: Buffer): ReturnType<Decoder<Decoded>> {
     const envelope = this.#values.envelope(value)
     if (envelope === null) return value
@@ -234,7 +244,8 @@ export class RowWriter {
   }
 
   /**
-   * Returns a string key as its text, and any other key as JSON. Returns null if the key cannot be decoded, so that it is shown as bytes.
+   * Returns a string key as its text, and any other key as JSON. Returns null if the key cannot be decoded, so that it
+   * is shown as bytes.
    */
   #decodeKey(key: Buffer, { partition, offset, headers }: ConsumerRecord): string | null | Promise<unknown> {
     if (this.#hasKeySchema === null) return this.#findKeySchema()
@@ -281,7 +292,10 @@ export class RowWriter {
   }
 }
 
-/** The order of the columns depends on the lowest partition that has them, so a schema is declared again for each lower partition. */
+/**
+ * The order of the columns depends on the lowest partition that has them, so a schema is declared again for each lower
+ * partition.
+ */
 function oncePerPartition(row: Shape, declare: Declare): () => void {
   let lowest = Infinity
   return () => {

@@ -1,4 +1,7 @@
-/** Derives the names and SQL types of a table's columns from their shapes. Strings are read as dates only on request (text-times.ts). */
+/**
+ * Derives the names and SQL types of a table's columns from their shapes. Strings are read as dates only on request
+ * (text-times.ts).
+ */
 import { type Caveat, columnTypeOf } from '../columns/column-type.ts'
 import { type Field, KIND, type Shape } from '../columns/shape.ts'
 import { identifier } from '../query/sql-text.ts'
@@ -9,7 +12,10 @@ const RESERVED_NAMES = [...RECORD_COLUMNS, '_key_bytes', '_tombstone', '_error',
 
 export interface SqlType {
   readonly type: string
-  /** The type to read from the spool. DuckDB's JSON reader would round a decimal to a double, and ignore the escapes of a BLOB. */
+  /**
+   * The type to read from the spool. DuckDB's JSON reader would round a decimal to a double, and ignore the escapes of
+   * a BLOB.
+   */
   readonly spooled: string
   /** The caveats of this type and of the types nested in it. */
   readonly caveats: readonly Caveat[]
@@ -44,7 +50,10 @@ function baseName(field: string): string {
   return field.replaceAll('\0', '_') || '_'
 }
 
-/** A string that looks like a time, and the steps to it from its column. A step is the name of a field, or null for the items of a list. */
+/**
+ * A string that looks like a time, and the steps to it from its column. A step is the name of a field, or null for the
+ * items of a list.
+ */
 export interface TimeText {
   readonly steps: readonly (string | null)[]
   readonly shape: Shape

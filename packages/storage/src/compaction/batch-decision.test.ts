@@ -19,7 +19,8 @@ const commit = (producerEpoch = 2, timestampMs = NOW_MS) =>
     timestampMs,
   })
 
-// The group ends with offset 99, and the offsets 50 to 59 are aborted. Producer 7 has expired if `lastDataOffset` is null.
+// The group ends with offset 99, and the offsets 50 to 59 are aborted. Producer 7 has expired if `lastDataOffset` is
+// null.
 // biome-ignore format: a table
 const ROWS: [name: string, log: Buffer[], lastDataOffset: number | null, expected: Partial<BatchDecision>][] = [
   ['an earlier batch of a producer may disappear', [data(10)], 21, {}],

@@ -1,4 +1,7 @@
-/** Decides from a batch's header and transaction whether compaction discards its records, and whether the empty batch must remain. */
+/**
+ * Decides from a batch's header and transaction whether compaction discards its records, and whether the empty batch
+ * must remain.
+ */
 import {
   batchAttributes,
   batchLastOffset,

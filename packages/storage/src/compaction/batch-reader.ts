@@ -20,7 +20,10 @@ export class BatchReader {
     this.#buffer = Buffer.allocUnsafeSlow(readBytes)
   }
 
-  /** Visits each batch in the first `bytes` of the file, yielding once per read. Returns false if the visitor stopped the scan. */
+  /**
+   * Visits each batch in the first `bytes` of the file, yielding once per read. Returns false if the visitor stopped
+   * the scan.
+   */
   *read(path: string, bytes: number, visit: BatchVisitor): Generator<JobStep<never>, boolean> {
     const file = this.#disk.open(path, { readOnly: true })
     try {

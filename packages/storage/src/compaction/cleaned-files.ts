@@ -1,6 +1,6 @@
 /**
- * Owns the files that a compaction writes: one segment with its indexes, whose names end with `.cleaned`. They are complete and durable
- * once `finish` has returned, and must not be used earlier.
+ * Owns the files that a compaction writes: one segment with its indexes, whose names end with `.cleaned`. They are
+ * complete and durable once `finish` has returned, and must not be used earlier.
  */
 import { assert } from '@ottla/base'
 import type { BlockingDisk, BlockingDiskFile } from '@ottla/base/disk'
@@ -31,10 +31,16 @@ export interface CleanedFilesOptions {
   readonly indexIntervalBytes: number
   /** The size of the write buffer. */
   readonly writeBytes: number
-  /** Whether any source segment has a transaction index. If so, a new index replaces the old one, even if the new index is empty. */
+  /**
+   * Whether any source segment has a transaction index. If so, a new index replaces the old one, even if the new index
+   * is empty.
+   */
   readonly hasTransactionIndex: boolean
   readonly hasChecksums: boolean
-  /** The modification time of the last source segment. The new segment inherits it, as in Kafka, because retention may depend on it. */
+  /**
+   * The modification time of the last source segment. The new segment inherits it, as in Kafka, because retention may
+   * depend on it.
+   */
   readonly modifiedMs: number | undefined
 }
 

@@ -1,6 +1,6 @@
 /**
- * Tracks transaction state while compaction reads a log's batches in order: which batches belong to aborted transactions, and which markers
- * belong to transactions that have no batches left.
+ * Tracks transaction state while compaction reads a log's batches in order: which batches belong to aborted
+ * transactions, and which markers belong to transactions that have no batches left.
  */
 import { unreachable } from '@ottla/base'
 import {
@@ -19,7 +19,8 @@ export class CleanedTransactions {
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
   /**
-   * The aborted transactions whose marker has not been read yet, by producer id, and whether each transaction still has a batch in the log.
+   * The aborted transactions whose marker has not been read yet, by producer id, and whether each transaction still has
+   * a batch in the log.
    */
   readonly #openAborted = new Map<number, { readonly transaction: AbortedTransaction; hasBatches: boolean }>()
   /** Producer ids with transactional batches since their last marker. */
@@ -41,7 +42,8 @@ export class CleanedTransactions {
     if (!isTransactional(batchAttributes(batch, 0))) return false
     const producerId = batchProducerId(batch, 0)
     const aborted = this.#openAborted.get(producerId)
-    // Check the offset too: a segment swap interrupted in Kafka can leave a stale index entry whose abort marker was already removed.
+    // Check the offset too: a segment swap interrupted in Kafka can leave a stale index entry whose abort marker was
+    // already removed.
     if (aborted === undefined || aborted.transaction.lastOffset < batchBaseOffset(batch, 0)) {
       this.#openCommitted.add(producerId)
       return false

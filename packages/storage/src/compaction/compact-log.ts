@@ -1,7 +1,7 @@
 /**
- * Runs one compaction of one log from the event loop: starts the job (compact.ts) in a thread, and replaces the source segments as soon as
- * their cleaned segment is complete. If the log is truncated, deleted or closed meanwhile, the compaction is aborted, and the segments
- * replaced so far remain.
+ * Runs one compaction of one log from the event loop: starts the job (compact.ts) in a thread, and replaces the source
+ * segments as soon as their cleaned segment is complete. If the log is truncated, deleted or closed meanwhile, the
+ * compaction is aborted, and the segments replaced so far remain.
  */
 import { JobError, JobStoppedError, type Threads } from '@ottla/base/threads'
 import type { Log } from '../log.ts'
@@ -23,13 +23,13 @@ export interface CompactLogOptions {
   readonly bytesPerSecondMax: number
   readonly signal: AbortSignal
   /**
-   * Whether the topic's cleanup policy still includes compaction. Once this returns false, no more records are removed, and the outcome is
-   * `overtaken`. Defaults to true.
+   * Whether the topic's cleanup policy still includes compaction. Once this returns false, no more records are removed,
+   * and the outcome is `overtaken`. Defaults to true.
    */
   readonly isWanted?: () => boolean
   /**
-   * Called before a cleaned segment is swapped in if tombstones below `endOffset` were removed from it. Resolves when `endOffset` is
-   * durably recorded.
+   * Called before a cleaned segment is swapped in if tombstones below `endOffset` were removed from it. Resolves when
+   * `endOffset` is durably recorded.
    */
   readonly onTombstonesRemoved: (endOffset: number) => Promise<void>
 }
@@ -41,7 +41,10 @@ export type CompactionOutcome =
   /** The compaction was cancelled through the abort signal. */
   | { readonly kind: 'stopped' }
 
-/** When the promise settles, the job has ended and its temporary files are removed. Rejects with JobError or LogOfflineError. */
+/**
+ * When the promise settles, the job has ended and its temporary files are removed. Rejects with JobError or
+ * LogOfflineError.
+ */
 export async function compactLog(log: Log, options: CompactLogOptions): Promise<CompactionOutcome> {
   const { threads, limits, firstDirtyOffset, nowMs, tombstonesDueMs, signal, bytesPerSecondMax } = options
   const plan = log.compactableBelow(options.belowOffset)
@@ -64,8 +67,8 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     replaced.catch(() => overtaken.abort())
   }
   try {
-    // Remove the files that an earlier compaction left behind when the log went offline. Otherwise recovery would conclude from those files
-    // that this compaction had not finished.
+    // Remove the files that an earlier compaction left behind when the log went offline. Otherwise recovery would
+    // conclude from those files that this compaction had not finished.
     log.changes.removeCleanedFiles()
     const input = {
       ...limits,

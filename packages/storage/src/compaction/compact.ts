@@ -1,15 +1,17 @@
 /**
- * The work of one compaction: a generator that performs one bounded step at a time, and can be stopped between any two steps. It writes new
- * files and does not modify the log's existing segments. LogSegments replaces the segments afterwards.
+ * The work of one compaction: a generator that performs one bounded step at a time, and can be stopped between any two
+ * steps. It writes new files and does not modify the log's existing segments. LogSegments replaces the segments
+ * afterwards.
  *
- * 1. It reads the dirty section, and puts the latest offset of each key into a map, until the map is full. Records of aborted transactions
- *    are ignored.
- * 2. It reads the segments from the start of the log up to the last offset in the map. Each group of segments becomes one new segment,
- *    which contains the latest record of each key, and all records after the last offset in the map.
+ * 1. It reads the dirty section, and puts the latest offset of each key into a map, until the map is full. Records of
+ *    aborted transactions are ignored.
+ * 2. It reads the segments from the start of the log up to the last offset in the map. Each group of segments becomes
+ *    one new segment, which contains the latest record of each key, and all records after the last offset in the map.
  *
- * As in Kafka, it also retains tombstones until their delete horizon, the last batch of each producer, and the marker of a transaction that
- * still has batches. Those batches are retained even if compaction has emptied them. It also retains the last batch of each group, so that
- * a segment ends where the next one begins: recovery would mistake a gap there for lost batches.
+ * As in Kafka, it also retains tombstones until their delete horizon, the last batch of each producer, and the marker
+ * of a transaction that still has batches. Those batches are retained even if compaction has emptied them. It also
+ * retains the last batch of each group, so that a segment ends where the next one begins: recovery would mistake a gap
+ * there for lost batches.
  */
 import type { BlockingDisk } from '@ottla/base/disk'
 import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads'
@@ -205,8 +207,8 @@ class Compaction {
   }
 
   /**
-   * Creates the transaction state for a scan from `offset`. Omits transactions that ended earlier, because the scan would never reach their
-   * markers.
+   * Creates the transaction state for a scan from `offset`. Omits transactions that ended earlier, because the scan
+   * would never reach their markers.
    */
   #transactionsFrom(offset: number): Transactions {
     return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
@@ -218,7 +220,10 @@ class Compaction {
     return { ...source, offsetIndexBytes, timeIndexBytes: bytesOf(TIME_INDEX_SUFFIX) }
   }
 
-  /** Whether the segment still exists. Retention may have deleted it since the compaction was planned, in which case it is skipped. */
+  /**
+   * Whether the segment still exists. Retention may have deleted it since the compaction was planned, in which case it
+   * is skipped.
+   */
   #segmentExists(source: SourceSegment): boolean {
     return this.#disk.exists(this.#path(source, LOG_SUFFIX))
   }
@@ -256,7 +261,10 @@ interface GroupLimits {
   readonly endOffset: number
 }
 
-/** Groups adjacent segments up to the size limits. Each group becomes one cleaned segment, so that small segments are merged. */
+/**
+ * Groups adjacent segments up to the size limits. Each group becomes one cleaned segment, so that small segments are
+ * merged.
+ */
 function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
   const groups: SizedSegment[][] = []
   let sums = { bytes: 0, offsetIndexBytes: 0, timeIndexBytes: 0 }

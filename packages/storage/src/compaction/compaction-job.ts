@@ -34,8 +34,8 @@ export interface CompactionInput extends CompactionLimits {
   readonly endOffset: number
   readonly nowMs: number
   /**
-   * Tombstones, and markers of empty transactions, are removed if their delete horizon is at or before this time. −Infinity retains all of
-   * them.
+   * Tombstones, and markers of empty transactions, are removed if their delete horizon is at or before this time.
+   * −Infinity retains all of them.
    */
   readonly tombstonesDueMs: number
   /** See `DeletionTime`. */
@@ -47,15 +47,18 @@ export interface CompactionInput extends CompactionLimits {
 }
 
 /**
- * A compacted segment that replaces all of its `sources`. Its files are complete and durable, and have names that end with `.cleaned`.
- * Cleaned segments must replace their sources in the order in which they are reported, because a tombstone may only be removed after the
- * records that it deletes.
+ * A compacted segment that replaces all of its `sources`. Its files are complete and durable, and have names that end
+ * with `.cleaned`. Cleaned segments must replace their sources in the order in which they are reported, because a
+ * tombstone may only be removed after the records that it deletes.
  */
 export interface CleanedSegment {
   readonly baseOffset: number
   readonly sources: readonly SourceSegment[]
   readonly bytes: number
-  /** An exclusive upper bound on the offsets of the tombstones and markers that this compaction has removed so far. 0 if there are none. */
+  /**
+   * An exclusive upper bound on the offsets of the tombstones and markers that this compaction has removed so far. 0 if
+   * there are none.
+   */
   readonly removedTombstonesEnd: number
 }
 
@@ -66,7 +69,9 @@ export interface CompactionStats {
   recordsKept: number
   /** The number of records that were removed because they have no key. */
   recordsWithoutKey: number
-  /** The number of tombstones and markers that are retained past their delete horizon, because a replica may need them. */
+  /**
+   * The number of tombstones and markers that are retained past their delete horizon, because a replica may need them.
+   */
   tombstonesRetained: number
   /** The number of batches that were retained because their records cannot be read. */
   unreadableBatches: number

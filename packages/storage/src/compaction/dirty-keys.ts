@@ -1,4 +1,6 @@
-/** Decides which records of the dirty section enter the offset map, and so supersede the earlier records of their keys. */
+/**
+ * Decides which records of the dirty section enter the offset map, and so supersede the earlier records of their keys.
+ */
 import {
   batchAttributes,
   batchBaseOffset,
@@ -33,7 +35,9 @@ export class DirtyKeys {
     this.lastMappedOffset = options.firstOffset - 1
   }
 
-  /** Adds the batch's keys to the offset map. Returns false if the map filled up at the record after `lastMappedOffset`. */
+  /**
+   * Adds the batch's keys to the offset map. Returns false if the map filled up at the record after `lastMappedOffset`.
+   */
   add(batch: Buffer): boolean {
     const { firstOffset, decompressedBytesMax } = this.#options
     const section = recordsOf(batch, decompressedBytesMax, this.#scratch)

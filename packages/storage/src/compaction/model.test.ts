@@ -1,6 +1,6 @@
 /**
- * Compacts a log while it is written and read, across crashes and clean shutdowns, and compares it with a model of every record ever
- * appended. `TEST_SEED` replays one seed, and `TEST_SEEDS` runs more seeds.
+ * Compacts a log while it is written and read, across crashes and clean shutdowns, and compares it with a model of
+ * every record ever appended. `TEST_SEED` replays one seed, and `TEST_SEEDS` runs more seeds.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -50,10 +50,14 @@ interface ModelRecord {
   readonly key: string
   readonly value: string | null
   readonly timestampMs: number
-  /** The start time of a compaction that may have set the record's delete horizon. Only tombstones have a delete horizon. */
+  /**
+   * The start time of a compaction that may have set the record's delete horizon. Only tombstones have a delete
+   * horizon.
+   */
   stampedMs: number
   /**
-   * Whether a newer record superseded this record and was then truncated. Compaction may have removed this record before the truncation.
+   * Whether a newer record superseded this record and was then truncated. Compaction may have removed this record
+   * before the truncation.
    */
   wasOutdated: boolean
 }
@@ -149,8 +153,8 @@ class Incarnation {
     const offset = logStartOffset + random.below(logEndOffset - logStartOffset)
     model.recoveryPoint = Math.min(model.recoveryPoint, offset)
     model.firstDirtyOffset = Math.min(model.firstDirtyOffset, offset)
-    // After a crash the log may or may not be truncated. If it is truncated, it ends with the last batch that compaction retained before
-    // the truncation offset.
+    // After a crash the log may or may not be truncated. If it is truncated, it ends with the last batch that
+    // compaction retained before the truncation offset.
     model.syncedOffset = logStartOffset
     const truncation = this.#log.changes.truncateTo(offset)
     truncation.catch(() => {})
@@ -255,7 +259,9 @@ class Incarnation {
     }
   }
 
-  /** With 50% probability, schedules a crash right after the last compaction pass, whose renames may not be durable yet. */
+  /**
+   * With 50% probability, schedules a crash right after the last compaction pass, whose renames may not be durable yet.
+   */
   #crashSoon(): void {
     const { random } = this.#model
     const { disk } = this.#fixture
@@ -335,7 +341,9 @@ interface ReadRange {
   readonly nowMs: number
 }
 
-/** Asserts that a read returns only appended records, in order, and includes every record that compaction must retain. */
+/**
+ * Asserts that a read returns only appended records, in order, and includes every record that compaction must retain.
+ */
 function checkRead(batches: readonly Buffer[], model: Model, { from, nowMs }: ReadRange): void {
   const found = new Set<number>()
   let end = -1
@@ -368,7 +376,8 @@ function mayBeGone(record: ModelRecord, { records }: Model, nowMs: number): bool
 /** Opens the log, and checks the state in which the previous incarnation left it. */
 async function opened(model: Model, fixture: LogFixture, journal: Journal): Promise<Log> {
   const { cleanShutdown, recoveryPoint, logStartOffset } = model
-  // Each process has its own cache. A shared cache would evict a crashed process's segment, which then writes its stale index entries.
+  // Each process has its own cache. A shared cache would evict a crashed process's segment, which then writes its stale
+  // index entries.
   const openSegments = new OpenSegments({ filesMax: 2 })
   const options = { cleanShutdown, recoveryPoint, logStartOffset, journal, openSegments }
   const log = await fixture.finished(fixture.open(options))

@@ -8,12 +8,12 @@
  * | 0–3  | the key's SipHash; word 0 gives the slot where a search begins                       |
  * | 4–5  | offset + 1, high word first; 0 if the slot is empty                                  |
  *
- * The map stores only hashes, not keys. Two keys with the same 128 bits would be treated as one, but finding such a pair is infeasible.
- * Each map has a random secret, which affects only where in the map a key is stored.
+ * The map stores only hashes, not keys. Two keys with the same 128 bits would be treated as one, but finding such a
+ * pair is infeasible. Each map has a random secret, which affects only where in the map a key is stored.
  *
- * Unlike Kafka's, the map also notes for each offset whether a later one has replaced it. So a record of the dirty section is hashed and
- * searched only once, and not again when it is cleaned. Invariant: for every offset that was put, `isLatest` is unknown or agrees with
- * `get`. That takes one more byte for each slot.
+ * Unlike Kafka's, the map also notes for each offset whether a later one has replaced it. So a record of the dirty
+ * section is hashed and searched only once, and not again when it is cleaned. Invariant: for every offset that was put,
+ * `isLatest` is unknown or agrees with `get`. That takes one more byte for each slot.
  */
 import { assert, systemRandom } from '@ottla/base'
 import { SECRET_BYTES, SipHash } from './sip-hash.ts'

@@ -1,6 +1,6 @@
 /**
- * The guarantee for readers of a compacted log, whether they are served from the tail or from files: a reader that starts at the log start
- * offset and reaches the end within `delete.retention.ms` sees the latest state of each key.
+ * The guarantee for readers of a compacted log, whether they are served from the tail or from files: a reader that
+ * starts at the log start offset and reaches the end within `delete.retention.ms` sees the latest state of each key.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -62,7 +62,8 @@ test('retains a tombstone for delete.retention.ms even if compacting the precedi
   log.roll()
   put(log, 'other', '1')
   await fixture.finished(log.whenSynced())
-  // Limit the offset map to three keys, so that the first pass reads the tombstone's segment but does not map the tombstone.
+  // Limit the offset map to three keys, so that the first pass reads the tombstone's segment but does not map the
+  // tombstone.
   const first = await compacted(log, fixture, { limits: { mapBytesMax: 4 * SLOT_BYTES } })
   assert.deepEqual([first.kind, first.kind === 'compacted' && first.nextDirtyOffset], ['compacted', 3])
   await fixture.time.run(deleteRetentionMs)
@@ -202,7 +203,10 @@ const WRITES = 20
 const KEYS = 8
 const READERS = 2
 
-/** Runs readers concurrently with compaction. Returns how many times they read the whole log within `delete.retention.ms`. */
+/**
+ * Runs readers concurrently with compaction. Returns how many times they read the whole log within
+ * `delete.retention.ms`.
+ */
 async function readWhileCompacted(random: Random): Promise<number> {
   const fixture = compactionFixture({ random })
   const log = await fixture.finished(fixture.open())

@@ -1,6 +1,7 @@
 /**
- * Decides which tombstones, and markers of empty transactions, a compaction removes. Also records the offset below which they were removed,
- * because a replica whose log ends below that offset may have missed them, and must not simply resume replication.
+ * Decides which tombstones, and markers of empty transactions, a compaction removes. Also records the offset below
+ * which they were removed, because a replica whose log ends below that offset may have missed them, and must not simply
+ * resume replication.
  */
 import { deletionMsOf } from '@ottla/base/time'
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
@@ -20,7 +21,8 @@ export class TombstoneRemoval {
   }
 
   /**
-   * Whether the tombstones or the marker in this batch may be removed. The caller has checked that no record in this log depends on them.
+   * Whether the tombstones or the marker in this batch may be removed. The caller has checked that no record in this
+   * log depends on them.
    */
   removes(batch: Buffer): boolean {
     const { nowMs, tombstonesDueMs, deleteRetentionMs } = this.#input

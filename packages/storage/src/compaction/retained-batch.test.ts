@@ -25,7 +25,9 @@ const WRITTEN_MS = NOW_MS - 60_000
 const HORIZON_MS = NOW_MS + 1000
 const PLAIN: BatchDecision = { discards: false, keepsEmpty: false, isSpentMarker: false }
 
-/** A batch from offset 40 on. `a=1` is a record, `a=` a tombstone, and `=1` has no key. The timestamps are 1 ms apart. */
+/**
+ * A batch from offset 40 on. `a=1` is a record, `a=` a tombstone, and `=1` has no key. The timestamps are 1 ms apart.
+ */
 function batchOf(text: string, { firstMs = WRITTEN_MS, ...fields }: KeyedBatch & { firstMs?: number } = {}): Buffer {
   const records = text.split(' ').map((record, at) => {
     const [key, value] = record.split('=')

@@ -1,15 +1,19 @@
 /**
- * Determines what compaction retains of one batch: selects the records, and builds a new batch from them. The records keep their offsets
- * and timestamps, and the batch keeps its producer id, epoch and sequence, so that a reader only sees gaps.
+ * Determines what compaction retains of one batch: selects the records, and builds a new batch from them. The records
+ * keep their offsets and timestamps, and the batch keeps its producer id, epoch and sequence, so that a reader only
+ * sees gaps.
  *
- * Tombstones, and markers of empty transactions, get a delete horizon (KIP-534): attribute bit 6 is set, and the batch's base timestamp
- * becomes the time until which they are retained. The records' timestamp deltas are adjusted accordingly.
+ * Tombstones, and markers of empty transactions, get a delete horizon (KIP-534): attribute bit 6 is set, and the
+ * batch's base timestamp becomes the time until which they are retained. The records' timestamp deltas are adjusted
+ * accordingly.
  *
- * A tombstone's delete horizon is set by the compaction that removes the older records of its key: until then consumers may read those
- * records, and must also see the tombstone. So a horizon in the dirty section, written by a leader that compacted earlier, is replaced.
+ * A tombstone's delete horizon is set by the compaction that removes the older records of its key: until then consumers
+ * may read those records, and must also see the tombstone. So a horizon in the dirty section, written by a leader that
+ * compacted earlier, is replaced.
  *
- * A compressed batch may be unreadable, if the topic once had `produce.validation=checksum`. It is retained whole, and supersedes nothing.
- * Its keys are unknown, and another reader may be able to decode it, so the tombstones after it are retained too.
+ * A compressed batch may be unreadable, if the topic once had `produce.validation=checksum`. It is retained whole, and
+ * supersedes nothing. Its keys are unknown, and another reader may be able to decode it, so the tombstones after it are
+ * retained too.
  */
 import { assert } from '@ottla/base'
 import {
@@ -48,7 +52,10 @@ import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
 import type { TombstoneRemoval } from './removed-tombstones.ts'
 
-/** A record can grow in two places: its size field (a varint) can get longer, and a one-byte timestamp delta can become a full varlong. */
+/**
+ * A record can grow in two places: its size field (a varint) can get longer, and a one-byte timestamp delta can become
+ * a full varlong.
+ */
 const RECORD_GROWTH_BYTES_MAX = 5 + 10
 const VARLONG_BYTES_MAX = 10
 
@@ -74,7 +81,10 @@ export class BatchRetention {
     this.#options = options
   }
 
-  /** Returns the retained part of the batch: the batch itself if unchanged, or null if nothing is retained. Valid until the next call. */
+  /**
+   * Returns the retained part of the batch: the batch itself if unchanged, or null if nothing is retained. Valid until
+   * the next call.
+   */
   retained(batch: Buffer, decision: BatchDecision): Buffer | null {
     const { stats } = this.#options
     const count = batchRecordCount(batch, 0)
@@ -96,8 +106,8 @@ export class BatchRetention {
   }
 
   /**
-   * Whether the batch gets a new delete horizon. True if this compaction removes the records that its tombstones delete, or if an earlier
-   * compaction removed those records without setting a horizon.
+   * Whether the batch gets a new delete horizon. True if this compaction removes the records that its tombstones
+   * delete, or if an earlier compaction removed those records without setting a horizon.
    */
   #beginsHorizon(batch: Buffer): boolean {
     const { mappedOffset } = this.#options
@@ -226,7 +236,10 @@ class RetainedRecords {
   }
 }
 
-/** Writes the record at the cursor with a new timestamp delta, which is a varlong. Returns the position after the record. */
+/**
+ * Writes the record at the cursor with a new timestamp delta, which is a varlong. Returns the position after the
+ * record.
+ */
 function writeRecord(
   into: Buffer,
   start: number,
@@ -254,7 +267,10 @@ function rebuilt(batch: Buffer, retained: RetainedRecords): Buffer {
   return assemble(batch, retained.joined(), retainedHeader(batch, retained))
 }
 
-/** Builds the batch header for the retained records. The base timestamp is preserved, so the timestamp deltas stay valid. */
+/**
+ * Builds the batch header for the retained records. The base timestamp is preserved, so the timestamp deltas stay
+ * valid.
+ */
 function retainedHeader(batch: Buffer, retained: RetainedRecords): NewBatchHeader {
   const header = headerToRewrite(batch, 0)
   const newestMs = exactTimestamp(batch, 0, retained.maxDeltaMs)
@@ -275,7 +291,10 @@ function assemble(batch: Buffer, records: Buffer, header: NewBatchHeader): Buffe
   return built
 }
 
-/** The uncompressed records, which are valid until the next use of `scratch`. Null if the batch is compressed and unreadable. */
+/**
+ * The uncompressed records, which are valid until the next use of `scratch`. Null if the batch is compressed and
+ * unreadable.
+ */
 export function recordsOf(batch: Buffer, maxBytes: number, scratch: Scratch): Buffer | null {
   const codec = codecOf(compressionOf(batchAttributes(batch, 0)))
   if (codec === undefined) throw new CorruptLogError(`Cannot compact batch ${batchBaseOffset(batch, 0)}: unknown codec`)

@@ -38,7 +38,10 @@ async function write(log: Log, fixture: LogFixture): Promise<Written> {
   return { lines, newest, endOffset: log.logEndOffset }
 }
 
-/** Indexes an aborted transaction that has no batches. Compaction removes the entry, and the index file must not reappear. */
+/**
+ * Indexes an aborted transaction that has no batches. Compaction removes the entry, and the index file must not
+ * reappear.
+ */
 function addAborted(fixture: LogFixture): void {
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000002.txnindex`, { create: true })
   file.write(formatAbortedTransactions([{ producerId: 1, firstOffset: 2, lastOffset: 3, lastStableOffset: 4 }]), 0)
@@ -46,7 +49,10 @@ function addAborted(fixture: LogFixture): void {
   fixture.disk.syncAll()
 }
 
-/** Asserts that the log has the latest record of each key, and that its records are in order and were all actually written. */
+/**
+ * Asserts that the log has the latest record of each key, and that its records are in order and were all actually
+ * written.
+ */
 async function check(log: Log, fixture: LogFixture, written: Written): Promise<number> {
   log.verify()
   assert.equal(log.logEndOffset, written.endOffset)

@@ -1,6 +1,7 @@
 /**
- * SipHash-2-4 with 128 bits of output (Aumasson and Bernstein, 2012). Without the secret, it is infeasible to find a collision.
- * `node:crypto` does not offer it, and a call of any of its hashes takes several times as long for a short input.
+ * SipHash-2-4 with 128 bits of output (Aumasson and Bernstein, 2012). Without the secret, it is infeasible to find a
+ * collision. `node:crypto` does not offer it, and a call of any of its hashes takes several times as long for a short
+ * input.
  */
 
 const COMPRESSION_ROUNDS = 2

@@ -10,7 +10,9 @@ function put(log: Log, batch: Buffer): void {
   log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: 0 })
 }
 
-/** Creates a log with three segments: an aborted transaction, its abort marker, and a newer record with the same key. */
+/**
+ * Creates a log with three segments: an aborted transaction, its abort marker, and a newer record with the same key.
+ */
 async function logWithAborted(fixture: LogFixture): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   const producer = { producerId: 1, producerEpoch: 0 }

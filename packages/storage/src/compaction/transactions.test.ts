@@ -138,7 +138,9 @@ test('a read_committed consumer sees the last committed value of each key after 
     let log = await fixture.finished(fixture.open())
     let entries: Entry[] = []
     let firstDirtyOffset = 0
-    /** The test never truncates below this offset, because compaction assumes that committed records are not truncated. */
+    /**
+     * The test never truncates below this offset, because compaction assumes that committed records are not truncated.
+     */
     let committedOffset = 0
     for (let act = 0; act < ACTS; act++) {
       const choice = random.below(30)

@@ -1,10 +1,10 @@
 /**
- * Caches chunks of shared objects on this broker's disk, so that reads and merges need no object store request for data that this broker
- * has just written or read. The chunks are stored in a few files, in arrival order. The oldest file is evicted when the cache is too large,
- * or when other files need the space.
+ * Caches chunks of shared objects on this broker's disk, so that reads and merges need no object store request for data
+ * that this broker has just written or read. The chunks are stored in a few files, in arrival order. The oldest file is
+ * evicted when the cache is too large, or when other files need the space.
  *
- * The index is held only in memory, so the cache is empty after each start, and its files are never fsynced. A disk failure only causes
- * additional requests to the object store.
+ * The index is held only in memory, so the cache is empty after each start, and its files are never fsynced. A disk
+ * failure only causes additional requests to the object store.
  */
 
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
@@ -31,8 +31,9 @@ const REMOVED_BYTES_MAX = 4 * FILE_BYTES_MAX
 /** The free disk space that is reserved for other files until the next call of `giveBack`. */
 const FREE_BYTES_MIN = REMOVED_BYTES_MAX
 /**
- * The maximum number of chunks in addition to one per `CHUNK_BYTES` of cached data. Each index entry takes about 200 bytes of heap, and the
- * size limit alone would admit millions of small objects. At the default upload interval, this is about seven hours of objects.
+ * The maximum number of chunks in addition to one per `CHUNK_BYTES` of cached data. Each index entry takes about 200
+ * bytes of heap, and the size limit alone would admit millions of small objects. At the default upload interval, this
+ * is about seven hours of objects.
  */
 const SMALL_CHUNKS_MAX = 100_000
 const FILE_CHUNKS_MAX = SMALL_CHUNKS_MAX / FILES_MIN
@@ -126,7 +127,10 @@ export class ChunkCache implements Disposable {
     return this.#bytes <= bytes
   }
 
-  /** The size limit of the cache: half of the disk space that would be free without it, because the logs also need space. */
+  /**
+   * The size limit of the cache: half of the disk space that would be free without it, because the logs also need
+   * space.
+   */
   get #bytesMax(): number {
     const { disk, directory, bytesMax } = this.#options
     const freeBytes = this.#bytes + disk.space(directory).usableBytes

@@ -1,12 +1,13 @@
 /**
- * Records which shared objects were deleted. A replica that was offline may still have references to deleted objects. If both this replica
- * and the previous leader were elected uncleanly, no broker has uploaded the referenced records. The records are lost, and the partition's
- * upload continues without them. A missing object alone does not prove such a loss: `object.store` may point to the wrong location, in
- * which case nothing may be discarded.
+ * Records which shared objects were deleted. A replica that was offline may still have references to deleted objects.
+ * If both this replica and the previous leader were elected uncleanly, no broker has uploaded the referenced records.
+ * The records are lost, and the partition's upload continues without them. A missing object alone does not prove such a
+ * loss: `object.store` may point to the wrong location, in which case nothing may be discarded.
  *
- * The object store holds one ledger per broker. The broker updates its own ledger, and the controller takes over once the broker is
- * removed: `{ "version": 1, "writers": [["writer", 17], …] }`. The writer's objects with a lower number were deleted, or are about to be.
- * New writers are appended. An earlier release may have added the field `quarantined`, which is ignored.
+ * The object store holds one ledger per broker. The broker updates its own ledger, and the controller takes over once
+ * the broker is removed: `{ "version": 1, "writers": [["writer", 17], …] }`. The writer's objects with a lower number
+ * were deleted, or are about to be. New writers are appended. An earlier release may have added the field
+ * `quarantined`, which is ignored.
  */
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Uuid } from '@ottla/protocol'
@@ -14,7 +15,10 @@ import type { TimedStore } from '../remote/timed-store.ts'
 import { deletedKey, isReference, locationOf, withoutRecords } from '../segment/diskless-reference.ts'
 
 const VERSION = 1
-/** The maximum number of writers in a ledger. Each start of a broker with diskless topics adds a writer, and the oldest are evicted. */
+/**
+ * The maximum number of writers in a ledger. Each start of a broker with diskless topics adds a writer, and the oldest
+ * are evicted.
+ */
 const WRITERS_MAX = 1000
 /** The maximum size of a ledger. Earlier releases cannot read a larger one. */
 const BYTES_MAX = 64 * 1024
@@ -46,8 +50,8 @@ export class DeletedObjects {
   }
 
   /**
-   * Called before objects are deleted. Resolves to the whole ledger. Rejects with ObjectStoreError, including when another process has
-   * changed the ledger concurrently.
+   * Called before objects are deleted. Resolves to the whole ledger. Rejects with ObjectStoreError, including when
+   * another process has changed the ledger concurrently.
    */
   async add(brokerId: number, deleted: Ledger): Promise<Ledger> {
     const { store, clusterId } = this.#options
@@ -63,7 +67,10 @@ export class DeletedObjects {
     return after
   }
 
-  /** Returns the batches, with each reference to a deleted object replaced by an empty batch. Rejects with ObjectStoreError. */
+  /**
+   * Returns the batches, with each reference to a deleted object replaced by an empty batch. Rejects with
+   * ObjectStoreError.
+   */
   async emptied(batches: readonly Buffer[]): Promise<readonly Buffer[]> {
     const brokerIds = new Set(
       batches.filter((one) => isReference(one, 0)).map((one) => locationOf(one, 0).object.brokerId),

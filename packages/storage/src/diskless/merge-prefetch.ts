@@ -1,9 +1,10 @@
 /**
- * Decides how many batches one merge includes, and prefetches the small batches from the object store before the upload starts.
+ * Decides how many batches one merge includes, and prefetches the small batches from the object store before the upload
+ * starts.
  *
- * The timeout of an upload grows with its size. That leaves enough time for large reads, which are therefore streamed into the upload, but
- * not for thousands of small reads. A merge ends at its limits, or before the first read that fails. The batches read until then are
- * uploaded, so each attempt makes progress.
+ * The timeout of an upload grows with its size. That leaves enough time for large reads, which are therefore streamed
+ * into the upload, but not for thousands of small reads. A merge ends at its limits, or before the first read that
+ * fails. The batches read until then are uploaded, so each attempt makes progress.
  */
 import { ObjectSourceError } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
@@ -15,8 +16,8 @@ import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 /** The maximum number of object store requests for one merged segment. Each source object requires one request. */
 const READS_MAX = 1024
 /**
- * Reads of at least this size are streamed instead of prefetched. Such a read adds a quarter of a second to the timeout of the upload, and
- * several of them run in parallel.
+ * Reads of at least this size are streamed instead of prefetched. Such a read adds a quarter of a second to the timeout
+ * of the upload, and several of them run in parallel.
  */
 export const STREAMED_BYTES_MIN = 64 * 1024
 /** The maximum size of the prefetched batches, which stay in memory until the upload ends. */
@@ -62,7 +63,9 @@ export async function prefetch(batches: readonly Buffer[], options: PrefetchOpti
   return { batches: batches.slice(0, readable), loaded }
 }
 
-/** Returns how many batches fit within the limits, and which runs of adjacent batches are prefetched before the upload. */
+/**
+ * Returns how many batches fit within the limits, and which runs of adjacent batches are prefetched before the upload.
+ */
 function plan(batches: readonly Buffer[], { isCached, probes }: PrefetchOptions): { small: Run[]; count: number } {
   const readsMax = probes?.knob('diskless.merge-reads-max') ?? READS_MAX
   const small: Run[] = []

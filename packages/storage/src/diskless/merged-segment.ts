@@ -1,6 +1,6 @@
 /**
- * Turns the references of a closed segment into an ordinary segment for tiered storage: one partition's batches, stored contiguously, with
- * their own indexes.
+ * Turns the references of a closed segment into an ordinary segment for tiered storage: one partition's batches, stored
+ * contiguously, with their own indexes.
  */
 import type { ObjectSource } from '@ottla/base/objects'
 import { batchBaseOffset, batchLastOffset, batchMaxTimestamp, checkCrc, nextBatchAt } from '@ottla/protocol/records'
@@ -34,8 +34,8 @@ export interface MergedSegment {
 }
 
 /**
- * The segment must be pinned, and contain a batch that ends after `startOffset`. Rejects with DiskError, CorruptLogError and
- * ObjectSourceError.
+ * The segment must be pinned, and contain a batch that ends after `startOffset`. Rejects with DiskError,
+ * CorruptLogError and ObjectSourceError.
  */
 export async function mergeSegment(segment: Segment, options: MergeOptions): Promise<MergedSegment> {
   const { startOffset, bytesMax, read, clusterId, replace } = options

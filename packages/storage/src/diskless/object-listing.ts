@@ -1,4 +1,6 @@
-/** Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have produced are ignored. */
+/**
+ * Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have produced are ignored.
+ */
 import type { Uuid } from '@ottla/protocol'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
@@ -36,7 +38,10 @@ export class ObjectListing {
     return folders.filter((name) => /^(0|[1-9]\d{0,9})$/.test(name)).map(Number)
   }
 
-  /** Lists the writers of a broker. Skips the caller's own objects without listing them, because they make up most of the objects. */
+  /**
+   * Lists the writers of a broker. Skips the caller's own objects without listing them, because they make up most of
+   * the objects.
+   */
   async writersOf(
     brokerId: number,
     { isOwn }: { readonly isOwn: (writer: Uuid) => boolean },

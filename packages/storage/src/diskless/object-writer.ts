@@ -1,10 +1,11 @@
 /**
- * Collects batches of many partitions, and stores them together: one object per interval, or per `objectBytesMax` if that is reached first.
- * So the number of object store requests does not grow with the number of partitions. An object contains only batches; the references in
- * the logs record where each one is.
+ * Collects batches of many partitions, and stores them together: one object per interval, or per `objectBytesMax` if
+ * that is reached first. So the number of object store requests does not grow with the number of partitions. An object
+ * contains only batches; the references in the logs record where each one is.
  *
- * Several uploads may be in flight. A partition's batches are completed in arrival order, even if a later object is stored first, because
- * their owner appends them in that order. While the store is slow, objects grow in size rather than in number.
+ * Several uploads may be in flight. A partition's batches are completed in arrival order, even if a later object is
+ * stored first, because their owner appends them in that order. While the store is slow, objects grow in size rather
+ * than in number.
  */
 import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { ObjectSource } from '@ottla/base/objects'
@@ -38,7 +39,10 @@ export interface CollectedBatch {
   readonly partition: string
   /** Copied before `add` returns. */
   readonly bytes: Buffer
-  /** Called once, with the batch's location or the store's error. After an error the object may exist nevertheless. Must not throw. */
+  /**
+   * Called once, with the batch's location or the store's error. After an error the object may exist nevertheless. Must
+   * not throw.
+   */
   readonly onResult: (outcome: BatchLocation | Error) => void
 }
 
@@ -187,7 +191,10 @@ export class ObjectWriter implements AsyncDisposable {
     this.#endIfDone()
   }
 
-  /** Completes the batches at the head of each partition's queue whose outcome is known. Their owners append them from the callback. */
+  /**
+   * Completes the batches at the head of each partition's queue whose outcome is known. Their owners append them from
+   * the callback.
+   */
   *#completeBatches(collection: Collection): Generator<void, void> {
     for (const queue of collection.keys()) {
       while (queue.waiting[0]?.outcome != null) {
@@ -244,7 +251,8 @@ function sourceOf(chunks: readonly Buffer[]): ObjectSource {
     let done = 0
     for (let at = position; done < into.length && at < size; at = position + done) {
       const chunk = chunks[Math.floor(at / CHUNK_BYTES)]!
-      // Another attempt has stored the object, and the cache has freed the chunk since. The short read fails this attempt.
+      // Another attempt has stored the object, and the cache has freed the chunk since. The short read fails this
+      // attempt.
       if (chunk.length === 0) break
       done += chunk.copy(into, done, at % CHUNK_BYTES)
     }

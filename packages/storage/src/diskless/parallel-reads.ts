@@ -9,8 +9,8 @@ export interface ReadFailure {
 }
 
 /**
- * Starts the reads in order, and starts no further read after a failure. Resolves when no read is in flight, so that the buffers can be
- * reused.
+ * Starts the reads in order, and starts no further read after a failure. Resolves when no read is in flight, so that
+ * the buffers can be reused.
  */
 export async function readInParallel<Item>(
   items: readonly Item[],

@@ -60,7 +60,8 @@ test('a read of any range resolves references to the original batches, with thei
   const all = Buffer.alloc(read.size)
   assert.equal(await read.read(all, 0), read.size)
   assert.deepEqual(all, whole)
-  // Adjacent batches in an object are read together. Each batch that is stored in the log itself is followed by two such batches.
+  // Adjacent batches in an object are read together. Each batch that is stored in the log itself is followed by two
+  // such batches.
   assert.equal(reads.length, 7)
   assert.ok([...batchesIn(all)].every((batch) => checkCrc(batch, 0)))
   const random = seededRandom('parts')

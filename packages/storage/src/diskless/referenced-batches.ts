@@ -1,6 +1,6 @@
 /**
- * Presents the batches of a diskless log in the form that consumers receive, through a file-like interface. References are resolved from
- * their objects, and get the offsets and leader epochs that the log assigned.
+ * Presents the batches of a diskless log in the form that consumers receive, through a file-like interface. References
+ * are resolved from their objects, and get the offsets and leader epochs that the log assigned.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -24,13 +24,19 @@ export type ReadObject = ObjectChunks['read']
 export interface ReferencedBatchesOptions {
   readonly objects: { readonly read: ReadObject }
   readonly clusterId: string
-  /** Whether to verify each batch's checksum, even if only part of the batch is read. Consumers verify their own batches. */
+  /**
+   * Whether to verify each batch's checksum, even if only part of the batch is read. Consumers verify their own
+   * batches.
+   */
   readonly isChecked?: boolean
   /** Batches that are already in memory, keyed by their reference batch. */
   readonly loaded?: ReadonlyMap<Buffer, Buffer>
 }
 
-/** The batches from index `from` up to `to`, which are fetched with a single read. `into` receives their bytes from `position` on. */
+/**
+ * The batches from index `from` up to `to`, which are fetched with a single read. `into` receives their bytes from
+ * `position` on.
+ */
 interface Run {
   readonly from: number
   readonly to: number
@@ -74,8 +80,9 @@ export class ReferencedBatches implements ObjectSource {
   }
 
   /**
-   * Reads a prefix of the batches into `into`, which must be large enough for all of them. The batches may be spread over hundreds of
-   * objects, so reading stops once `isTimedOut` returns true, but at least one batch is read. Returns the byte count. Rejects like `read`.
+   * Reads a prefix of the batches into `into`, which must be large enough for all of them. The batches may be spread
+   * over hundreds of objects, so reading stops once `isTimedOut` returns true, but at least one batch is read. Returns
+   * the byte count. Rejects like `read`.
    */
   async readFirst(into: Buffer, isTimedOut: () => boolean): Promise<number> {
     assert(into.length === this.size, 'The buffer must be large enough for all batches')
@@ -144,7 +151,8 @@ export class ReferencedBatches implements ObjectSource {
   }
 
   /**
-   * Returns the index of the next batch that is not contiguous with this batch in the same object, or that begins at `end`.
+   * Returns the index of the next batch that is not contiguous with this batch in the same object, or that begins at
+   * `end`.
    */
   #nextElsewhere(index: number, end: number): number {
     let next = index + 1
@@ -173,7 +181,9 @@ export class ReferencedBatches implements ObjectSource {
     return { object, position: location.position + position - this.#startOf(from) }
   }
 
-  /** Copies a batch that is in memory, or restores the fields that the log has assigned to the batches that were read. */
+  /**
+   * Copies a batch that is in memory, or restores the fields that the log has assigned to the batches that were read.
+   */
   #complete({ from, to, into, position }: Run): void {
     const batch = this.#inMemory(from)
     if (batch !== undefined) {

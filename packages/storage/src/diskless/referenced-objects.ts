@@ -1,4 +1,7 @@
-/** Tracks, for each partition, the range of one process's shared objects that its log may reference. The sweep retains these objects. */
+/**
+ * Tracks, for each partition, the range of one process's shared objects that its log may reference. The sweep retains
+ * these objects.
+ */
 
 /** The objects of one writer from number `from` up to, but excluding, `to`. */
 export interface ObjectNumbers {
@@ -15,8 +18,8 @@ export class ReferencedObjects {
   }
 
   /**
-   * Returns the objects that logs may still reference. `mergedBelow` gives the number below which a partition is now known to reference
-   * none, which is remembered for later calls.
+   * Returns the objects that logs may still reference. `mergedBelow` gives the number below which a partition is now
+   * known to reference none, which is remembered for later calls.
    */
   stillReferenced(mergedBelow: (partition: string) => number): ObjectNumbers[] {
     for (const [partition, { from, to }] of this.#ranges) {

@@ -1,5 +1,6 @@
 /**
- * Owns the text checkpoints: their common format, and the eight checkpoints of a log directory, which store one offset per partition.
+ * Owns the text checkpoints: their common format, and the eight checkpoints of a log directory, which store one offset
+ * per partition.
  *
  * | line | content                                                                   |
  * | ---- | ------------------------------------------------------------------------- |
@@ -7,9 +8,10 @@
  * | 2    | the number of entries                                                     |
  * | 3 …  | one entry, its fields separated by a space: here `topic partition offset` |
  *
- * Every line ends with a newline. Crash rule: a checkpoint is replaced atomically, so it holds either the old or the new entries. Reading a
- * file in any other format throws a CheckpointError. If one of the eight offset checkpoints is corrupt, it is treated as empty and the
- * broker logs this. The logs are then recovered from their beginning, and start at their first segment.
+ * Every line ends with a newline. Crash rule: a checkpoint is replaced atomically, so it holds either the old or the
+ * new entries. Reading a file in any other format throws a CheckpointError. If one of the eight offset checkpoints is
+ * corrupt, it is treated as empty and the broker logs this. The logs are then recovered from their beginning, and start
+ * at their first segment.
  */
 import { assert } from '@ottla/base'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
@@ -25,7 +27,10 @@ export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
 
 /** Stores the offset below which each log is compacted. */
 export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
-/** Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions ignore the file. */
+/**
+ * Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions
+ * ignore the file.
+ */
 const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
 /**
  * Stores the offset below which all tombstones have taken effect: if the log still contains a deleted record, it also
@@ -34,14 +39,15 @@ const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
 const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
- * The partition's start offset if its oldest records exist only in the object store, so that the local log starts later. A broker with an
- * object store also maintains this checkpoint for topics that are not yet tiered. Specific to Ottla; Kafka and older Ottla versions ignore
- * the file.
+ * The partition's start offset if its oldest records exist only in the object store, so that the local log starts
+ * later. A broker with an object store also maintains this checkpoint for topics that are not yet tiered. Specific to
+ * Ottla; Kafka and older Ottla versions ignore the file.
  */
 const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
 /**
- * For each tiered partition, the enabling of tiering that its entry in `REMOTE_START_NAME` belongs to. In place of an offset, it stores the
- * first 48 bits of the topic's `tierId`, or 0 if there is none. This file is also specific to Ottla.
+ * For each tiered partition, the enabling of tiering that its entry in `REMOTE_START_NAME` belongs to. In place of an
+ * offset, it stores the first 48 bits of the topic's `tierId`, or 0 if there is none. This file is also specific to
+ * Ottla.
  */
 const REMOTE_TIER_NAME = 'remote-tier-checkpoint'
 
@@ -97,7 +103,10 @@ export interface CheckpointPorts {
 export class OffsetCheckpoint {
   readonly #syncs: SyncQueue
   readonly #path: string
-  /** By topic and partition. A combined key would be built for each access, and a checkpoint accesses all partitions at once. */
+  /**
+   * By topic and partition. A combined key would be built for each access, and a checkpoint accesses all partitions at
+   * once.
+   */
   readonly #offsets = new Map<string, Map<number, number>>()
   /** Whether an entry has changed since the last write of the file began, or that write failed. */
   #isDirty = false
@@ -162,8 +171,9 @@ export class OffsetCheckpoint {
   }
 
   /**
-   * Resolves when the current entries are durable. The file is written once for all callers in one event loop iteration, and once more for
-   * all callers that arrive during that write. Rejects with DiskError, in which case the file has either the old or the new entries.
+   * Resolves when the current entries are durable. The file is written once for all callers in one event loop
+   * iteration, and once more for all callers that arrive during that write. Rejects with DiskError, in which case the
+   * file has either the old or the new entries.
    */
   flush(): Promise<void> {
     if (!this.#isDirty) return this.#written
@@ -196,11 +206,12 @@ export class OffsetCheckpoint {
  * The eight checkpoints of one log directory.
  *
  * Two rules hold for each log:
- * 1. Before the log is truncated, its recovery point is durably lowered to at most the new log end offset, because the records that are
- *    appended next are not durable yet. The other offsets are lowered too: otherwise the new records would be considered compacted or
- *    committed, or lie below the log start offset. `lower` does this at the log's request.
- * 2. Before `advanceLogStartOffset`, the new start offset is durable, because any of the deleted segments may reappear after a crash. The
- *    log's owner calls `raiseStarts` for this.
+ * 1. Before the log is truncated, its recovery point is durably lowered to at most the new log end offset, because the
+ *    records that are appended next are not durable yet. The other offsets are lowered too: otherwise the new records
+ *    would be considered compacted or committed, or lie below the log start offset. `lower` does this at the log's
+ *    request.
+ * 2. Before `advanceLogStartOffset`, the new start offset is durable, because any of the deleted segments may reappear
+ *    after a crash. The log's owner calls `raiseStarts` for this.
  */
 export class LogDirectoryCheckpoints {
   readonly recoveryPoints: OffsetCheckpoint
@@ -245,7 +256,10 @@ export class LogDirectoryCheckpoints {
     }
   }
 
-  /** Lowers the partition's checkpointed offsets to at most `offset`. Resolves when that is durable. Rejects with DiskError. */
+  /**
+   * Lowers the partition's checkpointed offsets to at most `offset`. Resolves when that is durable. Rejects with
+   * DiskError.
+   */
   async lower({ topic, partition }: PartitionName, offset: number): Promise<void> {
     // Records that were deleted from the object store stay deleted, even if the local log restarts from scratch.
     for (const checkpoint of this.#all().filter((one) => one !== this.remoteStarts && one !== this.#remoteTiers)) {
@@ -256,8 +270,8 @@ export class LogDirectoryCheckpoints {
   }
 
   /**
-   * Raises log start offsets to at least the given values. Resolves when that is durable. Rejects with DiskError, in which case recovery
-   * after a crash may find either the old or the new offsets.
+   * Raises log start offsets to at least the given values. Resolves when that is durable. Rejects with DiskError, in
+   * which case recovery after a crash may find either the old or the new offsets.
    */
   async raiseStarts(
     starts: Iterable<PartitionName & { readonly offset: number; readonly hasRemoteStart: boolean }>,
@@ -271,8 +285,8 @@ export class LogDirectoryCheckpoints {
   }
 
   /**
-   * Raises a log start offset in memory. It is never lowered, because a write of a higher offset may be pending, and the log advances to
-   * that offset once it is durable.
+   * Raises a log start offset in memory. It is never lowered, because a write of a higher offset may be pending, and
+   * the log advances to that offset once it is durable.
    */
   noteStart({ topic, partition }: PartitionName, offset: number): void {
     this.logStarts.set(topic, partition, Math.max(this.logStarts.get(topic, partition) ?? 0, offset))
@@ -283,7 +297,9 @@ export class LogDirectoryCheckpoints {
     this.remoteStarts.set(topic, partition, Math.max(this.remoteStarts.get(topic, partition) ?? 0, offset))
   }
 
-  /** Whether the partition's remote start offset belongs to an earlier enabling of tiering, whose objects are deleted. */
+  /**
+   * Whether the partition's remote start offset belongs to an earlier enabling of tiering, whose objects are deleted.
+   */
   hasEarlierTier({ topic, partition }: PartitionName, tierId: string | undefined): boolean {
     const saved = this.#remoteTiers.get(topic, partition)
     return saved !== undefined && saved !== tierNumber(tierId)
@@ -300,8 +316,8 @@ export class LogDirectoryCheckpoints {
   }
 
   /**
-   * Resolves when the file no longer names an earlier tier. Local retention must wait for this: after a crash, the partition would
-   * otherwise start at its local log, and so lose the records of the new tier. Rejects with DiskError.
+   * Resolves when the file no longer names an earlier tier. Local retention must wait for this: after a crash, the
+   * partition would otherwise start at its local log, and so lose the records of the new tier. Rejects with DiskError.
    */
   async saveTier({ topic, partition }: PartitionName): Promise<void> {
     const key = `${topic} ${partition}`
@@ -319,8 +335,8 @@ export class LogDirectoryCheckpoints {
 
   /** Like `OffsetCheckpoint.flush`, but flushes all checkpoints. */
   async flush(): Promise<void> {
-    // Flush the removed-tombstone offsets before the high watermarks. A log without a checkpointed high watermark is treated as a replica
-    // that may lack any tombstone (log-opener.ts).
+    // Flush the removed-tombstone offsets before the high watermarks. A log without a checkpointed high watermark is
+    // treated as a replica that may lack any tombstone (log-opener.ts).
     await this.removedTombstones.flush()
     const outcomes = await Promise.allSettled(
       this.#all().map((checkpoint) => (checkpoint === this.#remoteTiers ? this.#flushTiers() : checkpoint.flush())),

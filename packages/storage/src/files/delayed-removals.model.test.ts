@@ -1,4 +1,6 @@
-/** Files await their removal, each with its own delay, on a disk that is slow, fails and hangs. Then the broker stops. */
+/**
+ * Files await their removal, each with its own delay, on a disk that is slow, fails and hangs. Then the broker stops.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError, MemoryDisk } from '@ottla/base/disk'

@@ -1,11 +1,12 @@
 /**
- * Owns the files and directories of deleted segments and logs until they are removed from the disk. `file.delete.delay.ms` gives other
- * processes that read them (a backup, a tool) time to finish. The files have already been renamed with `.deleted` or `-delete`, so the next
- * startup removes them if the broker crashes.
+ * Owns the files and directories of deleted segments and logs until they are removed from the disk.
+ * `file.delete.delay.ms` gives other processes that read them (a backup, a tool) time to finish. The files have already
+ * been renamed with `.deleted` or `-delete`, so the next startup removes them if the broker crashes.
  *
- * Removing a large file is slow, and stalls the fsyncs that producers wait for. So it happens in the thread pool, a few files at a time, and
- * in steps with pauses. At shutdown, the broker removes the pending files without further delay, but spends at most a few seconds doing so:
- * a service manager kills a process that is slow to stop, and the next startup would have to recover all logs.
+ * Removing a large file is slow, and stalls the fsyncs that producers wait for. So it happens in the thread pool, a few
+ * files at a time, and in steps with pauses. At shutdown, the broker removes the pending files without further delay,
+ * but spends at most a few seconds doing so: a service manager kills a process that is slow to stop, and the next
+ * startup would have to recover all logs.
  */
 
 import { dirname } from 'node:path'
@@ -15,7 +16,10 @@ import { type Timer, type Timers, withTimeout } from '@ottla/base/time'
 
 /** The maximum number of concurrent removals. */
 const REMOVING_MAX = 4
-/** The pause after each step in which a large file is freed. With steps of 8 MiB, a removal frees at most 800 MB a second. */
+/**
+ * The pause after each step in which a large file is freed. With steps of 8 MiB, a removal frees at most 800 MB a
+ * second.
+ */
 const STEP_PAUSE_MS = 10
 /** How long shutdown spends removing files. The next startup removes the rest. */
 const STOP_MS_MAX = 5_000
@@ -118,7 +122,10 @@ export class DelayedRemovals implements AsyncDisposable {
     if (!this.#isUrgent) await this.#options.timers.sleep(STEP_PAUSE_MS)
   }
 
-  /** Removes one path, ahead of the queue. If the removal fails, the next startup recognizes the path by its name and removes it. */
+  /**
+   * Removes one path, ahead of the queue. If the removal fails, the next startup recognizes the path by its name and
+   * removes it.
+   */
   async removeNow(path: string): Promise<void> {
     try {
       await this.#options.disk.removeTree(path, { pause: this.#pause })

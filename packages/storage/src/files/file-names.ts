@@ -14,15 +14,15 @@ export const CLEANED_SUFFIX = '.cleaned'
 /** Added to the names of files that a finished compaction is about to swap in for the old segments. */
 export const SWAP_SUFFIX = '.swap'
 /**
- * The suffix of an empty marker file. It indicates that the log may not be durable from the file's offset on, even after an fsync. See
- * failed-sync-file.ts.
+ * The suffix of an empty marker file. It indicates that the log may not be durable from the file's offset on, even
+ * after an fsync. See failed-sync-file.ts.
  */
 export const FAILED_SYNC_SUFFIX = '.unsure'
 /** Appended to the name of a file that is preserved for an operator. No broker reads it again. */
 export const DAMAGED_SUFFIX = '.damaged'
 /**
- * An empty file, which indicates that journal replay found durable records missing from the log. It remains until the controller has been
- * notified.
+ * An empty file, which indicates that journal replay found durable records missing from the log. It remains until the
+ * controller has been notified.
  */
 export const RECORDS_LOST_NAME = 'records.lost'
 

@@ -1,11 +1,11 @@
 /**
- * Owns the leader epochs of a partition, each with its start offset, and their file `leader-epoch-checkpoint`: a text checkpoint
- * (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
+ * Owns the leader epochs of a partition, each with its start offset, and their file `leader-epoch-checkpoint`: a text
+ * checkpoint (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
  *
- * Crash rule: every batch contains its epoch, so recovery can rebuild the epochs of the segments that it scans. An epoch must be durable in
- * the file only if it begins before the active segment, before a recovery checkpoint, or before the end of a cleanly closed log. Each flush
- * round saves the file; on a full disk the round fails only if those epochs have not been saved yet. If the file is missing or corrupt,
- * recovery reads all epochs from the batches.
+ * Crash rule: every batch contains its epoch, so recovery can rebuild the epochs of the segments that it scans. An
+ * epoch must be durable in the file only if it begins before the active segment, before a recovery checkpoint, or
+ * before the end of a cleanly closed log. Each flush round saves the file; on a full disk the round fails only if those
+ * epochs have not been saved yet. If the file is missing or corrupt, recovery reads all epochs from the batches.
  */
 import { assert } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
@@ -27,7 +27,9 @@ export class LeaderEpochs {
   readonly #syncs: SyncQueue
   readonly #directory: string
   #entries: EpochStart[]
-  /** The checkpointed entries, starting at the log start offset. Null if some of `#entries` have not been checkpointed. */
+  /**
+   * The checkpointed entries, starting at the log start offset. Null if some of `#entries` have not been checkpointed.
+   */
   #saved: readonly EpochStart[] | null
   /** Whether the file is missing or corrupt, so that recovery has to read the epochs from the batches. */
   readonly isLost: boolean
@@ -80,8 +82,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * Adds `epoch`, which begins at `startOffset`. Does nothing if the epoch is known or older than the latest one: the controller bumps the
-   * epoch of a partition whose imported log contains later epochs.
+   * Adds `epoch`, which begins at `startOffset`. Does nothing if the epoch is known or older than the latest one: the
+   * controller bumps the epoch of a partition whose imported log contains later epochs.
    */
   assign(epoch: number, startOffset: number): void {
     assert(startOffset >= 0, 'The start offset of an epoch must not be negative')
@@ -94,8 +96,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * The largest known epoch that is not above the requested one, and its end offset. Null if the requested epoch is newer than all known
-   * epochs. If the requested epoch is older than all known epochs, its records were deleted, and it ends where the oldest epoch begins.
+   * The largest known epoch that is not above the requested one, and its end offset. Null if the requested epoch is
+   * newer than all known epochs. If the requested epoch is older than all known epochs, its records were deleted, and
+   * it ends where the oldest epoch begins.
    */
   endOffsetFor(requestedEpoch: number, logEndOffset: number): EpochEnd | null {
     if (requestedEpoch < 0 || requestedEpoch > this.latestEpoch) return null
@@ -116,9 +119,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * Removes the epochs that end at or below the log start offset, and moves the start of the first remaining epoch to that offset. The file
-   * need not be rewritten, because recovery removes the same epochs again. A log can therefore delete old segments, and be opened, on a
-   * full disk.
+   * Removes the epochs that end at or below the log start offset, and moves the start of the first remaining epoch to
+   * that offset. The file need not be rewritten, because recovery removes the same epochs again. A log can therefore
+   * delete old segments, and be opened, on a full disk.
    */
   truncateFromStart(logStartOffset: number): void {
     const areSaved = this.#saved === this.#entries
@@ -131,8 +134,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * Saves the epochs that were assigned before the call, unless the file already contains them. Resolves to true if it replaced the file:
-   * the caller then fsyncs the directory, once for all its changes. Must not be called concurrently. Rejects with DiskError.
+   * Saves the epochs that were assigned before the call, unless the file already contains them. Resolves to true if it
+   * replaced the file: the caller then fsyncs the directory, once for all its changes. Must not be called concurrently.
+   * Rejects with DiskError.
    */
   async save(): Promise<boolean> {
     if (!this.isDirty) return false

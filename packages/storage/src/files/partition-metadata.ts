@@ -1,10 +1,10 @@
 /**
- * Owns `partition.metadata`, which holds the id of the topic to which a partition's directory belongs. It prevents a new topic from
- * inheriting the records of a deleted topic of the same name.
+ * Owns `partition.metadata`, which holds the id of the topic to which a partition's directory belongs. It prevents a
+ * new topic from inheriting the records of a deleted topic of the same name.
  *
- * Text: `version: 0`, newline, `topic_id: ` and the topic id in 22 characters of base64url, without a trailing newline. Crash rule: the
- * file is durable before the first record. If the file is empty or all zeros, the machine crashed during the write, and the directory
- * has no acknowledged records. The file is replaced atomically.
+ * Text: `version: 0`, newline, `topic_id: ` and the topic id in 22 characters of base64url, without a trailing newline.
+ * Crash rule: the file is durable before the first record. If the file is empty or all zeros, the machine crashed
+ * during the write, and the directory has no acknowledged records. The file is replaced atomically.
  */
 import type { Disk } from '@ottla/base/disk'
 
@@ -16,7 +16,10 @@ export class PartitionMetadataError extends Error {
   override readonly name = 'PartitionMetadataError'
 }
 
-/** Returns the topic id, or null if the file is missing or was never completed. Throws PartitionMetadataError if it is malformed. */
+/**
+ * Returns the topic id, or null if the file is missing or was never completed. Throws PartitionMetadataError if it is
+ * malformed.
+ */
 export function readPartitionMetadata(disk: Disk, directory: string): string | null {
   const path = `${directory}/${PARTITION_METADATA_NAME}`
   if (!disk.exists(path)) return null

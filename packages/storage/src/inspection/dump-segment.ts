@@ -1,6 +1,6 @@
 /**
- * Reads the batches of a segment for `ottla log dump`, and resumes after corrupt regions. Holds in memory one page of batches, or one
- * larger batch, and the decompressed records of one batch.
+ * Reads the batches of a segment for `ottla log dump`, and resumes after corrupt regions. Holds in memory one page of
+ * batches, or one larger batch, and the decompressed records of one batch.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -148,7 +148,8 @@ function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Gen
       if (record.offset >= fromOffset) yield { kind: 'record', fields: recordFields(record, timeName) }
     }
   } catch (error) {
-    // Catch every error, because corrupt data can make a decoder throw anything. The dump continues with the next batch.
+    // Catch every error, because corrupt data can make a decoder throw anything. The dump continues with the next
+    // batch.
     const text = `the records of the batch cannot be read: ${errorMessageOf(error)}`
     yield { kind: 'problem', position, problem: text }
   }

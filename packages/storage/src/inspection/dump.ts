@@ -1,7 +1,7 @@
 /**
- * Implements `ottla log dump`, which prints a file of a log directory entry by entry, with the field names of Kafka's DumpLogSegments. It
- * is read-only, takes no lock, and reports unreadable bytes as problems with their position. In the active segment of a running broker, the
- * last batch may be incomplete.
+ * Implements `ottla log dump`, which prints a file of a log directory entry by entry, with the field names of Kafka's
+ * DumpLogSegments. It is read-only, takes no lock, and reports unreadable bytes as problems with their position. In the
+ * active segment of a running broker, the last batch may be incomplete.
  *
  * Memory: one page of a segment (dump-segment.ts) or of an index. Snapshots and checkpoints are read completely.
  */
@@ -72,8 +72,8 @@ const LEADING_OFFSET = /^\d{20}(?=[.-])/
 const WHOLE_NUMBER = /^-?\d+$/
 
 /**
- * Returns the path itself if it is a file that can be dumped, or the dumpable files if it is a directory. Throws DiskError, with ENOTDIR
- * for any other file.
+ * Returns the path itself if it is a file that can be dumped, or the dumpable files if it is a directory. Throws
+ * DiskError, with ENOTDIR for any other file.
  */
 export function dumpedFiles(disk: Disk, path: string): string[] {
   if (kindOf(path) !== null) return [path]
@@ -177,7 +177,8 @@ async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedInde
   let before: Entry | null = null
   for await (const { bytes, position } of entriesOf(file, form.entryBytes)) {
     if (bytes.length < form.entryBytes) return yield problem('the last entry is truncated', position)
-    // Zeros are preallocated, unused space, except in a transaction index, where an entry for producer id 0 may be all zeros.
+    // Zeros are preallocated, unused space, except in a transaction index, where an entry for producer id 0 may be all
+    // zeros.
     if (kind !== 'txnindex' && bytes.every((byte) => byte === 0)) return
     const entry = entryOrProblem(form, bytes, { baseOffset, path: file.path })
     if (typeof entry === 'string') return yield problem(entry, position)

@@ -8,7 +8,10 @@ import type { Finding } from './verify-segment.ts'
 
 const SEGMENT = segmentOf({ directory: '/data/t-0' })
 
-/** Creates the state after a power failure: the segment has one batch, and the journal has three more, each in its own group. */
+/**
+ * Creates the state after a power failure: the segment has one batch, and the journal has three more, each in its own
+ * group.
+ */
 async function crashed(): Promise<JournalFixture> {
   const fixture = new JournalFixture()
   await fixture.start()

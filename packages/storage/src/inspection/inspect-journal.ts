@@ -40,7 +40,10 @@ export function journalFileAt(path: string): ReadableFile | null {
   return name && { ...name, path }
 }
 
-/** Reports corruption in a log directory's journal. Returns what a replay would write, keyed by partition directory name. */
+/**
+ * Reports corruption in a log directory's journal. Returns what a replay would write, keyed by partition directory
+ * name.
+ */
 export async function verifyJournal(
   directory: string,
   { disk, report }: VerifyOptions,
@@ -61,8 +64,8 @@ export async function verifyJournal(
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ENOENT') throw error
   }
-  // A running broker writes and removes journal files during the read, and its segments already contain all journaled records. So
-  // corruption is reported only if no journal file has changed.
+  // A running broker writes and removes journal files during the read, and its segments already contain all journaled
+  // records. So corruption is reported only if no journal file has changed.
   if (files.every(({ path }) => disk.stat(path)?.modifiedNs === stamps.get(path)))
     for (const problem of problems) report(problem)
   const byName = new Map<string, JournaledExtent[]>()
@@ -129,7 +132,10 @@ async function* partsOf(disk: Disk, files: readonly ReadableFile[]): AsyncGenera
   }
 }
 
-/** The groups of a reused file are followed by its end mark. Until it has a group, it begins with an intact one of its earlier use. */
+/**
+ * The groups of a reused file are followed by its end mark. Until it has a group, it begins with an intact one of its
+ * earlier use.
+ */
 async function endsReusedFile(disk: Disk, file: ReadableFile, position: number): Promise<boolean> {
   const block = Buffer.alloc(BLOCK_BYTES)
   const opened = disk.open(file.path, { readOnly: true })

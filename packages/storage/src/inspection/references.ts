@@ -18,7 +18,10 @@ export interface ReferencedRange {
   endOffset: number
 }
 
-/** Returns the logs in a log directory, except those that are being moved or deleted. Throws DiskError and PartitionMetadataError. */
+/**
+ * Returns the logs in a log directory, except those that are being moved or deleted. Throws DiskError and
+ * PartitionMetadataError.
+ */
 export function logsIn(disk: Disk, directory: string): LocalLog[] {
   return disk.list(directory).flatMap(({ name, isDirectory }) => {
     const [path, index] = [`${directory}/${name}`, /-(\d+)$/.exec(name)?.[1]]

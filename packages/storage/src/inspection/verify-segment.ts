@@ -1,6 +1,6 @@
 /**
- * Checks one segment and its indexes against each other, without modifying them. Reads the segment once, in chunks of bounded size. Only
- * the indexes are held completely in memory.
+ * Checks one segment and its indexes against each other, without modifying them. Reads the segment once, in chunks of
+ * bounded size. Only the indexes are held completely in memory.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import {
@@ -168,7 +168,10 @@ class SegmentCheck {
   }
 }
 
-/** Validates a `.txnindex` whose markers must lie between the given offsets. Returns the problem, or null if the index is valid. */
+/**
+ * Validates a `.txnindex` whose markers must lie between the given offsets. Returns the problem, or null if the index
+ * is valid.
+ */
 function transactionsProblem(bytes: Buffer, path: string, offsets: { from: number; to: number }): string | null {
   try {
     const strange = parseAbortedTransactions(bytes, path).find(

@@ -1,6 +1,7 @@
 /**
- * Implements `ottla log verify`, which checks a log directory, a partition directory, or one segment. It is read-only, and takes no lock.
- * So the files of a running broker may be incomplete: a problem at the end of an active segment may be transient.
+ * Implements `ottla log verify`, which checks a log directory, a partition directory, or one segment. It is read-only,
+ * and takes no lock. So the files of a running broker may be incomplete: a problem at the end of an active segment may
+ * be transient.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import {
@@ -55,7 +56,9 @@ const LEFTOVERS = new Map([
   [DAMAGED_SUFFIX, 'data that an earlier recovery truncated from a corrupt log and preserved; the broker ignores it'],
 ])
 
-/** Rejects with DiskError if the path cannot be read, or is not a log directory, partition directory or segment file. */
+/**
+ * Rejects with DiskError if the path cannot be read, or is not a log directory, partition directory or segment file.
+ */
 export async function verifyPath(path: string, options: VerifyOptions): Promise<Verified> {
   const verified: Verified = { partitions: 0, segments: 0, batches: 0, bytes: 0 }
   const { disk } = options
@@ -124,7 +127,8 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !(PARTITION_DIRECTORY.test(name) || BROKER_OF_HOST.test(name))) continue
     const directory = `${path}/${name}`
-    // With several brokers, a subdirectory can be a broker's log directory, whose name may resemble that of a partition directory.
+    // With several brokers, a subdirectory can be a broker's log directory, whose name may resemble that of a partition
+    // directory.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
     } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))

@@ -1,9 +1,11 @@
 /**
- * Manages the files of a journal: creates, writes and removes them, and tracks which logs need each file. The files are independent of each
- * other. A sealed file is removed as soon as every log with entries in it has been flushed or replayed.
+ * Manages the files of a journal: creates, writes and removes them, and tracks which logs need each file. The files are
+ * independent of each other. A sealed file is removed as soon as every log with entries in it has been flushed or
+ * replayed.
  *
- * Instead of being removed, one such file may be renamed to become the spare, which `create` returns next. Its blocks are allocated and
- * cached, so an fsync of its groups has no metadata to commit, and the file system neither frees nor discards them.
+ * Instead of being removed, one such file may be renamed to become the spare, which `create` returns next. Its blocks
+ * are allocated and cached, so an fsync of its groups has no metadata to commit, and the file system neither frees nor
+ * discards them.
  */
 import type { Random } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
@@ -20,7 +22,10 @@ import {
   parseLogKey,
 } from './journal-format.ts'
 
-/** The maximum number of logs that are flushed or replayed concurrently. They share the disk with the fsyncs that producers wait for. */
+/**
+ * The maximum number of logs that are flushed or replayed concurrently. They share the disk with the fsyncs that
+ * producers wait for.
+ */
 const CONCURRENT_LOGS_MAX = 8
 
 export interface JournalFilesOptions {
@@ -32,9 +37,15 @@ export interface JournalFilesOptions {
   readonly clock?: Clock
   /** The log directory. */
   readonly directory: string
-  /** The other log directories of the broker. An operator may have moved a log to one of them after a crash. Default: none. */
+  /**
+   * The other log directories of the broker. An operator may have moved a log to one of them after a crash. Default:
+   * none.
+   */
   readonly otherDirectories?: readonly string[]
-  /** Durably records whether the directory has a journal, so that older releases cannot ignore the journal. Rejects with DiskError. */
+  /**
+   * Durably records whether the directory has a journal, so that older releases cannot ignore the journal. Rejects with
+   * DiskError.
+   */
   readonly reserve?: (isReserved: boolean) => Promise<void>
 }
 
@@ -50,7 +61,10 @@ export interface FlushableLog {
 
 export interface JournalFile extends JournalFileName {
   readonly path: string
-  /** The logs that may still need this file, by log key. The value is null if the log's entries are from a previous process. */
+  /**
+   * The logs that may still need this file, by log key. The value is null if the log's entries are from a previous
+   * process.
+   */
   readonly logs: Map<string, FlushableLog | null>
   bytes: number
   /** The file's writer, or null until the first group is written. */
@@ -61,7 +75,10 @@ export interface JournalFile extends JournalFileName {
   isDamaged: boolean
   /** Whether a write, an fsync or a rename of the file has failed. */
   hasFailed: boolean
-  /** The monotonic time of the first group that this process wrote to the file, under this or an earlier name. Null if there is none. */
+  /**
+   * The monotonic time of the first group that this process wrote to the file, under this or an earlier name. Null if
+   * there is none.
+   */
   firstGroupMs: number | null
   /** Like `firstGroupMs`, for the latest name under which the file has taken groups. */
   lastUseMs: number | null
@@ -72,7 +89,10 @@ export class JournalFiles {
   readonly all: JournalFile[]
   readonly #options: JournalFilesOptions
   #lastNumber: number
-  /** The reused file that takes groups next. It is the last of `all`, so groups are always written in the order of the file numbers. */
+  /**
+   * The reused file that takes groups next. It is the last of `all`, so groups are always written in the order of the
+   * file numbers.
+   */
   #spare: JournalFile | null = null
   /** Serializes file creation and removal, so that `reserve` is called in the same order as those operations. */
   #changing: Promise<unknown> = Promise.resolve()
@@ -107,8 +127,8 @@ export class JournalFiles {
   }
 
   /**
-   * Returns the spare, or creates the next journal file and fsyncs the directory. Rejects with DiskError, which may leave behind a sealed
-   * file.
+   * Returns the spare, or creates the next journal file and fsyncs the directory. Rejects with DiskError, which may
+   * leave behind a sealed file.
    */
   create(): Promise<JournalFile> {
     const { disk, directory, reserve } = this.#options
@@ -132,8 +152,8 @@ export class JournalFiles {
   }
 
   /**
-   * Removes the given files, except for those that a log still needs. With `reuses`, a file becomes the spare if there is none. The files
-   * must be sealed and closed. Rejects with DiskError.
+   * Removes the given files, except for those that a log still needs. With `reuses`, a file becomes the spare if there
+   * is none. The files must be sealed and closed. Rejects with DiskError.
    */
   removeUnneeded(files: readonly JournalFile[], { reuses = false } = {}): Promise<void> {
     const { reserve } = this.#options
@@ -145,7 +165,8 @@ export class JournalFiles {
         else await this.#remove(file)
         this.all.splice(this.all.indexOf(file), 1)
       }
-      // Releasing the reservation may fail on a full disk. The directory then stays reserved until the next clean shutdown.
+      // Releasing the reservation may fail on a full disk. The directory then stays reserved until the next clean
+      // shutdown.
       if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
     })
   }
@@ -157,7 +178,10 @@ export class JournalFiles {
     await disk.syncNames(directory)
   }
 
-  /** Durably gives the file the next number and a new key, which invalidates its groups. After a failure, both names are sealed files. */
+  /**
+   * Durably gives the file the next number and a new key, which invalidates its groups. After a failure, both names are
+   * sealed files.
+   */
   async #reuse(file: JournalFile): Promise<JournalFile> {
     const { disk, directory } = this.#options
     const next = this.#nextFile({ isReused: true })
@@ -198,8 +222,8 @@ export function journalFilesIn(disk: Disk, directory: string): (JournalFileName 
 }
 
 /**
- * Returns the directories of the log that this log key identifies. Throws DiskError if a log directory is unreadable, unless the log was
- * found in the journal's own log directory.
+ * Returns the directories of the log that this log key identifies. Throws DiskError if a log directory is unreadable,
+ * unless the log was found in the journal's own log directory.
  */
 export function directoriesOfLog(
   logKey: string,
@@ -214,7 +238,8 @@ export function directoriesOfLog(
       if (found.length === 0 || !(error instanceof DiskError)) throw error
     }
   }
-  // Without an incarnation id, use only the first match, because a same-named directory elsewhere may belong to another topic.
+  // Without an incarnation id, use only the first match, because a same-named directory elsewhere may belong to another
+  // topic.
   return incarnation === null ? found.slice(0, 1) : found
 }
 
@@ -244,14 +269,15 @@ function needsReplay(log: FlushableLog | null | undefined): boolean {
 }
 
 /**
- * The maximum size of a group for which space is preallocated. For a larger group, writing zeros would cost more than the metadata commit
- * that preallocation avoids.
+ * The maximum size of a group for which space is preallocated. For a larger group, writing zeros would cost more than
+ * the metadata commit that preallocation avoids.
  */
 const SMALL_GROUP_BYTES_MAX = 32 * 1024
 
 /**
- * Writes groups (batches of entries that share one fsync) to one journal file. Small groups overwrite zeros that an earlier fsync has made
- * durable. Their fsync then changes neither the file's size nor its block allocation, so the file system has no metadata to commit.
+ * Writes groups (batches of entries that share one fsync) to one journal file. Small groups overwrite zeros that an
+ * earlier fsync has made durable. Their fsync then changes neither the file's size nor its block allocation, so the
+ * file system has no metadata to commit.
  */
 export class GroupWriter {
   readonly file: DiskFile
@@ -270,7 +296,10 @@ export class GroupWriter {
     this.endMark = reused?.endMark ?? null
   }
 
-  /** Writes a group that was sealed with `endMark`. Throws DiskError. After a failed write or fsync, the file takes no further group. */
+  /**
+   * Writes a group that was sealed with `endMark`. Throws DiskError. After a failed write or fsync, the file takes no
+   * further group.
+   */
   write(sealed: Buffer): void {
     const bytes = sealed.length - (this.endMark?.length ?? 0)
     const end = this.#position + bytes

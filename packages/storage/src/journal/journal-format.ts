@@ -1,8 +1,10 @@
 /**
- * Owns the format of the journal's files, `.ottla_journal_<number>_<key>` in a log directory. Apache Kafka ignores them.
+ * Owns the format of the journal's files, `.ottla_journal_<number>_<key>` in a log directory. Apache Kafka ignores
+ * them.
  *
- * A file consists of groups. Each group is written with a single write, and fsynced before the next group is written. A group begins at a
- * multiple of 4096 bytes, and zeros fill the space between two groups and after the last one. Numbers are big-endian:
+ * A file consists of groups. Each group is written with a single write, and fsynced before the next group is written. A
+ * group begins at a multiple of 4096 bytes, and zeros fill the space between two groups and after the last one. Numbers
+ * are big-endian:
  *
  * | bytes | content                                                            |
  * | ----- | ------------------------------------------------------------------ |
@@ -31,12 +33,13 @@
  *
  * Validity: checksum and key match. The key is random, so that no client record can be mistaken for a group.
  *
- * Crash rule: only the last group of a file can be torn, and nothing in it was acknowledged. If a valid group follows invalid bytes, or
- * a group number is skipped, the disk has lost groups that were durable.
+ * Crash rule: only the last group of a file can be torn, and nothing in it was acknowledged. If a valid group follows
+ * invalid bytes, or a group number is skipped, the disk has lost groups that were durable.
  *
- * A file whose number begins with 0 is reused: it is an earlier file under a new name. Its earlier content was written before the new key
- * was chosen, so it has no valid group. Its last group is followed by an end mark, which the next group overwrites: a block with `OJE1`,
- * four zeros, the key, and zeros. A replay ignores the mark. Without it, a destroyed last group would look like the earlier content.
+ * A file whose number begins with 0 is reused: it is an earlier file under a new name. Its earlier content was written
+ * before the new key was chosen, so it has no valid group. Its last group is followed by an end mark, which the next
+ * group overwrites: a block with `OJE1`, four zeros, the key, and zeros. A replay ignores the mark. Without it, a
+ * destroyed last group would look like the earlier content.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import { crc32c, readInt64, writeInt64 } from '@ottla/protocol/records'
@@ -162,7 +165,8 @@ export class GroupBuffer {
   }
 
   /**
-   * Begins the next group. The buffer is reused, because the next group is likely to have the same size, and new memory causes page faults.
+   * Begins the next group. The buffer is reused, because the next group is likely to have the same size, and new memory
+   * causes page faults.
    */
   clear(): void {
     const isTooLarge = this.#buffer.length > Math.max(RETAINED_BYTES, Math.min(4 * this.#bytes, RETAINED_BYTES_MAX))

@@ -1,4 +1,7 @@
-/** Reads the groups of journal files in bounded memory, and detects lost groups. A read error is never mistaken for missing data. */
+/**
+ * Reads the groups of journal files in bounded memory, and detects lost groups. A read error is never mistaken for
+ * missing data.
+ */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import {
   BLOCK_BYTES,
@@ -34,7 +37,8 @@ export async function* readGroups<File extends ReadableFile>(
 ): AsyncGenerator<Group<File>> {
   let nextNumber = Number.POSITIVE_INFINITY
   for (const [index, file] of files.entries()) {
-    // Files are removed in any order, so group numbers are expected to be consecutive only across consecutively numbered files.
+    // Files are removed in any order, so group numbers are expected to be consecutive only across consecutively
+    // numbered files.
     if (files[index - 1]?.number !== file.number - 1) nextNumber = Number.POSITIVE_INFINITY
     const opened = disk.open(file.path, { readOnly: true })
     try {

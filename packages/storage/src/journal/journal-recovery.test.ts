@@ -195,7 +195,10 @@ test('replay restores batches to both copies of a log that exists in two log dir
   assert.deepEqual(sizes, [4 * testBatch().length, 4 * testBatch().length])
 })
 
-/** Written by a42e959d: 7 of the 8 batches of `plain-0` are only in the journal, and `truncated-0` was truncated from 5 batches to 2. */
+/**
+ * Written by a42e959d: 7 of the 8 batches of `plain-0` are only in the journal, and `truncated-0` was truncated from 5
+ * batches to 2.
+ */
 function leftByEarlierRelease(): JournalFixture {
   const fixture = new JournalFixture()
   const stored = readFileSync(new URL('../testing/journal-without-incarnations.json.gz', import.meta.url))

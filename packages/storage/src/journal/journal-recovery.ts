@@ -1,7 +1,7 @@
 /**
- * Decides when a journal is replayed: for all logs after a crash, and for a failed log before it is reopened. Until its replay has
- * succeeded, a log stays offline and its journal files are retained. While a journal file is unreadable, the same applies to every log in
- * the directory, and to every log that was moved between log directories.
+ * Decides when a journal is replayed: for all logs after a crash, and for a failed log before it is reopened. Until its
+ * replay has succeeded, a log stays offline and its journal files are retained. While a journal file is unreadable, the
+ * same applies to every log in the directory, and to every log that was moved between log directories.
  */
 import { basename, dirname } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -21,7 +21,10 @@ import { type Entry, logKeyOf, parseLogKey } from './journal-format.ts'
 import { readGroups } from './journal-reading.ts'
 import { LogReplay } from './restore-named-log.ts'
 
-/** The backoff after a failed replay. The backoff is needed because thousands of offline logs may each request another replay. */
+/**
+ * The backoff after a failed replay. The backoff is needed because thousands of offline logs may each request another
+ * replay.
+ */
 const RETRY_BACKOFF_MS = 400
 /** The backoff between background retries, when no log is waiting to be replayed. */
 const IDLE_RETRY_BACKOFF_MS = 30_000
@@ -29,7 +32,10 @@ const IDLE_RETRY_BACKOFF_MS = 30_000
 /** A replay buffers up to this many bytes of journal entries in memory, and then writes them log by log. */
 const REPLAY_WINDOW_BYTES = 32 * 1024 * 1024
 
-/** No producer uses the directory before its first replay, so this many logs can wait for the disk together, and share a sync. */
+/**
+ * No producer uses the directory before its first replay, so this many logs can wait for the disk together, and share a
+ * sync.
+ */
 const AFTER_CRASH = { concurrency: 512 }
 
 export interface JournalRecoveryOptions extends JournalFilesOptions {
@@ -43,7 +49,10 @@ export class JournalRecovery {
   nextGroup = 0
   readonly #files: JournalFiles
   readonly #options: JournalRecoveryOptions
-  /** The last segment of each replayed log that has not been opened yet, keyed by directory. These segments are fully durable. */
+  /**
+   * The last segment of each replayed log that has not been opened yet, keyed by directory. These segments are fully
+   * durable.
+   */
   readonly #durableSegments = new Map<string, number>()
   #replaying: Promise<void> | null = null
   #failure: { readonly error: DiskError; readonly atMs: number } | null = null
@@ -62,8 +71,8 @@ export class JournalRecovery {
   }
 
   /**
-   * Replays the offline logs, so that their journal files can be removed. On a full disk the logs cannot be opened until that space is
-   * freed.
+   * Replays the offline logs, so that their journal files can be removed. On a full disk the logs cannot be opened
+   * until that space is freed.
    */
   async replayOffline({ isUrgent }: { readonly isUrgent: boolean }): Promise<void> {
     await this.#replaying
@@ -113,7 +122,10 @@ export class JournalRecovery {
     }
   }
 
-  /** Whether the log's directory has disappeared since this process opened the log, in which case an operator may restore the directory. */
+  /**
+   * Whether the log's directory has disappeared since this process opened the log, in which case an operator may
+   * restore the directory.
+   */
   #isAwaited(logKey: string): boolean {
     if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
     try {
@@ -156,10 +168,11 @@ interface ReplayOptions extends JournalFilesOptions {
 }
 
 /**
- * Replays journal files into the segments of their logs. Afterwards the segments contain everything that the journal had made durable,
- * so log recovery does not need the journal. A replay is idempotent.
+ * Replays journal files into the segments of their logs. Afterwards the segments contain everything that the journal
+ * had made durable, so log recovery does not need the journal. A replay is idempotent.
  *
- * After the replay, only the logs that could not be written still pin the files. Rejects with DiskError if a file cannot be read.
+ * After the replay, only the logs that could not be written still pin the files. Rejects with DiskError if a file
+ * cannot be read.
  */
 async function replay(files: readonly JournalFile[], options: ReplayOptions): Promise<Replayed> {
   const { disk, logKeys } = options
@@ -168,7 +181,8 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
   let [windowBytes, nextGroup] = [0, 0]
   const existing = files.filter(({ path }) => disk.exists(path))
   for await (const { file, position, bytes, number, entries, followsDamage } of readGroups(disk, existing)) {
-    // A running broker writes groups during this read, so zeros can appear between valid groups. Report damage only after a crash.
+    // A running broker writes groups during this read, so zeros can appear between valid groups. Report damage only
+    // after a crash.
     if (followsDamage && logKeys === null) reportDamage(file, position, options)
     nextGroup = number + 1
     for (const entry of entries) {

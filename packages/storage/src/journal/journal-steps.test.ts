@@ -1,6 +1,6 @@
 /**
- * Tests which entries of a journal survive a power failure, when they are acknowledged, and when they leave the disk. The logs are scripted.
- * journal.test.ts tests the journal with real logs.
+ * Tests which entries of a journal survive a power failure, when they are acknowledged, and when they leave the disk.
+ * The logs are scripted. journal.test.ts tests the journal with real logs.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,20 +1,21 @@
 /**
- * Owns the journal of one log directory. A log that needs to make a few new batches durable adds them to the next group commit, which takes
- * one write and one fsync. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as they
- * would without a journal.
+ * Owns the journal of one log directory. A log that needs to make a few new batches durable adds them to the next group
+ * commit, which takes one write and one fsync. So `acks=all` costs one fsync, however many partitions have new records.
+ * The logs write their segments as they would without a journal.
  *
  * Invariant: a batch that a group has made durable stays in a journal file until its segment is fsynced.
  *
- * A checkpoint starts the next file, flushes the logs that have entries in earlier files while new groups are written, and removes those
- * files. Only one checkpoint runs at a time, and the current file grows meanwhile, so the journal's size depends on the duration of one
- * pass over all logs. A checkpoint releases space as it progresses. If the logs fill the journal faster than space is released, their syncs
- * are delayed.
+ * A checkpoint starts the next file, flushes the logs that have entries in earlier files while new groups are written,
+ * and removes those files. Only one checkpoint runs at a time, and the current file grows meanwhile, so the journal's
+ * size depends on the duration of one pass over all logs. A checkpoint releases space as it progresses. If the logs
+ * fill the journal faster than space is released, their syncs are delayed.
  *
  * The writeback of the segments starts long before their checkpoint, in small steps (writeback-pacer.ts).
  *
  * A file that filled up within seconds is reused instead of being removed (journal-files.ts).
  *
- * After a failed write or fsync, the logs in the group fsync their segment files directly, and the next group starts a new file.
+ * After a failed write or fsync, the logs in the group fsync their segment files directly, and the next group starts a
+ * new file.
  */
 
 import { basename } from 'node:path'
@@ -38,13 +39,20 @@ import { type PacedLog, WritebackPacer } from './writeback-pacer.ts'
 
 export interface JournalLimits {
   /**
-   * The maximum number of new bytes for which a log uses the journal. Above this size, the log fsyncs its segment file, which costs less
-   * than writing the bytes twice. The default covers the five batches of 16 KiB that a Java producer has in flight.
+   * The maximum number of new bytes for which a log uses the journal. Above this size, the log fsyncs its segment file,
+   * which costs less than writing the bytes twice. The default covers the five batches of 16 KiB that a Java producer
+   * has in flight.
    */
   readonly rangeBytesMax?: number
-  /** A checkpoint begins when the current file reaches this size, scaled by the ratio of the file's log count to `LOGS_PER_FILE`. */
+  /**
+   * A checkpoint begins when the current file reaches this size, scaled by the ratio of the file's log count to
+   * `LOGS_PER_FILE`.
+   */
   readonly fileBytesMax?: number
-  /** A checkpoint begins when the current file reaches this age, so that copies of deleted records do not remain in the journal. */
+  /**
+   * A checkpoint begins when the current file reaches this age, so that copies of deleted records do not remain in the
+   * journal.
+   */
   readonly fileMsMax?: number
   /** The maximum combined size of the current file and the file being checkpointed. Default: `capacityOf`. */
   readonly capacityBytes?: number
@@ -64,15 +72,22 @@ const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYT
 const LOGS_PER_FILE = 256
 /** Limits how far the file size scales with the number of logs, and thus the typical replay time. */
 const FILE_FACTOR_MAX = 8
-/** The fraction of a file's capacity that is available when a checkpoint starts. The rest is released as the checkpoint progresses. */
+/**
+ * The fraction of a file's capacity that is available when a checkpoint starts. The rest is released as the checkpoint
+ * progresses.
+ */
 const INITIAL_SHARE = 0.25
 /** The size of a group is limited because it is copied and checksummed in one event loop iteration. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
-/** The fraction of `fileBytesMax` that is preallocated at a time. Preallocation adds latency to the group commit that triggers it. */
+/**
+ * The fraction of `fileBytesMax` that is preallocated at a time. Preallocation adds latency to the group commit that
+ * triggers it.
+ */
 const FILL_SHARE = 1 / 64
 /**
- * A file is reused only if its last use began less than this fraction of `fileMsMax` ago, and as much time is left for the next. Its age
- * includes its earlier uses, whose records it may still hold, so an older file would cause a checkpoint before it is full.
+ * A file is reused only if its last use began less than this fraction of `fileMsMax` ago, and as much time is left for
+ * the next. Its age includes its earlier uses, whose records it may still hold, so an older file would cause a
+ * checkpoint before it is full.
  */
 const REUSE_AGE_SHARE = 1 / 6
 /** After two failures within this time, the journal backs off for the same duration before it creates a new file. */
@@ -92,11 +107,14 @@ export interface JournalOptions extends WithProbes, JournalRecoveryOptions, Jour
 
 export interface JournaledLog extends FlushableLog, PacedLog {
   /**
-   * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if the log no longer needs a round, or if
-   * it fsyncs its segment files instead, as it must if `group` is null.
+   * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if the log no longer
+   * needs a round, or if it fsyncs its segment files instead, as it must if `group` is null.
    */
   joinGroup(group: GroupBuffer | null): string | null
-  /** Called when the group's write and fsync have finished. If the group is not durable, the log fsyncs its segment files. */
+  /**
+   * Called when the group's write and fsync have finished. If the group is not durable, the log fsyncs its segment
+   * files.
+   */
   groupEnded(isDurable: boolean): void
 }
 
@@ -111,8 +129,8 @@ interface Checkpoint {
 export class Journal {
   readonly limits: Required<JournalLimits>
   /**
-   * Counts the sync rounds that bypassed the journal, by reason: too many new bytes, changes outside the active segment, or a journal
-   * failure.
+   * Counts the sync rounds that bypassed the journal, by reason: too many new bytes, changes outside the active
+   * segment, or a journal failure.
    */
   readonly fallbacks = { large: new Counter(), metadata: new Counter(), error: new Counter() }
   readonly failures = new Counter()
@@ -155,7 +173,10 @@ export class Journal {
     this.#recovery = new JournalRecovery(this.#files, options)
   }
 
-  /** Replays the previous process's files. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
+  /**
+   * Replays the previous process's files. If that fails, `restore` retries. Rejects with DiskError if stale files
+   * cannot be renamed.
+   */
   static async open(options: JournalOptions): Promise<Journal> {
     const journal = new Journal(options)
     if (options.isStale) await journal.#setAside()
@@ -190,7 +211,10 @@ export class Journal {
   get bytes(): number {
     return this.#files.all.reduce((sum, { bytes }) => sum + bytes, 0)
   }
-  /** The number of offline logs that prevent journal files from being removed. These files do not count towards the capacity. */
+  /**
+   * The number of offline logs that prevent journal files from being removed. These files do not count towards the
+   * capacity.
+   */
   get offlineCount(): number {
     return this.#files.offlineKeys.size
   }
@@ -200,8 +224,9 @@ export class Journal {
   }
 
   /**
-   * Called before the log in this directory is opened from its files, or created. Replays the entries that the log's segments may lack.
-   * Returns the base offset of the last segment if a replay has fsynced that segment, otherwise null. Rejects with DiskError.
+   * Called before the log in this directory is opened from its files, or created. Replays the entries that the log's
+   * segments may lack. Returns the base offset of the last segment if a replay has fsynced that segment, otherwise
+   * null. Rejects with DiskError.
    */
   restore(directory: string): Promise<number | null> {
     return this.#recovery.restore(directory)
@@ -222,7 +247,8 @@ export class Journal {
     const { clock, disk } = this.#options
     const current = this.#current
     try {
-      // The kernel lets a process write and fsync an unlinked file, but the file's data would be lost in a power failure.
+      // The kernel lets a process write and fsync an unlinked file, but the file's data would be lost in a power
+      // failure.
       if (current !== null && !disk.exists(current.path)) throw new DiskError(`"${current.path}" was removed`, 'ENOENT')
     } catch (error) {
       this.#fail(error, current)
@@ -253,7 +279,10 @@ export class Journal {
     })
   }
 
-  /** Whether logs must wait because the journal is filling faster than the checkpoint frees space. Also records the waiting time. */
+  /**
+   * Whether logs must wait because the journal is filling faster than the checkpoint frees space. Also records the
+   * waiting time.
+   */
   #mustWait(): boolean {
     const { clock, logger, directory, probes } = this.#options
     const { bytes = 0, progress = 1 } = this.#checkpoint ?? {}
@@ -325,7 +354,10 @@ export class Journal {
     return new GroupWriter(disk.open(path), this.#zeros, reused)
   }
 
-  /** Seals the current file, and creates the next one if possible. Writes continue to go to the old file during the roll. */
+  /**
+   * Seals the current file, and creates the next one if possible. Writes continue to go to the old file during the
+   * roll.
+   */
   #roll(): Promise<void> {
     this.#rolling ??= this.#createFile().then((next) => {
       if (this.#current !== null) this.#current.isEnded = true
@@ -387,7 +419,9 @@ export class Journal {
     return nowMs - lastUseMs! < useMs && nowMs + useMs - firstGroupMs < this.limits.fileMsMax
   }
 
-  /** Stops writing groups to `file` after an error. The next `checkFiles` starts the checkpoint that removes the file. */
+  /**
+   * Stops writing groups to `file` after an error. The next `checkFiles` starts the checkpoint that removes the file.
+   */
   #fail(error: unknown, file: JournalFile | null): void {
     this.#report(error)
     if (file !== null) Object.assign(file, { isEnded: true, hasFailed: true })

@@ -1,6 +1,7 @@
 /**
- * A steady load on a slow disk, in simulated time. While the load is below the journal's capacity, no acknowledgement takes longer than two
- * fsyncs, regardless of concurrent activity. Under a higher load, producers wait, and the journal's size stays bounded.
+ * A steady load on a slow disk, in simulated time. While the load is below the journal's capacity, no acknowledgement
+ * takes longer than two fsyncs, regardless of concurrent activity. Under a higher load, producers wait, and the
+ * journal's size stays bounded.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,8 +17,9 @@ const LARGE_BATCH = testBatch({ valueBytes: 5_000 })
 /** A checkpoint of 400 logs takes half a second, so the journal sustains about 4 MB/s. */
 const LIMITS = { rangeBytesMax: 4_096, fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
 /**
- * The first fsyncs of 300 logs fill the fsync queue for 750 ms, so a checkpoint makes almost no progress, and only the eighth of the
- * capacity that it starts with is available. The highest load writes 900 KiB in that time, and would exceed the capacity of `LIMITS`.
+ * The first fsyncs of 300 logs fill the fsync queue for 750 ms, so a checkpoint makes almost no progress, and only the
+ * eighth of the capacity that it starts with is available. The highest load writes 900 KiB in that time, and would
+ * exceed the capacity of `LIMITS`.
  */
 const BURST_LIMITS = { ...LIMITS, capacityBytes: 8 * 1024 * 1024 }
 
@@ -98,7 +100,8 @@ test('while the load is below the journal’s capacity, an acknowledgement takes
     const { openSegments } = fixture.shared
     for (let i = 0; i < 2; i++) openSegments.unloadIdle()
     const unflushed = logs.filter((log) => log.flushedOffset < log.syncedOffset)
-    // The bound is loose because a flush also persists the batches of an in-flight group without advancing `flushedOffset` past them.
+    // The bound is loose because a flush also persists the batches of an in-flight group without advancing
+    // `flushedOffset` past them.
     assert.ok(openSegments.fileCount >= Math.floor(unflushed.length / 2), 'segments stay open until they are flushed')
     await fixture.until(fixture.journal.close())
     assert.deepEqual(fixture.files, [])

@@ -1,6 +1,7 @@
 /**
- * Several logs share a journal. Each log appends, truncates, compacts, fails and is deleted at its own pace, while the disk fails and the
- * process crashes at any operation. Acknowledged batches must survive, and removed batches must not reappear.
+ * Several logs share a journal. Each log appends, truncates, compacts, fails and is deleted at its own pace, while the
+ * disk fails and the process crashes at any operation. Acknowledged batches must survive, and removed batches must not
+ * reappear.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -40,7 +41,10 @@ class LogModel {
     this.name = name
   }
 
-  /** Returns the next value. Values are reused after a truncation or deletion, so that stale journal entries appear to match. */
+  /**
+   * Returns the next value. Values are reused after a truncation or deletion, so that stale journal entries appear to
+   * match.
+   */
   next(offset: number): string {
     const value = offset % 4 === 3 ? `${this.#serial++}` : 'same'
     this.records.set(offset, { value, mustStay: false, mayGo: false })

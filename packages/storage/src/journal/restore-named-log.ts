@@ -1,7 +1,7 @@
 /**
- * Replays the journal entries of one log: finds the log, writes the entries, fsyncs, and reports entries that do not match the log. After a
- * crash an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy receives
- * the entries, because the operator may keep any of the copies.
+ * Replays the journal entries of one log: finds the log, writes the entries, fsyncs, and reports entries that do not
+ * match the log. After a crash an operator may have moved or copied the log to another log directory, for example
+ * because its disk was full. Every copy receives the entries, because the operator may keep any of the copies.
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import { BATCH_OVERHEAD, batchCrc, batchLeaderEpoch, batchSize, checkCrc } from '@ottla/protocol/records'
@@ -18,8 +18,8 @@ export class LogReplay {
   /** The replay error, if any. If set, the log cannot be opened until another replay succeeds. */
   error: DiskError | null = null
   /**
-   * The replay state of each copy of the log, keyed by directory. Empty if the log was deleted, truncated or compacted after the entries
-   * were written.
+   * The replay state of each copy of the log, keyed by directory. Empty if the log was deleted, truncated or compacted
+   * after the entries were written.
    */
   readonly copies = new Map<string, { mismatch: ReplayMismatch | null; lastSegment: number }>()
   readonly #segments = new Set<number>()
@@ -53,7 +53,8 @@ export class LogReplay {
       await this.#using(offset, async (file, directory) => {
         // See `LogFiles.changed`.
         if (clock?.isCorrected === true) disk.setModified(file.path, nowMs)
-        // Hundreds of logs wait here together, without descriptors. If the segment is renamed meanwhile, the replay fails and is retried.
+        // Hundreds of logs wait here together, without descriptors. If the segment is renamed meanwhile, the replay
+        // fails and is retried.
         file.close()
         using _ = syncs.allowSharing(directory)
         await syncPathOrNote(file.path, { disk, syncs, directory, offset, open: () => openForSync(disk, file.path) })
@@ -85,7 +86,8 @@ export class LogReplay {
   }
 
   /**
-   * Skips a segment that retention has removed. The incarnation is checked in the same event loop iteration in which the files are opened.
+   * Skips a segment that retention has removed. The incarnation is checked in the same event loop iteration in which
+   * the files are opened.
    */
   async #using(segment: number, use: (file: DiskFile, directory: string) => Promise<void>): Promise<void> {
     if (this.error !== null) return
@@ -106,13 +108,16 @@ export class LogReplay {
   }
 }
 
-/** Why entries were not written. `gap`: batches before them are missing. `diverged`: the file has other batches in their place. */
+/**
+ * Why entries were not written. `gap`: batches before them are missing. `diverged`: the file has other batches in their
+ * place.
+ */
 type ReplayMismatch = 'gap' | 'diverged'
 
 /**
- * Writes journal entries into one segment file. The file may have been replaced by a copy that has diverged, so an entry is written only if
- * the preceding batch in the file matches, and never overwrites a different valid batch. The entries are in journal order. Stops at the
- * first entry that does not match. Does not fsync. Rejects with DiskError.
+ * Writes journal entries into one segment file. The file may have been replaced by a copy that has diverged, so an
+ * entry is written only if the preceding batch in the file matches, and never overwrites a different valid batch. The
+ * entries are in journal order. Stops at the first entry that does not match. Does not fsync. Rejects with DiskError.
  */
 async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promise<ReplayMismatch | null> {
   for (const run of runsOf(entries)) {
@@ -122,7 +127,8 @@ async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promis
     if (batchSize(previous, 0) !== previousBytes || batchCrc(previous, 0) !== previousCrc) return 'gap'
     const wanted = Buffer.concat(run.map(({ batches }) => batches))
     const fits = await fittingBytes(file, position, wanted)
-    // Write the bytes even if the file already has them: after a failed fsync they may exist only in the page cache, marked as clean.
+    // Write the bytes even if the file already has them: after a failed fsync they may exist only in the page cache,
+    // marked as clean.
     if (fits > 0) file.write(wanted.subarray(0, fits), position)
     if (fits < wanted.length) return 'diverged'
   }
@@ -150,9 +156,9 @@ function isNextOf(last: Entry, { position, previousBytes, previousCrc }: Entry):
 }
 
 /**
- * Returns how many of the bytes can be written. All bytes can be written, unless the file has a valid batch with different records at the
- * position of the first mismatch. A torn write never leaves such a batch. A torn write may, however, leave a batch whose first header bytes
- * are missing, because the checksum does not cover them.
+ * Returns how many of the bytes can be written. All bytes can be written, unless the file has a valid batch with
+ * different records at the position of the first mismatch. A torn write never leaves such a batch. A torn write may,
+ * however, leave a batch whose first header bytes are missing, because the checksum does not cover them.
  */
 async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): Promise<number> {
   const found = await read(file, position, wanted.length + BATCH_OVERHEAD)

@@ -1,9 +1,10 @@
 /**
- * Paces the writeback of segments whose batches are durable only in the journal. A checkpoint would otherwise write all of them at once, and
- * the journal's own fsyncs would wait behind that burst.
+ * Paces the writeback of segments whose batches are durable only in the journal. A checkpoint would otherwise write all
+ * of them at once, and the journal's own fsyncs would wait behind that burst.
  *
- * After each group, the pacer starts the writeback of about as many bytes as the group had. Where that is unavailable, it flushes one log at
- * a time instead. No decision depends on the pacer: a checkpoint flushes every log, whatever the pacer has done.
+ * After each group, the pacer starts the writeback of about as many bytes as the group had. Where that is unavailable,
+ * it flushes one log at a time instead. No decision depends on the pacer: a checkpoint flushes every log, whatever the
+ * pacer has done.
  */
 import { renewedIfEmpty } from '@ottla/base'
 import type { Writeback } from '@ottla/base/disk'
@@ -44,7 +45,10 @@ export class WritebackPacer {
     this.#due = renewedIfEmpty(this.#due)
   }
 
-  /** Returns the number of bytes whose writeback has started. A log that is skipped becomes due again with its next group. */
+  /**
+   * Returns the number of bytes whose writeback has started. A log that is skipped becomes due again with its next
+   * group.
+   */
   #writeBack(log: PacedLog): number {
     const bytes = log.dirtyBytes
     if (bytes < this.#stepBytes) return 0

@@ -1,7 +1,8 @@
 /**
- * Reads the journal of Ottla 0.1.0. Its groups are as in ../journal/journal-format.ts, but its log keys are directory names without an
- * incarnation id, and it has two other entry types. Type 1 has batches. Type 2 has no batches, and cancels the earlier entries of its log
- * for the segments below its base offset. Its files must therefore be removed oldest first.
+ * Reads the journal of Ottla 0.1.0. Its groups are as in ../journal/journal-format.ts, but its log keys are directory
+ * names without an incarnation id, and it has two other entry types. Type 1 has batches. Type 2 has no batches, and
+ * cancels the earlier entries of its log for the segments below its base offset. Its files must therefore be removed
+ * oldest first.
  */
 import type { DiskError } from '@ottla/base/disk'
 
@@ -23,7 +24,9 @@ export function afterCancellation<T extends Entry>(entries: readonly T[], next: 
   return next.bytes > 0 ? null : entries.filter(({ segment }) => segment >= next.segment)
 }
 
-/** Fails the whole replay if one log has failed: without incarnation ids, no log may change while the journal exists. */
+/**
+ * Fails the whole replay if one log has failed: without incarnation ids, no log may change while the journal exists.
+ */
 export function checkFirstJournalReplay(log: { readonly logKey: string; readonly error: DiskError | null }): void {
   if (log.error !== null && isOfFirstJournal(log)) throw log.error
 }

@@ -1,6 +1,7 @@
 /**
- * Three producers write to a log that rolls, is truncated, loses its oldest segments, and is opened again after a shutdown, a kill or a power
- * failure. Whether its producer state then comes from memory, a snapshot or a replay, it must be that of the batches that were not truncated.
+ * Three producers write to a log that rolls, is truncated, loses its oldest segments, and is opened again after a
+ * shutdown, a kill or a power failure. Whether its producer state then comes from memory, a snapshot or a replay, it
+ * must be that of the batches that were not truncated.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

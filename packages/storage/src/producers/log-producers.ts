@@ -1,6 +1,6 @@
 /**
- * Owns the producer state of one log (producer-state.ts): in memory, or only in a snapshot (producer-snapshots.ts) until it is needed. Most
- * logs have no producers and need no memory for producer state.
+ * Owns the producer state of one log (producer-state.ts): in memory, or only in a snapshot (producer-snapshots.ts)
+ * until it is needed. Most logs have no producers and need no memory for producer state.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { type Clock, deletionTime } from '@ottla/base/time'
@@ -70,7 +70,10 @@ export class LogProducers {
     return this.#states ?? this.#adopt(this.#read())
   }
 
-  /** Removes expired producers from the state in memory. Expired producers in a snapshot are dropped when the snapshot is read. */
+  /**
+   * Removes expired producers from the state in memory. Expired producers in a snapshot are dropped when the snapshot
+   * is read.
+   */
   forgetExpired(): void {
     if (this.#states !== null) removeExpiredProducers(this.#states, this.#clock)
   }
@@ -86,8 +89,8 @@ export class LogProducers {
   }
 
   /**
-   * Called after a truncation. Loads the newest snapshot at or below the new log end offset. Returns the offset from which to replay
-   * batches.
+   * Called after a truncation. Loads the newest snapshot at or below the new log end offset. Returns the offset from
+   * which to replay batches.
    */
   async restoreSnapshotAt(logEndOffset: number): Promise<number> {
     const states = this.#none()
@@ -98,8 +101,9 @@ export class LogProducers {
   }
 
   /**
-   * Adopts another log's producer state for a log that starts empty at `offset`, and writes its snapshot. The caller fsyncs and closes the
-   * file. Returns null if the bytes are not a valid snapshot, and the log then starts without producers. Throws DiskError.
+   * Adopts another log's producer state for a log that starts empty at `offset`, and writes its snapshot. The caller
+   * fsyncs and closes the file. Returns null if the bytes are not a valid snapshot, and the log then starts without
+   * producers. Throws DiskError.
    */
   begin(snapshot: Buffer, offset: number): DiskFile | null {
     const states = this.#none()

@@ -1,4 +1,7 @@
-/** Producers write to three logs and fall idle, while the limits change. A producer that is forgotten too early can store a batch twice. */
+/**
+ * Producers write to three logs and fall idle, while the limits change. A producer that is forgotten too early can
+ * store a batch twice.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

@@ -1,12 +1,13 @@
 /**
- * Bounds the idle producers of all logs of a broker. A producer has a state in each partition that it has written to, so a bound for each
- * log would not bound the broker's memory.
+ * Bounds the idle producers of all logs of a broker. A producer has a state in each partition that it has written to,
+ * so a bound for each log would not bound the broker's memory.
  *
- * Invariant: a state expires early only if it has no open transaction, and has been idle for `EARLY_EXPIRY_MS`. Other states are
- * never limited, because a retry of their batches would become a duplicate. Among the idle states, the oldest expire first.
+ * Invariant: a state expires early only if it has no open transaction, and has been idle for `EARLY_EXPIRY_MS`. Other
+ * states are never limited, because a retry of their batches would become a duplicate. Among the idle states, the
+ * oldest expire first.
  *
- * A sweep first finds the idle time from which states exceed the budget, and then expires those. It runs when many states were added, and
- * on each call of `check`, because states also become idle without any event.
+ * A sweep first finds the idle time from which states exceed the budget, and then expires those. It runs when many
+ * states were added, and on each call of `check`, because states also become idle without any event.
  */
 import { Counter } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -14,17 +15,20 @@ import { type Clock, type DeletionTime, deletionTime, type Timers } from '@ottla
 import type { ProducerObserver, ProducerStates } from './producer-state.ts'
 
 /**
- * The idle time in ms from which a producer may expire early, because there are too many. It exceeds the clients' retry period. An
- * application that creates a producer for each record would otherwise exhaust the broker's memory within a day.
+ * The idle time in ms from which a producer may expire early, because there are too many. It exceeds the clients' retry
+ * period. An application that creates a producer for each record would otherwise exhaust the broker's memory within a
+ * day.
  */
 export const EARLY_EXPIRY_MS = 600_000
 
-/** The next sweep starts when the states have grown by this factor, so that the cost for each added state is constant. */
+/**
+ * The next sweep starts when the states have grown by this factor, so that the cost for each added state is constant.
+ */
 const GROWTH_FACTOR = 1.5
 
 /**
- * Idle times are counted in classes, because sorting millions of them would block the event loop. Each class is this much wider than the
- * previous one. The first spans 0.3 s, and the last begins after decades.
+ * Idle times are counted in classes, because sorting millions of them would block the event loop. Each class is this
+ * much wider than the previous one. The first spans 0.3 s, and the last begins after decades.
  */
 const CLASS_GROWTH = 1 / 2048
 const CLASSES = 32_768
@@ -115,7 +119,8 @@ export class ProducerBudget implements ProducerObserver {
     const idleMs = yield* idleMsToExpire(logs, began, limit.idleMax)
     if (idleMs === Number.POSITIVE_INFINITY) return
     for (const states of logs) {
-      // The clock is read again, because a state that was used meanwhile would seem to be from the future, and be dated back.
+      // The clock is read again, because a state that was used meanwhile would seem to be from the future, and be dated
+      // back.
       const time = deletionTime(clock)
       const removed = states.removeIdle(time, idleMs + Math.max(0, time.nowMs - began.nowMs))
       if (removed > 0 && this.earlyExpirations.value === 0) this.#logFirstExpiry(limit, idleMs)
@@ -138,7 +143,10 @@ interface ReachedLimit {
   readonly scope: string
 }
 
-/** Returns the idle time from which states must expire, so that at most `idleMax` idle ones remain. Infinity if none must. */
+/**
+ * Returns the idle time from which states must expire, so that at most `idleMax` idle ones remain. Infinity if none
+ * must.
+ */
 function* idleMsToExpire(logs: Iterable<ProducerStates>, time: DeletionTime, idleMax: number): Generator<void, number> {
   const counts = new Uint32Array(CLASSES)
   const add = (idleMs: number): void => {

@@ -1,13 +1,13 @@
 /**
- * Owns the `<offset>.snapshot` files of one log: writes the producer state, chooses the file to load, and deletes old files. The byte
- * format is in producer-state.ts.
+ * Owns the `<offset>.snapshot` files of one log: writes the producer state, chooses the file to load, and deletes old
+ * files. The byte format is in producer-state.ts.
  *
- * Unless it has no producers, the log writes a snapshot on each roll, as of the new segment's base offset, and at a clean close. It retains
- * the snapshots of existing segments and the two newest ones.
+ * Unless it has no producers, the log writes a snapshot on each roll, as of the new segment's base offset, and at a
+ * clean close. It retains the snapshots of existing segments and the two newest ones.
  *
- * Crash rule: a snapshot may be torn, which its checksum reveals. A segment's snapshot is durable before the recovery point passes the
- * segment's base offset, because the earlier segments may then be deleted. A snapshot beyond the log end offset is deleted before the next
- * append, because its offset may be reassigned to different records.
+ * Crash rule: a snapshot may be torn, which its checksum reveals. A segment's snapshot is durable before the recovery
+ * point passes the segment's base offset, because the earlier segments may then be deleted. A snapshot beyond the log
+ * end offset is deleted before the next append, because its offset may be reassigned to different records.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import type { Scheduler } from '@ottla/base/time'
@@ -17,8 +17,8 @@ import { type ProducerStates, SNAPSHOT_SLICE_BYTES } from './producer-state.ts'
 const NEWEST_RETAINED = 2
 
 /**
- * If a log has no producers and its active segment is at most this large, no snapshot is written on close, because recovery can scan the
- * segment.
+ * If a log has no producers and its active segment is at most this large, no snapshot is written on close, because
+ * recovery can scan the segment.
  */
 export const UNSTORED_BYTES_MAX = 64 * 1024
 
@@ -95,7 +95,8 @@ export class ProducerSnapshots {
   }
 
   /**
-   * Removes snapshots beyond the log end offset, and returns whether there were any. The caller must then fsync the directory.
+   * Removes snapshots beyond the log end offset, and returns whether there were any. The caller must then fsync the
+   * directory.
    */
   removeBeyond(logEndOffset: number): boolean {
     const count = this.#offsets.length
@@ -112,7 +113,10 @@ export class ProducerSnapshots {
     this.#remove(this.#isUnwanted(isBaseOffset))
   }
 
-  /** Like `prune`, but in the thread pool. Only for a log that is closing, and so will not write snapshots at these offsets again. */
+  /**
+   * Like `prune`, but in the thread pool. Only for a log that is closing, and so will not write snapshots at these
+   * offsets again.
+   */
   async pruneLast(isBaseOffset: (offset: number) => boolean): Promise<void> {
     const isUnwanted = this.#isUnwanted(isBaseOffset)
     const unwanted = this.#offsets.filter(isUnwanted)
@@ -120,7 +124,10 @@ export class ProducerSnapshots {
     await Promise.all(unwanted.map((offset) => this.#disk.removeTree(this.#path(offset))))
   }
 
-  /** A faster `prune` for use after a single `take`. At most one snapshot can have become obsolete, so only that snapshot is checked. */
+  /**
+   * A faster `prune` for use after a single `take`. At most one snapshot can have become obsolete, so only that
+   * snapshot is checked.
+   */
   pruneAfterTake(isBaseOffset: (offset: number) => boolean): void {
     const at = this.#offsets.length - 1 - NEWEST_RETAINED
     if (at < 0 || isBaseOffset(this.#offsets[at]!)) return

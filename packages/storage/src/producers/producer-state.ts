@@ -14,9 +14,10 @@
  * | 10     | 46 ×  | producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4, timestamp 8,    |
  * |        |       | coordinatorEpoch 4, currentTxnFirstOffset 8 (−1 none), each                         |
  *
- * Kafka writes one entry for each producer, with its last batch. So after a restart Kafka rejects the retry of an earlier
- * batch. Ottla writes an entry for each retained batch, oldest first; Kafka uses the last entry of a producer. A
- * snapshot with a wrong version, size or checksum is ignored: recovery loads an older one and reads the log's batches.
+ * Kafka writes one entry for each producer, with its last batch. So after a restart Kafka rejects the retry of an
+ * earlier batch. Ottla writes an entry for each retained batch, oldest first; Kafka uses the last entry of a producer.
+ * A snapshot with a wrong version, size or checksum is ignored: recovery loads an older one and reads the log's
+ * batches.
  */
 
 import { assert } from '@ottla/base'
@@ -124,8 +125,8 @@ export class ProducerStates {
   }
 
   /**
-   * Returns the first offset of the oldest transaction that was open at `offset`, or Infinity if none was. `offset` must not be below the
-   * high watermark.
+   * Returns the first offset of the oldest transaction that was open at `offset`, or Infinity if none was. `offset`
+   * must not be below the high watermark.
    */
   firstOpenOffsetAt(offset: number): number {
     const open = this.#ended.filter(({ markerOffset }) => markerOffset >= offset)
@@ -137,15 +138,18 @@ export class ProducerStates {
     return this.#ended.length
   }
 
-  /** Called when all records below `highWatermark` have been replicated. This offset decreases only when the log is truncated. */
+  /**
+   * Called when all records below `highWatermark` have been replicated. This offset decreases only when the log is
+   * truncated.
+   */
   committed(highWatermark: number): void {
     const isAnyReplicated = this.#ended.length > 0 && this.#ended[0]!.markerOffset < highWatermark
     if (isAnyReplicated) this.#ended = this.#ended.filter(({ markerOffset }) => markerOffset >= highWatermark)
   }
 
   /**
-   * The last stable offset, which limits `read_committed` consumers: all records below it are non-transactional, or in a transaction whose
-   * marker is replicated.
+   * The last stable offset, which limits `read_committed` consumers: all records below it are non-transactional, or in
+   * a transaction whose marker is replicated.
    */
   lastStableOffset(highWatermark: number): number {
     this.committed(highWatermark)
@@ -171,14 +175,17 @@ export class ProducerStates {
   }
 
   /**
-   * Whether batch metadata is retained for the producer. False if the producer is unknown, or if its current epoch is known only from a
-   * transaction marker.
+   * Whether batch metadata is retained for the producer. False if the producer is unknown, or if its current epoch is
+   * known only from a transaction marker.
    */
   remembersBatchesOf(producerId: number): boolean {
     return (this.#states.find(producerId)?.batchCount ?? 0) > 0
   }
 
-  /** The last data offset and epoch of each producer, for `lastOfProducersIn`. Unlike a map, it is cheap to send to a thread. O(producers). */
+  /**
+   * The last data offset and epoch of each producer, for `lastOfProducersIn`. Unlike a map, it is cheap to send to a
+   * thread. O(producers).
+   */
   packLastOfEach(): Float64Array {
     const packed = new Float64Array(3 * this.count)
     for (let row = 0; row < this.count; row++) {
@@ -202,7 +209,10 @@ export class ProducerStates {
       .map(describe)
   }
 
-  /** Decides whether a client's batch is appended, is a duplicate, or is rejected. Does not modify the state, and ignores its age. */
+  /**
+   * Decides whether a client's batch is appended, is a duplicate, or is rejected. Does not modify the state, and
+   * ignores its age.
+   */
   check(buffer: Buffer, at: number): SequenceCheck {
     const state = this.#states.find(batchProducerId(buffer, at))
     if (state === undefined) return APPEND
@@ -223,8 +233,8 @@ export class ProducerStates {
   }
 
   /**
-   * Updates the state with a batch of the log. A batch without a producer id changes nothing, unless it marks the end of mirroring. Returns
-   * the transaction that the batch aborts, if that transaction has records in this log.
+   * Updates the state with a batch of the log. A batch without a producer id changes nothing, unless it marks the end
+   * of mirroring. Returns the transaction that the batch aborts, if that transaction has records in this log.
    */
   applied(buffer: Buffer, at: number, nowMs: number): AbortedTransaction | null {
     const producerId = batchProducerId(buffer, at)
@@ -259,8 +269,8 @@ export class ProducerStates {
   }
 
   /**
-   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is a marker whose record was removed by
-   * compaction.
+   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is a marker whose
+   * record was removed by compaction.
    */
   #marked(producerId: number, state: ProducerState, batch: Buffer): AbortedTransaction | null {
     const firstOffset = state.currentTxnFirstOffset
@@ -277,7 +287,10 @@ export class ProducerStates {
     return { producerId, firstOffset, lastOffset: marker.offset, lastStableOffset }
   }
 
-  /** Copies the completed transactions whose marker is below `offset` from the state before a truncation. Snapshots do not include them. */
+  /**
+   * Copies the completed transactions whose marker is below `offset` from the state before a truncation. Snapshots do
+   * not include them.
+   */
   takeEnded(before: ProducerStates, offset: number): void {
     this.#ended = before.#ended.filter(({ markerOffset }) => markerOffset < offset)
   }
@@ -296,7 +309,10 @@ export class ProducerStates {
     })
   }
 
-  /** Calls `visit` with the idle time of each producer, which is negative while the producer must not expire. O(producers). */
+  /**
+   * Calls `visit` with the idle time of each producer, which is negative while the producer must not expire.
+   * O(producers).
+   */
   visitIdleTimes(time: DeletionTime, visit: (idleMs: number) => void): void {
     for (let row = 0; row < this.count; row++) visit(idleMsOf(this.#states.at(row), time))
   }
@@ -342,7 +358,10 @@ export class ProducerStates {
     for (let at = 0; at < entries.length; at += ENTRY_BYTES) this.#take(storedProducerAt(entries, at))
   }
 
-  /** Asserts that each producer's batches are in offset order and below the log end offset, and that transactions are sorted. */
+  /**
+   * Asserts that each producer's batches are in offset order and below the log end offset, and that transactions are
+   * sorted.
+   */
   verify(logEndOffset: number): void {
     let lastFirstOffset = -1
     for (const [producerId, firstOffset] of this.#open) {
@@ -475,8 +494,8 @@ function writeEntries(view: DataView, from: number, state: ProducerState): numbe
   for (let index = 0; index < count; index++) {
     const at = from + index * ENTRY_BYTES
     const batch = state.batchCount === 0 ? NO_BATCH : state.batchAt(index)
-    // A marker's timestamp or the append time may be later than the last batch's timestamps. Use the latest of these times, so that the
-    // producer does not expire too early after a restart.
+    // A marker's timestamp or the append time may be later than the last batch's timestamps. Use the latest of these
+    // times, so that the producer does not expire too early after a restart.
     const timestampMs = index === count - 1 ? Math.max(state.lastTimestampMs, state.seenMs) : batch.timestampMs
     setInt64(view, at, state.producerId)
     view.setInt16(at + 8, state.epoch)

@@ -1,9 +1,9 @@
 /**
- * Stores the producers of one log as rows of one buffer, in the order in which they were added, with a hash index by producer id.
- * producer-state.ts decides what the rows contain.
+ * Stores the producers of one log as rows of one buffer, in the order in which they were added, with a hash index by
+ * producer id. producer-state.ts decides what the rows contain.
  *
- * A log may have 100,000 producers. As objects they would take 460 bytes of heap each, and loading them would block the event loop for
- * hundreds of milliseconds.
+ * A log may have 100,000 producers. As objects they would take 460 bytes of heap each, and loading them would block the
+ * event loop for hundreds of milliseconds.
  */
 
 /** The number of batches retained per producer: as many as a client may have in flight. */
@@ -42,7 +42,9 @@ interface Rows {
 
 export class ProducerTable {
   #rows = allocateRows(0)
-  /** Open addressing with linear probing. A slot holds a row's number plus 1, or 0. At least half of the slots are free. */
+  /**
+   * Open addressing with linear probing. A slot holds a row's number plus 1, or 0. At least half of the slots are free.
+   */
   #slots = new Int32Array(1)
   #count = 0
 
@@ -179,7 +181,10 @@ export class ProducerState {
   set lastTimestampMs(timestampMs: number) {
     this.#words[this.#at + LAST_TIMESTAMP_MS] = timestampMs
   }
-  /** When the producer's last batch was appended or replayed, by this broker's clock. −1 if the producer is known only from a snapshot. */
+  /**
+   * When the producer's last batch was appended or replayed, by this broker's clock. −1 if the producer is known only
+   * from a snapshot.
+   */
   get seenMs(): number {
     return this.#words[this.#at + SEEN_MS]!
   }
@@ -188,9 +193,9 @@ export class ProducerState {
   }
 
   /**
-   * When the producer was last active. Records may have old timestamps, for example when a topic is mirrored from another cluster, or
-   * timestamps in the future. So the append time is used if it is known. Otherwise the producer would either expire immediately, so that
-   * its retries would create duplicates, or never expire.
+   * When the producer was last active. Records may have old timestamps, for example when a topic is mirrored from
+   * another cluster, or timestamps in the future. So the append time is used if it is known. Otherwise the producer
+   * would either expire immediately, so that its retries would create duplicates, or never expire.
    */
   get newestMs(): number {
     return this.seenMs >= 0 ? this.seenMs : this.lastTimestampMs

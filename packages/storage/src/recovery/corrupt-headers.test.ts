@@ -1,4 +1,7 @@
-/** Tests that corruption of a base offset or a leader epoch is detected, and that irregular but intact logs are left alone. */
+/**
+ * Tests that corruption of a base offset or a leader epoch is detected, and that irregular but intact logs are left
+ * alone.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignOffset } from '@ottla/protocol/records'

@@ -1,7 +1,8 @@
 /**
- * Finds a corrupt base offset or leader epoch while recovery scans a segment. Where the segment has header checksums, they decide. The
- * batches after the last checksum are compared with their neighbors instead: corruption changes a single batch, whereas the irregular
- * offsets and epochs of an imported or formerly compacted log continue in the following batches.
+ * Finds a corrupt base offset or leader epoch while recovery scans a segment. Where the segment has header checksums,
+ * they decide. The batches after the last checksum are compared with their neighbors instead: corruption changes a
+ * single batch, whereas the irregular offsets and epochs of an imported or formerly compacted log continue in the
+ * following batches.
  */
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
 import { ChecksumCheck, type ChecksumRange } from '../segment/header-checksums.ts'

@@ -131,7 +131,8 @@ async function step(log: Log, model: Model, fixture: LogFixture): Promise<void> 
   else if (kind < 15) await sync(log, model, fixture)
   else if (kind < 16) log.roll()
   else if (kind < 17) {
-    // Do not truncate in a version without journal support, because the next journal replay would restore the removed batches.
+    // Do not truncate in a version without journal support, because the next journal replay would restore the removed
+    // batches.
     if (!model.knowsNoJournal) await truncate(log, model, fixture)
   } else if (kind < 18) fixture.time.turn()
   else if (kind < 19) await fixture.finished(readBatches(log))
@@ -207,7 +208,9 @@ function useNeighbour(journal: Journal): void {
   })
 }
 
-/** Opens the journal. Some simulated processes run with it disabled, and only replay the files of the previous process. */
+/**
+ * Opens the journal. Some simulated processes run with it disabled, and only replay the files of the previous process.
+ */
 function openJournal(
   model: Model,
   { disk, time: timers, logger }: LogFixture,
@@ -228,7 +231,9 @@ function openJournal(
   })
 }
 
-/** Checks that all fsynced batches are present, that the log contains only appended batches, and that there are no gaps. */
+/**
+ * Checks that all fsynced batches are present, that the log contains only appended batches, and that there are no gaps.
+ */
 async function compare(log: Log, model: Model, fixture: LogFixture): Promise<void> {
   log.verify()
   if (model.truncatingTo === null)
@@ -279,8 +284,8 @@ async function crashOnce(seed: number): Promise<void> {
   for (let incarnations = 0; incarnations < 3; incarnations++) {
     fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((seed * (incarnations + 1)) % 150))
     await live(model, fixture)
-    // A power failure may lose the writes of a killed process, even after the next process has read them. It may also undo an unfinished
-    // truncation, which the follower then repeats.
+    // A power failure may lose the writes of a killed process, even after the next process has read them. It may also
+    // undo an unfinished truncation, which the follower then repeats.
     const isKilled = model.random.below(3) === 0 && model.truncatingTo === null
     if (isKilled) fixture.disk.killProcess()
     else fixture.disk.crash()

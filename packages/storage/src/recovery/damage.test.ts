@@ -1,4 +1,6 @@
-/** Tests that recovery detects corrupt log files, rebuilds derived data, and never silently drops acknowledged records. */
+/**
+ * Tests that recovery detects corrupt log files, rebuilds derived data, and never silently drops acknowledged records.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'

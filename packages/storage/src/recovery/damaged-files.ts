@@ -1,9 +1,11 @@
 /**
- * Owns the `.damaged` files: data that recovery truncates from a log although it may have been acknowledged. Recovery never discards such
- * bytes, but preserves them next to the segments, for an operator and for `ottla log dump`. No broker reads them again.
+ * Owns the `.damaged` files: data that recovery truncates from a log although it may have been acknowledged. Recovery
+ * never discards such bytes, but preserves them next to the segments, for an operator and for `ottla log dump`. No
+ * broker reads them again.
  *
- * Name: `<base offset of the segment>-at-<position>.damaged`, with a number before the suffix if that name is taken. Neither Ottla nor
- * Kafka treats such a file as part of the log. Crash rule: the file is complete and durable before the log is truncated.
+ * Name: `<base offset of the segment>-at-<position>.damaged`, with a number before the suffix if that name is taken.
+ * Neither Ottla nor Kafka treats such a file as part of the log. Crash rule: the file is complete and durable before
+ * the log is truncated.
  */
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -37,7 +39,8 @@ export class DamagedFiles {
   }
 
   /**
-   * Called before the caller truncates this byte range from the segment file. `logEndOffset` is the log end offset after the truncation.
+   * Called before the caller truncates this byte range from the segment file. `logEndOffset` is the log end offset
+   * after the truncation.
    */
   async keepEnd(segment: Segment, span: Span, logEndOffset: number): Promise<void> {
     const file = segment.path(LOG_SUFFIX)
@@ -105,8 +108,8 @@ export class DamagedFiles {
   }
 
   /**
-   * Logs that data was preserved. Above the recovery point this is only a warning, because batches that follow a hole in that range were
-   * probably never fsynced, and so never acknowledged.
+   * Logs that data was preserved. Above the recovery point this is only a warning, because batches that follow a hole
+   * in that range were probably never fsynced, and so never acknowledged.
    */
   #logPreserved(fields: PreservedFields): void {
     const { logger, recoveryPoint } = this.#options

@@ -1,13 +1,14 @@
 /**
- * Completes or rolls back operations that a crash interrupted, before a log is opened. The file names in the partition's directory
- * determine what to do:
+ * Completes or rolls back operations that a crash interrupted, before a log is opened. The file names in the
+ * partition's directory determine what to do:
  *
- * 1. `.deleted`: the file was being removed. Remove it in the background, because there may be thousands of large files.
+ * 1. `.deleted`: the file was being removed. Remove it in the background, because there may be thousands of large
+ *    files.
  * 2. `.cleaned`: a compaction was still writing. The original segments are complete, so remove this file.
- * 3. `.swap`: a compaction had finished and was replacing the original segments, some of which may be gone. Complete the replacement.
- *    Exception: a `.cleaned` file with the same or a lower offset shows that the compaction had not finished, because Apache Kafka renames
- *    the segments of a split in reverse order. In that case remove the `.swap` files too, unless the originals are gone, which means that
- *    the `.cleaned` file belongs to a later compaction.
+ * 3. `.swap`: a compaction had finished and was replacing the original segments, some of which may be gone. Complete
+ *    the replacement. Exception: a `.cleaned` file with the same or a lower offset shows that the compaction had not
+ *    finished, because Apache Kafka renames the segments of a split in reverse order. In that case remove the `.swap`
+ *    files too, unless the originals are gone, which means that the `.cleaned` file belongs to a later compaction.
  * 4. A `.swap` index whose segment already has its final name: rename the index too.
  * 5. `.tmp`: a new version of a checkpoint was being written. The checkpoint itself is complete, so remove this file.
  * 6. An index without its segment: the segment was removed, but not yet the index. Remove the index.
@@ -33,7 +34,8 @@ import { scanBatches } from '../segment/batch-scan.ts'
 
 const INDEX_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUMS_SUFFIX]
 /**
- * The `.log` file is handled last, because the next recovery can redo the changes to the index files as long as that file has its old name.
+ * The `.log` file is handled last, because the next recovery can redo the changes to the index files as long as that
+ * file has its old name.
  */
 const SEGMENT_SUFFIXES = [...INDEX_SUFFIXES, LOG_SUFFIX]
 
@@ -91,8 +93,8 @@ async function unfinishedSwaps(disk: Disk, directory: string, names: readonly st
 }
 
 /**
- * The original segments are either all present or all gone, because no compaction starts before the renames of the previous compaction are
- * durable.
+ * The original segments are either all present or all gone, because no compaction starts before the renames of the
+ * previous compaction are durable.
  */
 async function originalSegmentsExist(
   disk: Disk,

@@ -1,10 +1,16 @@
-/** Decides where a recovered log ends: which batches and segments continue it. Pure. recovery.ts states the rules, and truncates the rest. */
+/**
+ * Decides where a recovered log ends: which batches and segments continue it. Pure. recovery.ts states the rules, and
+ * truncates the rest.
+ */
 import { batchBaseOffset, batchLastOffset, batchLastOffsetDelta, checkCrc } from '@ottla/protocol/records'
 import { SECTOR_BYTES } from './recovery-checkpoint.ts'
 
 const BASE_OFFSET_BYTES = 8
 
-/** Whether a segment continues a log that ends at `logEndOffset`. Only a gap that ends at or below `durableOffset` is allowed. */
+/**
+ * Whether a segment continues a log that ends at `logEndOffset`. Only a gap that ends at or below `durableOffset` is
+ * allowed.
+ */
 export function isNextSegment(
   baseOffset: number,
   { logEndOffset, durableOffset }: { readonly logEndOffset: number; readonly durableOffset: number },
@@ -25,12 +31,13 @@ export function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffs
 }
 
 /**
- * Whether a batch after an offset gap overlaps the next batch, but would not overlap it without the gap. This indicates a
- * corrupt base offset, which the checksum does not cover. A log that kept such a batch would appear longer than the other replicas and win
- * an election.
+ * Whether a batch after an offset gap overlaps the next batch, but would not overlap it without the gap. This indicates
+ * a corrupt base offset, which the checksum does not cover. A log that kept such a batch would appear longer than the
+ * other replicas and win an election.
  *
- * `mayBeTorn` means that the next batch's base offset field spans two sectors, of which a power failure may have persisted only one. A torn
- * field has a lower value, so the batch is then considered corrupt only if closing the gap makes the two batches exactly adjacent.
+ * `mayBeTorn` means that the next batch's base offset field spans two sectors, of which a power failure may have
+ * persisted only one. A torn field has a lower value, so the batch is then considered corrupt only if closing the gap
+ * makes the two batches exactly adjacent.
  */
 export function isMisplaced(
   buffer: Buffer,

@@ -1,13 +1,15 @@
 /**
- * Owns the `.ottla_logs` file of a log directory: the summaries of its logs (log-summary.ts), written at a clean shutdown and read at the
- * next startup. Apache Kafka ignores it.
+ * Owns the `.ottla_logs` file of a log directory: the summaries of its logs (log-summary.ts), written at a clean
+ * shutdown and read at the next startup. Apache Kafka ignores it.
  *
- * Text: the first line is `ottla-logs 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. Each further line is JSON: first
- * the stamps of the directory's checkpoints, `{"<name>":"<size> <changed, ns>"}`, then one `{name, topicId, summary, stamp}` per log.
+ * Text: the first line is `ottla-logs 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. Each further
+ * line is JSON: first the stamps of the directory's checkpoints, `{"<name>":"<size> <changed, ns>"}`, then one
+ * `{name, topicId, summary, stamp}` per log.
  *
- * Validity: the checksum matches, and the checkpoints have not changed (another broker that used the directory would have written them).
- * Each log is also validated by its own stamp. Crash rule: the file is written before the clean shutdown marker, and removed together with
- * it before any other write. Without the marker the file is ignored. On any mismatch, the log is opened from its files.
+ * Validity: the checksum matches, and the checkpoints have not changed (another broker that used the directory would
+ * have written them). Each log is also validated by its own stamp. Crash rule: the file is written before the clean
+ * shutdown marker, and removed together with it before any other write. Without the marker the file is ignored. On any
+ * mismatch, the log is opened from its files.
  */
 import type { BlockingDisk, Disk } from '@ottla/base/disk'
 import { crc32c } from '@ottla/protocol/records'

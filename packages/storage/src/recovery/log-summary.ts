@@ -1,10 +1,10 @@
 /**
- * The summary that a log writes when it is closed cleanly. It lets the next startup open the log without reading its files. A stamp shows
- * whether the files have changed since.
+ * The summary that a log writes when it is closed cleanly. It lets the next startup open the log without reading its
+ * files. A stamp shows whether the files have changed since.
  *
- * Every change to a log modifies its directory or the file of its active segment. So the stamp contains the modification times of both, and
- * the file size is compared too. A copy of the log with the same times is opened from the summary, and a copy with different times from its
- * files.
+ * Every change to a log modifies its directory or the file of its active segment. So the stamp contains the
+ * modification times of both, and the file size is compared too. A copy of the log with the same times is opened from
+ * the summary, and a copy with different times from its files.
  */
 import type { Disk } from '@ottla/base/disk'
 import { fileName, LOG_SUFFIX } from '../files/file-names.ts'
@@ -27,8 +27,8 @@ export interface LogSummary extends JournalSummary {
 }
 
 /**
- * The state that lets a reopened log use the journal from its first sync round. Earlier releases, and logs without a journal, do not record
- * it.
+ * The state that lets a reopened log use the journal from its first sync round. Earlier releases, and logs without a
+ * journal, do not record it.
  */
 export interface JournalSummary {
   /** The last batch of the active segment. */

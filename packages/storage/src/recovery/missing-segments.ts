@@ -1,8 +1,8 @@
 /**
- * Detects, when a log is opened, that a segment in the middle of the log is missing. No file records the number of segments, and Kafka's
- * compaction also leaves offset gaps. But when a `.log` file is lost, its indexes and producer snapshot usually remain. If such orphans
- * exist, the end of the preceding segment is read. Only a gap at exactly that offset is treated as a lost segment, because an interrupted
- * deletion and a clean shutdown also leave orphaned files.
+ * Detects, when a log is opened, that a segment in the middle of the log is missing. No file records the number of
+ * segments, and Kafka's compaction also leaves offset gaps. But when a `.log` file is lost, its indexes and producer
+ * snapshot usually remain. If such orphans exist, the end of the preceding segment is read. Only a gap at exactly that
+ * offset is treated as a lost segment, because an interrupted deletion and a clean shutdown also leave orphaned files.
  *
  * If a segment has lost all its files, only `ottla log verify` detects it.
  */
@@ -31,7 +31,10 @@ export interface MissingSegment {
   readonly to: number
 }
 
-/** Returns the offsets of files whose segment does not exist. `names` must have been listed before finishInterruptedOperations. */
+/**
+ * Returns the offsets of files whose segment does not exist. `names` must have been listed before
+ * finishInterruptedOperations.
+ */
 export function tracesIn(names: readonly string[]): number[] {
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   const offsets = names.flatMap((name) => TRACES.map((suffix) => offsetInName(name, suffix)))
@@ -39,9 +42,9 @@ export function tracesIn(names: readonly string[]): number[] {
 }
 
 /**
- * Returns the base offset of the first lost segment that precedes an existing segment, or null. Only file names are checked. A segment is
- * lost if its offset index remains, and no interrupted deletion or compaction accounts for the missing `.log` file. Recovery itself
- * truncates at a gap above the recovery point.
+ * Returns the base offset of the first lost segment that precedes an existing segment, or null. Only file names are
+ * checked. A segment is lost if its offset index remains, and no interrupted deletion or compaction accounts for the
+ * missing `.log` file. Recovery itself truncates at a gap above the recovery point.
  */
 export function lostSegmentIn(
   names: readonly string[],
@@ -50,7 +53,8 @@ export function lostSegmentIn(
   const segments = segmentOffsetsIn(names)
   const all = new Set(names)
   const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
-  // Ignore `.deleted` segments that a finished compaction replaced. They remain on disk for a while, with their own index files.
+  // Ignore `.deleted` segments that a finished compaction replaced. They remain on disk for a while, with their own
+  // index files.
   const isOldSource = (name: string): boolean =>
     !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
   const withLogFile = new Set(
@@ -64,8 +68,8 @@ export function lostSegmentIn(
 }
 
 /**
- * Finds the gaps that lost segments have left. A segment is read only if one of the `traces` follows it. Rejects with DiskError or
- * CorruptLogError.
+ * Finds the gaps that lost segments have left. A segment is read only if one of the `traces` follows it. Rejects with
+ * DiskError or CorruptLogError.
  */
 export async function findMissing(
   segments: readonly Segment[],

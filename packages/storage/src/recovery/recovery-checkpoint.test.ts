@@ -34,7 +34,10 @@ function markIn({ disk, openSegments, syncs }: LogFixture): RecoveryCheckpoint |
   return readRecoveryCheckpoint(new LogFiles({ disk, directory: DIRECTORY, openSegments, syncs }))
 }
 
-/** Opens the log as after kill -9, and compares its observable state with what `fill` has written. Returns the bytes read. */
+/**
+ * Opens the log as after kill -9, and compares its observable state with what `fill` has written. Returns the bytes
+ * read.
+ */
 async function recover(fixture: LogFixture, { recoveryPoint = 10, end = BATCHES } = {}): Promise<number> {
   let checked = 0
   const onChecked = (bytes: number) => {

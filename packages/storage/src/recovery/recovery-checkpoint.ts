@@ -1,15 +1,16 @@
 /**
- * Owns `.ottla_mark`, the recovery checkpoint in a partition's directory. After a crash, recovery scans the active segment only from this
- * checkpoint on. The checkpoint contains an offset inside that segment, and the state derived from the batches before it. Apache Kafka
- * ignores it.
+ * Owns `.ottla_mark`, the recovery checkpoint in a partition's directory. After a crash, recovery scans the active
+ * segment only from this checkpoint on. The checkpoint contains an offset inside that segment, and the state derived
+ * from the batches before it. Apache Kafka ignores it.
  *
- * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a `RecoveryCheckpoint` as
- * JSON, padded with spaces to 512 bytes in total.
+ * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a
+ * `RecoveryCheckpoint` as JSON, padded with spaces to 512 bytes in total.
  *
- * Crash rule: the batches before the checkpoint, their index entries, and the producer snapshot at its offset are durable before the
- * checkpoint is written. The file fits into one sector and is fsynced before the next checkpoint, so a crash leaves either the latest or
- * the previous checkpoint. The file is durably removed before a log is truncated. If the batches, indexes or snapshot do not match the
- * checkpoint, it is ignored, and the segment is scanned from its beginning.
+ * Crash rule: the batches before the checkpoint, their index entries, and the producer snapshot at its offset are
+ * durable before the checkpoint is written. The file fits into one sector and is fsynced before the next checkpoint, so
+ * a crash leaves either the latest or the previous checkpoint. The file is durably removed before a log is truncated.
+ * If the batches, indexes or snapshot do not match the checkpoint, it is ignored, and the segment is scanned from its
+ * beginning.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { batchLastOffset, batchLeaderEpoch, crc32c, readTimestamp } from '@ottla/protocol/records'
@@ -29,17 +30,21 @@ export const SECTOR_BYTES = 512
 const TITLE_BYTES = TITLE.length + 8 + 1
 
 /**
- * The thresholds that trigger a recovery checkpoint. A checkpoint costs a few fsyncs, and saves recovery from reading the bytes before it.
+ * The thresholds that trigger a recovery checkpoint. A checkpoint costs a few fsyncs, and saves recovery from reading
+ * the bytes before it.
  */
 export interface CheckpointRule {
   /** The minimum number of bytes that must be appended between two checkpoints. */
   readonly bytesMin: number
-  /** The number of new bytes that triggers a checkpoint immediately. Below this size, a checkpoint is written every `intervalMs`. */
+  /**
+   * The number of new bytes that triggers a checkpoint immediately. Below this size, a checkpoint is written every
+   * `intervalMs`.
+   */
   readonly bytesMax: number
   readonly intervalMs: number
   /**
-   * The minimum number of new bytes per producer before a checkpoint is written. With fewer bytes, storing the state of all producers would
-   * block the event loop for longer than recovery would take to rescan those bytes.
+   * The minimum number of new bytes per producer before a checkpoint is written. With fewer bytes, storing the state of
+   * all producers would block the event loop for longer than recovery would take to rescan those bytes.
    */
   readonly bytesPerProducer: number
 }
@@ -104,7 +109,9 @@ export function removeRecoveryCheckpoint(logFiles: LogFiles): boolean {
   return true
 }
 
-/** Whether the segment and its indexes match the checkpoint. Reads from the last indexed batch before the checkpoint. */
+/**
+ * Whether the segment and its indexes match the checkpoint. Reads from the last indexed batch before the checkpoint.
+ */
 export async function isCheckpointOf(segment: Segment, logFiles: LogFiles, mark: RecoveryCheckpoint): Promise<boolean> {
   const { baseOffset, position, indexes } = mark
   if (segment.baseOffset !== baseOffset || segment.bytes < position) return false
@@ -116,7 +123,10 @@ export async function isCheckpointOf(segment: Segment, logFiles: LogFiles, mark:
   return areIndexesThere && (await endsAt(segment, mark))
 }
 
-/** Reads the index entry at position `count` − 1. The result is short or empty if the file is too short, or if `count` is 0. */
+/**
+ * Reads the index entry at position `count` − 1. The result is short or empty if the file is too short, or if `count`
+ * is 0.
+ */
 function readEntry(logFiles: LogFiles, path: string, { bytes, count }: { bytes: number; count: number }): Buffer {
   if (count === 0 || !logFiles.disk.exists(path)) return Buffer.alloc(0)
   const file = logFiles.open(path, { readOnly: true })
@@ -141,8 +151,8 @@ function isEndOfTimes(entry: Buffer, { baseOffset, indexes: { time } }: Recovery
 }
 
 /**
- * Whether a batch ends at the checkpoint, with the checkpoint's epoch and offset. Two logs that have a batch with the same epoch and end
- * offset are identical up to that batch.
+ * Whether a batch ends at the checkpoint, with the checkpoint's epoch and offset. Two logs that have a batch with the
+ * same epoch and end offset are identical up to that batch.
  */
 async function endsAt(
   segment: Segment,

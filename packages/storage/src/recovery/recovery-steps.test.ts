@@ -1,6 +1,6 @@
 /**
- * Tests the state that recovery derives after a process was killed, that a power failure right after the recovery loses nothing of it, and
- * what the recovery costs. recovery.test.ts tests where the log ends.
+ * Tests the state that recovery derives after a process was killed, that a power failure right after the recovery loses
+ * nothing of it, and what the recovery costs. recovery.test.ts tests where the log ends.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -73,8 +73,8 @@ const INTACT = {
   /** The number of batches whose records were read. */
   scanned: 2,
   /**
-   * The files that a power failure right after the recovery would change, remove or bring back. Only a file that can be rebuilt, or whose
-   * records were never fsynced, may be among them.
+   * The files that a power failure right after the recovery would change, remove or bring back. Only a file that can be
+   * rebuilt, or whose records were never fsynced, may be among them.
    */
   atRisk: '',
   /** The recovery may need fewer. */
@@ -85,7 +85,9 @@ const INTACT = {
 
 type Changes = Readonly<Record<string, Buffer | null>>
 
-/** Returns the bytes of a file that the killed process has certainly fsynced, or null if not even its name is durable. */
+/**
+ * Returns the bytes of a file that the killed process has certainly fsynced, or null if not even its name is durable.
+ */
 function durablePartOf(name: string, content: Buffer, known: Partial<RecoveryOptions>): Buffer | null {
   const { cleanShutdown = false, recoveryPoint = 16, durableSegment = null } = known
   const offset = parseInt(name, 10)
@@ -114,7 +116,10 @@ function leftByKill(files: Files, known: Partial<RecoveryOptions>): SegmentFiles
   return fixture
 }
 
-/** Returns the names of the files that a power failure now would change. Recovery rebuilds the active segment's indexes in any case. */
+/**
+ * Returns the names of the files that a power failure now would change. Recovery rebuilds the active segment's indexes
+ * in any case.
+ */
 function filesAtRisk(fixture: SegmentFiles, activeOffset: number): string[] {
   const { files, durableFiles } = fixture
   const isSame = (name: string): boolean =>
@@ -144,7 +149,10 @@ function setUp(changes: Changes, options: Partial<RecoveryOptions>, isUnreadable
   return { fixture, disk, files, derived, recover: () => fixture.finished(recoverLog(all, derived)) }
 }
 
-/** Makes each read, fsync and removal take a millisecond, and counts those that begin before the one before them has ended. */
+/**
+ * Makes each read, fsync and removal take a millisecond, and counts those that begin before the one before them has
+ * ended.
+ */
 function slowSteps(disk: ProcessDisk, { time }: SegmentFiles) {
   const steps = { running: 0, overlaps: 0 }
   const slow =

@@ -248,7 +248,8 @@ test('a stray empty segment at offset 0 does not reset the log start offset', as
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(0, '.log')}`, Buffer.alloc(0))
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(27, '.log')}`, testBatch({ baseOffset: 27 }))
     const { logStartOffset, logEndOffset } = await fixture.finished(fixture.open({ cleanShutdown }))
-    // After a crash, the empty segment may have lost its records, so recovery truncates the log at the gap that follows it.
+    // After a crash, the empty segment may have lost its records, so recovery truncates the log at the gap that follows
+    // it.
     assert.deepEqual([logStartOffset, logEndOffset], cleanShutdown ? [27, 28] : [0, 0])
   }
 })

@@ -1,33 +1,36 @@
 /**
- * Recovers a log from its files. Afterwards the segments contain complete batches without gaps, the producer state and the leader epochs
- * match these batches, and everything is durable.
+ * Recovers a log from its files. Afterwards the segments contain complete batches without gaps, the producer state and
+ * the leader epochs match these batches, and everything is durable.
  *
- * After a clean close, recovery reads only the batches after the last index entry of the active segment. Otherwise it scans all segments
- * from the last one that begins below the recovery point. The scan includes a segment that ends exactly at the recovery point: its batches
- * are durable, but its indexes may not be durable if the segment was sealed after the recovery point was recorded.
+ * After a clean close, recovery reads only the batches after the last index entry of the active segment. Otherwise it
+ * scans all segments from the last one that begins below the recovery point. The scan includes a segment that ends
+ * exactly at the recovery point: its batches are durable, but its indexes may not be durable if the segment was sealed
+ * after the recovery point was recorded.
  *
  * Recovery applies these rules:
  *
- * 1. The log ends at the first bytes that are not a complete batch with a valid checksum and an increasing offset. Recovery truncates the
- *    file there and deletes the later segments. Usually the removed bytes were never fsynced, and so were never acknowledged. If the
- *    truncation is below the recovery point, or if valid batches follow the invalid bytes, acknowledged records may be affected, so
- *    recovery first saves a copy of the data (damaged-files.ts).
- * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later segments: the predecessor has lost
- *    batches that were never fsynced. Below the recovery point, and where the log is compacted, such a gap is not a loss, because Kafka's
- *    compaction leaves gaps. Ottla's compaction retains the last batch of a segment.
- * 3. Checksums below the recovery point are verified only if another replica has the records. Without such a replica, truncating the log at
- *    one corrupt batch would permanently lose all later batches.
- * 4. If the log ends below its recovery point, either the log is corrupt or the checkpoint belongs to another log. Recovery then verifies
- *    all checksums. It still allows the gaps that rule 2 allows, so that corruption at the end of a compacted log does not cause the
- *    deletion of earlier segments.
- * 5. Segments that lie entirely below the log start offset are deleted first, because a crash may have undone some of their deletions. An
- *    empty first segment is also deleted if the log was closed cleanly. In that case the other segments were copied into the directory
- *    from another log, and the log must start at the first copied segment.
- * 6. An intact log that ends at its recovery point is already durable, and is not fsynced. If the recovery point lies inside the active
- *    segment, only that segment's file is fsynced. An intact active segment that the journal has just restored is not fsynced either.
- *    Nor is an empty log at its checkpointed start offset, which has nothing to lose.
- * 7. A corrupt base offset or leader epoch (corrupt-headers.ts) ends the log like a wrong checksum, if another replica has the records.
- *    Otherwise it is only reported, for the reason in rule 3.
+ * 1. The log ends at the first bytes that are not a complete batch with a valid checksum and an increasing offset.
+ *    Recovery truncates the file there and deletes the later segments. Usually the removed bytes were never fsynced,
+ *    and so were never acknowledged. If the truncation is below the recovery point, or if valid batches follow the
+ *    invalid bytes, acknowledged records may be affected, so recovery first saves a copy of the data
+ *    (damaged-files.ts).
+ * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later segments: the
+ *    predecessor has lost batches that were never fsynced. Below the recovery point, and where the log is compacted,
+ *    such a gap is not a loss, because Kafka's compaction leaves gaps. Ottla's compaction retains the last batch of a
+ *    segment.
+ * 3. Checksums below the recovery point are verified only if another replica has the records. Without such a replica,
+ *    truncating the log at one corrupt batch would permanently lose all later batches.
+ * 4. If the log ends below its recovery point, either the log is corrupt or the checkpoint belongs to another log.
+ *    Recovery then verifies all checksums. It still allows the gaps that rule 2 allows, so that corruption at the end
+ *    of a compacted log does not cause the deletion of earlier segments.
+ * 5. Segments that lie entirely below the log start offset are deleted first, because a crash may have undone some of
+ *    their deletions. An empty first segment is also deleted if the log was closed cleanly. In that case the other
+ *    segments were copied into the directory from another log, and the log must start at the first copied segment.
+ * 6. An intact log that ends at its recovery point is already durable, and is not fsynced. If the recovery point lies
+ *    inside the active segment, only that segment's file is fsynced. An intact active segment that the journal has just
+ *    restored is not fsynced either. Nor is an empty log at its checkpointed start offset, which has nothing to lose.
+ * 7. A corrupt base offset or leader epoch (corrupt-headers.ts) ends the log like a wrong checksum, if another replica
+ *    has the records. Otherwise it is only reported, for the reason in rule 3.
  */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -89,13 +92,19 @@ export interface RecoveryOptions {
   readonly onChecked?: (bytes: number) => void
 }
 
-/** The first segment to scan, and the recovery checkpoint at which its scan begins. Without a checkpoint the whole segment is scanned. */
+/**
+ * The first segment to scan, and the recovery checkpoint at which its scan begins. Without a checkpoint the whole
+ * segment is scanned.
+ */
 interface ScanStart {
   readonly first: number
   readonly checkpoint: RecoveryCheckpoint | null
 }
 
-/** The result of scanning one segment. If the scan has found a corrupt header, it has changed no file, and must be repeated. */
+/**
+ * The result of scanning one segment. If the scan has found a corrupt header, it has changed no file, and must be
+ * repeated.
+ */
 type Scanned = { readonly endOffset: number; readonly isWhole: boolean } | 'corrupt header'
 
 /** The state derived from the batches. Recovery updates it. */
@@ -132,7 +141,10 @@ class Recovery {
   readonly #damagedFiles: DamagedFiles
   /** The position at which each segment with a corrupt header ends. */
   readonly #corruptFrom = new Map<Segment, number>()
-  /** The batches that recovery may assume. The leader epoch checkpoint is read before a scan adds the epochs of the batches. */
+  /**
+   * The batches that recovery may assume. The leader epoch checkpoint is read before a scan adds the epochs of the
+   * batches.
+   */
   readonly #expected: ExpectedBatches | null
   #recoveryPoint: number
   /** Whether files were changed, renamed or removed, and are not fsynced yet. */
@@ -178,15 +190,22 @@ class Recovery {
     return this.#segments[1]!.baseOffset <= logStartOffset || (cleanShutdown && this.#segments[0]!.bytes === 0)
   }
 
-  /** Leader epochs that begin in the active segment can be checkpointed later, because until then recovery would rescan that segment. */
+  /**
+   * Leader epochs that begin in the active segment can be checkpointed later, because until then recovery would rescan
+   * that segment.
+   */
   async #saveEpochs(): Promise<boolean> {
     const { leaderEpochs } = this.#derived
     return leaderEpochs.isSavedBelow(this.#segments.at(-1)!.baseOffset) ? false : leaderEpochs.save()
   }
 
-  /** Whether the directory needs no fsync. A segment's directory entry is durable before the recovery point passes its base offset. */
+  /**
+   * Whether the directory needs no fsync. A segment's directory entry is durable before the recovery point passes its
+   * base offset.
+   */
   #isDirectorySynced(logEndOffset: number): boolean {
-    // A power failure could restore a segment that the previous process deleted, and with it an earlier log start offset.
+    // A power failure could restore a segment that the previous process deleted, and with it an earlier log start
+    // offset.
     if (this.#options.wasInterrupted) return false
     // A process may exit before it has fsynced the directory entry of a new log's only segment.
     if (logEndOffset === this.#startOffset() && !this.#options.cleanShutdown) return false
@@ -202,8 +221,8 @@ class Recovery {
   }
 
   /**
-   * Reports segments that are missing below the recovery point. Segments above the recovery point can be lost in any crash. The log serves
-   * the remaining segments.
+   * Reports segments that are missing below the recovery point. Segments above the recovery point can be lost in any
+   * crash. The log serves the remaining segments.
    */
   async #reportMissing(): Promise<void> {
     const { traces, directory, logger } = this.#options
@@ -261,8 +280,8 @@ class Recovery {
   }
 
   /**
-   * Whether the checkpoint is valid. If so, loads the producer state as of the checkpoint's offset. A log without a recovery point is
-   * scanned completely.
+   * Whether the checkpoint is valid. If so, loads the producer state as of the checkpoint's offset. A log without a
+   * recovery point is scanned completely.
    */
   async #loadIfValid(checkpoint: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
@@ -273,7 +292,9 @@ class Recovery {
     return !checkpoint.hasProducers || (await snapshots.load(producers, checkpoint.offset)) === checkpoint.offset
   }
 
-  /** Returns the log end offset after a clean close, or null if the active segment shows that the close was not clean. */
+  /**
+   * Returns the log end offset after a clean close, or null if the active segment shows that the close was not clean.
+   */
   async #readEnd(): Promise<number | null> {
     const active = this.#segments.at(-1)!
     const endOffset = await this.#endOffsetOf(active)
@@ -292,7 +313,10 @@ class Recovery {
     return endOffset
   }
 
-  /** Returns null if the segment's last batches are corrupt. The segment stays pinned, because other logs that open meanwhile may evict it. */
+  /**
+   * Returns null if the segment's last batches are corrupt. The segment stays pinned, because other logs that open
+   * meanwhile may evict it.
+   */
   async #endOffsetOf(active: Segment): Promise<number | null> {
     const { logFiles, indexIntervalBytes } = this.#options
     try {
@@ -308,7 +332,10 @@ class Recovery {
     }
   }
 
-  /** All batches below this offset were fsynced before this recovery. A gap below it is caused by compaction or corruption. */
+  /**
+   * All batches below this offset were fsynced before this recovery. A gap below it is caused by compaction or
+   * corruption.
+   */
   get #durableOffset(): number {
     const { recoveryPoint, compactedOffset = 0 } = this.#options
     return Math.max(this.#recoveryPoint, recoveryPoint, compactedOffset)
@@ -344,7 +371,10 @@ class Recovery {
     return logEndOffset
   }
 
-  /** Whether retention has left only an empty segment. It deletes a segment only when the next one's snapshot is durable. */
+  /**
+   * Whether retention has left only an empty segment. It deletes a segment only when the next one's snapshot is
+   * durable.
+   */
   #wasEmptied(): boolean {
     const [{ bytes, baseOffset }, ...others] = this.#segments as [Segment, ...Segment[]]
     const isUnchanged = !this.#hasUnsyncedChanges && !this.#options.wasInterrupted
@@ -352,8 +382,8 @@ class Recovery {
   }
 
   /**
-   * Rewrites the snapshot at a segment's base offset. The crash may have torn the snapshot, or left it only in the page cache. Once the
-   * earlier segments are deleted, it is the only copy of their producer state and open transactions.
+   * Rewrites the snapshot at a segment's base offset. The crash may have torn the snapshot, or left it only in the page
+   * cache. Once the earlier segments are deleted, it is the only copy of their producer state and open transactions.
    */
   async #storeProducers(offset: number): Promise<void> {
     const { producers, snapshots } = this.#derived
@@ -379,7 +409,10 @@ class Recovery {
     return this.#scanFrom({ first, checkpoint: null })
   }
 
-  /** Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last valid batch. */
+  /**
+   * Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last
+   * valid batch.
+   */
   async #scan(segment: Segment, checkpoint: RecoveryCheckpoint | null): Promise<Scanned> {
     const { indexIntervalBytes, nowMs, hasChecksums } = this.#options
     const fileBytes = segment.bytes
@@ -467,7 +500,10 @@ class Recovery {
     if (file !== null) await syncs.sync(file).finally(() => file.close())
   }
 
-  /** Applies the batches from `offset` on to the producer state, for the segments before index `end`. Reads only headers. */
+  /**
+   * Applies the batches from `offset` on to the producer state, for the segments before index `end`. Reads only
+   * headers.
+   */
   async #replay(offset: number, end: number): Promise<void> {
     for (let index = 0; index < end; index++) {
       const segment = this.#segments[index]!
@@ -478,7 +514,9 @@ class Recovery {
     }
   }
 
-  /** If the leader epoch checkpoint is lost, rebuilds the epochs from the batches of the segments before index `end`. */
+  /**
+   * If the leader epoch checkpoint is lost, rebuilds the epochs from the batches of the segments before index `end`.
+   */
   async #rebuildEpochs(end: number): Promise<void> {
     const { leaderEpochs } = this.#derived
     if (!leaderEpochs.isLost || end === 0) return
@@ -536,7 +574,8 @@ class Recovery {
   }
 
   /**
-   * Resets the log to an empty log at its start offset. Used when the log ends below that offset, so that none of its records is needed.
+   * Resets the log to an empty log at its start offset. Used when the log ends below that offset, so that none of its
+   * records is needed.
    */
   async #restartEmpty(logEndOffset: number): Promise<void> {
     const { logFiles, logStartOffset, nowMs, logger } = this.#options
@@ -586,7 +625,10 @@ function offsetAfter(buffer: Buffer, at: number): number | null {
   return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : null
 }
 
-/** Returns the base offset of the batch at this position, or −1 if the file has no complete header there. Throws DiskError. */
+/**
+ * Returns the base offset of the batch at this position, or −1 if the file has no complete header there. Throws
+ * DiskError.
+ */
 function readBaseOffset(file: DiskFile, position: number): number {
   const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
   return file.readSync(header, position) === BATCH_OVERHEAD ? batchBaseOffset(header, 0) : -1

@@ -1,17 +1,18 @@
 /**
- * Hedges a request to an object store: sends it again if it takes much longer than usual. Object stores respond to some requests very late
- * or never, while later requests are unaffected. Without hedging, a client would wait until the request times out.
+ * Hedges a request to an object store: sends it again if it takes much longer than usual. Object stores respond to some
+ * requests very late or never, while later requests are unaffected. Without hedging, a client would wait until the
+ * request times out.
  *
- * Use hedging only for requests that are idempotent and may be reordered: all reads, and writes of an object whose content never
- * varies.
+ * Use hedging only for requests that are idempotent and may be reordered: all reads, and writes of an object whose
+ * content never varies.
  */
 import { deferred } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
 import { type Clock, exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 
 /**
- * The maximum number of attempts. The intervals between them double, so the last attempt starts at least 15 s after the first, and a short
- * outage does not fail them all.
+ * The maximum number of attempts. The intervals between them double, so the last attempt starts at least 15 s after the
+ * first, and a short outage does not fail them all.
  */
 const REQUESTS_MAX = 5
 /** After this many failures the caller receives the error, without waiting for hung requests to time out. */
@@ -22,8 +23,8 @@ const HEDGE_DELAY_MS_MIN = 1_000
 /** The assumed throughput for large objects. On a slower link the typical latency is higher too. */
 const BYTES_PER_MS = 10_000
 /**
- * A download at this rate or above is not hedged, because it transfers a chunk within the request timeout. On a saturated link, duplicates
- * would slow all downloads until none of them completes.
+ * A download at this rate or above is not hedged, because it transfers a chunk within the request timeout. On a
+ * saturated link, duplicates would slow all downloads until none of them completes.
  */
 const PROGRESS_BYTES_PER_MS_MIN = 40
 /** The typical latency is the median over this many recent requests. */
@@ -46,8 +47,9 @@ export class HedgedRequests {
   }
 
   /**
-   * Resolves with the first response. `send` must abort its request when the signal aborts. Rejects with the first error that is specific
-   * to the object or, if the store is unavailable, when no attempt is left or `FAILURES_MAX` attempts have failed.
+   * Resolves with the first response. `send` must abort its request when the signal aborts. Rejects with the first
+   * error that is specific to the object or, if the store is unavailable, when no attempt is left or `FAILURES_MAX`
+   * attempts have failed.
    */
   async run<T>(bytes: number, send: Send<T>): Promise<T> {
     const { clock, timers } = this.#options

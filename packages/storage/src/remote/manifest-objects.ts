@@ -21,7 +21,10 @@ import type { RemoteSegment } from './remote-segments.ts'
 import type { TimedStore } from './timed-store.ts'
 
 export const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
-/** The maximum number of pages read or written concurrently. If a manifest needs more new pages, later writes create them. */
+/**
+ * The maximum number of pages read or written concurrently. If a manifest needs more new pages, later writes create
+ * them.
+ */
 const AT_ONCE_MAX = 4
 
 export interface StoredManifest {
@@ -43,8 +46,8 @@ export class ManifestObjects {
   readonly #options: ManifestObjectsOptions
   readonly #turn = (): Promise<void> => this.#options.timers.scheduler.next('background')
   /**
-   * The pages that the last write has added, until a write succeeds. A retry uploads the same pages under the same names, so that failed
-   * writes do not fill the object store.
+   * The pages that the last write has added, until a write succeeds. A retry uploads the same pages under the same
+   * names, so that failed writes do not fill the object store.
    */
   #attempted: readonly ManifestPage[] = []
 
@@ -53,8 +56,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Returns null if there is no manifest. `known` holds pages that were read earlier, and need not be read again. Rejects with
-   * ObjectStoreError and ManifestError.
+   * Returns null if there is no manifest. `known` holds pages that were read earlier, and need not be read again.
+   * Rejects with ObjectStoreError and ManifestError.
    */
   async read(known: readonly ManifestPage[]): Promise<StoredManifest | null> {
     const { store, keyOf } = this.#options
@@ -75,7 +78,8 @@ export class ManifestObjects {
         return { manifest: joinManifest(root, pages, key), version }
       } catch (error) {
         if (!hasFailed(error, 'absent')) throw error
-        // The leader may have rewritten the manifest without this page meanwhile, so fail only if the manifest version is unchanged.
+        // The leader may have rewritten the manifest without this page meanwhile, so fail only if the manifest version
+        // is unchanged.
         if (version === earlier)
           throw new ManifestError(`Cannot read "${key}": a manifest page is missing: ${(error as Error).message}`)
         earlier = version
@@ -89,8 +93,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Writes the manifest if the condition holds, reusing the pages that are still valid and possibly adding new ones. Resolves with the
-   * stored manifest. Rejects with ObjectStoreError.
+   * Writes the manifest if the condition holds, reusing the pages that are still valid and possibly adding new ones.
+   * Resolves with the stored manifest. Rejects with ObjectStoreError.
    */
   async write(
     manifest: Manifest,
@@ -111,7 +115,10 @@ export class ManifestObjects {
     return { manifest: written, version }
   }
 
-  /** Stores a manifest of these segments as a quarantine object, and resolves with its name. Rejects with ObjectStoreError. */
+  /**
+   * Stores a manifest of these segments as a quarantine object, and resolves with its name. Rejects with
+   * ObjectStoreError.
+   */
   async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
     const { store, keyOf, random } = this.#options
     const [write, { startOffset }] = [randomUuid(random), segments[0]!]
@@ -122,8 +129,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Returns the groups of segments that fill a new page. The newest segments stay in the manifest itself, where followers and a
-   * rebuild find them without a page.
+   * Returns the groups of segments that fill a new page. The newest segments stay in the manifest itself, where
+   * followers and a rebuild find them without a page.
    */
   #full(segments: readonly RemoteSegment[]): readonly (readonly RemoteSegment[])[] {
     const length = this.#options.segmentsPerPage()

@@ -1,4 +1,7 @@
-/** Decides which segment list may follow a manifest, and whether unlisted objects prove that it has had a successor already. Pure. */
+/**
+ * Decides which segment list may follow a manifest, and whether unlisted objects prove that it has had a successor
+ * already. Pure.
+ */
 import { type Manifest, manifestEndOffset } from './manifest.ts'
 import { firstOfGroups, type NameParts, parseObjectName, segmentInName, writerOf } from './object-names.ts'
 import { type RemoteSegment, segmentsFrom } from './remote-segments.ts'
@@ -10,8 +13,8 @@ export function isSuccessor(before: readonly RemoteSegment[], after: readonly Re
 }
 
 /**
- * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost its disk uses the
- * start of the list as the partition's start offset.
+ * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost
+ * its disk uses the start of the list as the partition's start offset.
  */
 export function withUploadedSegment(
   segments: readonly RemoteSegment[],
@@ -28,9 +31,10 @@ export function withUploadedSegment(
 export const REBUILD_WRITE = 'rebuild.'
 
 /**
- * Returns the first offset of the unlisted segment objects that prove that the manifest was rolled back, or null. A leader writes its epoch
- * to the manifest before it uploads, and lists each group of uploads before it starts the next. So only one unlisted group at the
- * manifest's end can be an interrupted one. A rebuild has already judged the objects up to its own epoch.
+ * Returns the first offset of the unlisted segment objects that prove that the manifest was rolled back, or null. A
+ * leader writes its epoch to the manifest before it uploads, and lists each group of uploads before it starts the next.
+ * So only one unlisted group at the manifest's end can be an interrupted one. A rebuild has already judged the objects
+ * up to its own epoch.
  */
 export function outdatedFrom(
   manifest: Manifest,
@@ -47,7 +51,10 @@ export function outdatedFrom(
   return proof === undefined ? null : Math.min(proof.firstOffset, endOffset)
 }
 
-/** Returns the unlisted uploads of the manifest's writer that extend the manifest. Each was interrupted, or its entry was rolled back. */
+/**
+ * Returns the unlisted uploads of the manifest's writer that extend the manifest. Each was interrupted, or its entry
+ * was rolled back.
+ */
 export function unfinishedUploads(manifest: Manifest, unlisted: readonly string[]): RemoteSegment[] {
   if (manifest.write.startsWith(REBUILD_WRITE)) return []
   const own = unlisted.flatMap((name) => (writerOf(name) === manifest.leaderEpoch ? (segmentInName(name) ?? []) : []))

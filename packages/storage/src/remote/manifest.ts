@@ -1,25 +1,29 @@
 /**
- * The format of a partition's manifest: the object that lists the partition's uploaded segments. Pure; manifest-objects.ts reads and
- * writes it.
+ * The format of a partition's manifest: the object that lists the partition's uploaded segments. Pure;
+ * manifest-objects.ts reads and writes it.
  *
- * A partition may have tens of thousands of segments. So the manifest lists the older ones indirectly, through immutable pages, which the
- * stored format calls chapters. The cost of a write therefore does not grow with the partition.
+ * A partition may have tens of thousands of segments. So the manifest lists the older ones indirectly, through
+ * immutable pages, which the stored format calls chapters. The cost of a write therefore does not grow with the
+ * partition.
  *
  * Each of these objects has a JSON header line, followed by one line per item:
  *
- * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700 }`, the pages as `["name",
- *   endOffset]`, and the newer segments. Without pages it has version 1 and no `chapters`; it then has `startOffset` only if it has no
- *   segments, and earlier releases omit that field.
+ * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700
+ *   }`, the pages as `["name",
+ *   endOffset]`, and the newer segments. Without pages it has version 1 and no `chapters`; it then has `startOffset`
+ *   only if it has no segments, and earlier releases omit that field.
  * - page: `{ "version": 1, "segments": 500 }`, and its segments
  *
- * `write` is unique to each write, so a leader that has lost the response to a write can determine whether it was applied. A segment is an
- * array of the fields of `RemoteSegment`, in order; epochs are pairs. Long lists are read and written in slices.
+ * `write` is unique to each write, so a leader that has lost the response to a write can determine whether it was
+ * applied. A segment is an array of the fields of `RemoteSegment`, in order; epochs are pairs. Long lists are read and
+ * written in slices.
  *
- * The last header field, `checksum`, is the CRC-32C of the object without that field. Earlier releases neither write nor read it.
+ * The last header field, `checksum`, is the CRC-32C of the object without that field. Earlier releases neither write
+ * nor read it.
  *
  * Rules:
- * - Only the leader writes the manifest, and only conditionally on the version that it has read. A leader that finds a later leader epoch
- *   has been fenced, and stops writing.
+ * - Only the leader writes the manifest, and only conditionally on the version that it has read. A leader that finds a
+ *   later leader epoch has been fenced, and stops writing.
  * - Records below `startOffset` are deleted, even if a page still lists their segments.
  */
 import { assert, isObject } from '@ottla/base'

@@ -1,9 +1,10 @@
 /**
- * Reads ranges of immutable objects, in chunks that are cached in memory. A caller that retains what it reads bypasses the cache, and
- * shares only the limit on concurrent requests.
+ * Reads ranges of immutable objects, in chunks that are cached in memory. A caller that retains what it reads bypasses
+ * the cache, and shares only the limit on concurrent requests.
  *
- * Chunks have a memory budget, which includes those in flight. Requests wait in a short queue for a free slot, so a slow store
- * consumes a bounded amount of memory. A chunk's memory is freed immediately when it is evicted (free-buffer.ts).
+ * Chunks have a memory budget, which includes those in flight. Requests wait in a short queue for a free slot, so a
+ * slow store consumes a bounded amount of memory. A chunk's memory is freed immediately when it is evicted
+ * (free-buffer.ts).
  */
 import { assert, Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects'
@@ -11,8 +12,8 @@ import type { Clock } from '@ottla/base/time'
 
 export const CHUNK_BYTES = 1024 * 1024
 /**
- * How long downloaded data is served from memory. Only consumers verify the checksums of records, so their retries would otherwise keep a
- * corrupt download in the cache indefinitely.
+ * How long downloaded data is served from memory. Only consumers verify the checksums of records, so their retries
+ * would otherwise keep a corrupt download in the cache indefinitely.
  */
 export const CACHED_MS_MAX = 300_000
 
@@ -29,7 +30,8 @@ export interface ObjectChunksOptions {
 interface SizedObject {
   readonly key: string
   /**
-   * The manifest entry of a truncated segment has a smaller size than its object, so readers of the same object may pass different sizes.
+   * The manifest entry of a truncated segment has a smaller size than its object, so readers of the same object may
+   * pass different sizes.
    */
   readonly bytes: number
 }
@@ -92,7 +94,10 @@ export class ObjectChunks {
     return true
   }
 
-  /** Like `read`, but downloads exactly this range, in parallel requests, and caches nothing. The caller limits its concurrent calls. */
+  /**
+   * Like `read`, but downloads exactly this range, in parallel requests, and caches nothing. The caller limits its
+   * concurrent calls.
+   */
   async download(object: SizedObject, into: Uint8Array, position: number): Promise<void> {
     const requests = Array.from({ length: Math.ceil(into.length / CHUNK_BYTES) }, async (_, number) => {
       const part = into.subarray(number * CHUNK_BYTES, (number + 1) * CHUNK_BYTES)
@@ -106,8 +111,8 @@ export class ObjectChunks {
   }
 
   /**
-   * Caches an object that this broker has just uploaded, because readers will probably request it next. `chunks` is the whole object, in
-   * parts of `CHUNK_BYTES`.
+   * Caches an object that this broker has just uploaded, because readers will probably request it next. `chunks` is the
+   * whole object, in parts of `CHUNK_BYTES`.
    */
   keep(key: string, chunks: readonly Buffer[]): void {
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0)

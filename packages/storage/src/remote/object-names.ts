@@ -1,10 +1,11 @@
 /**
  * Formats and parses the names of a partition's objects, and recovers manifest entries from them. Pure.
  *
- * A name is `<base offset>-<leader epoch>-<random>.<kind>`, with the epoch of the leader that wrote the object. The random part of a segment
- * is followed by the rest of its manifest entry, each number after a `_`: start offset, end offset, epoch of the last record + 1, largest
- * timestamp + 1, retention time, and the five sizes. A listing can thus restore lost manifest entries. Segments of earlier releases lack
- * these numbers, and those releases treat them as a part of the random text.
+ * A name is `<base offset>-<leader epoch>-<random>.<kind>`, with the epoch of the leader that wrote the object. The
+ * random part of a segment is followed by the rest of its manifest entry, each number after a `_`: start offset, end
+ * offset, epoch of the last record + 1, largest timestamp + 1, retention time, and the five sizes. A listing can thus
+ * restore lost manifest entries. Segments of earlier releases lack these numbers, and those releases treat them as a
+ * part of the random text.
  *
  * Segments that a leader uploads for the same manifest write form a group, and have the same random part.
  */
@@ -15,8 +16,8 @@ const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
 const GROUP = /^\d{20}-(\d+-[\w-]{22})(?:_\d+){10}\.segment$/
 
 /**
- * A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that an operator or an earlier release has removed from the
- * partition's manifest.
+ * A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that an operator or an earlier release
+ * has removed from the partition's manifest.
  */
 export type ObjectKind = 'segment' | 'chapter' | 'quarantine'
 
@@ -71,7 +72,10 @@ export function segmentInName(name: string): RemoteSegment | null {
   return { name, baseOffset, startOffset, endOffset, epochs, maxTimestamp: timestamp - 1, retentionTimeMs, sizes }
 }
 
-/** Omits each segment that follows another one of its group. The names must be in the order of their offsets, as in a listing. */
+/**
+ * Omits each segment that follows another one of its group. The names must be in the order of their offsets, as in a
+ * listing.
+ */
 export function firstOfGroups(names: readonly string[]): string[] {
   const groups = new Set<string>()
   return names.filter((name) => {

@@ -3,9 +3,10 @@
  *
  *   leases/<cluster id>   { "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …], "position": "0:term id:17" }
  *
- * `position` is the timeline, the controller term and the counter of the writer's metadata. It is absent below level 5 of `ottla.metadata`.
- * The key and the other fields are those of the lease of earlier releases, which therefore see that the bucket is in use. `write` differs
- * in each write. An object that cannot be parsed has no position and no members.
+ * `position` is the timeline, the controller term and the counter of the writer's metadata. It is absent below level 5
+ * of `ottla.metadata`. The key and the other fields are those of the lease of earlier releases, which therefore see
+ * that the bucket is in use. `write` differs in each write. An object that cannot be parsed has no position and no
+ * members.
  */
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { TimedStore } from './timed-store.ts'

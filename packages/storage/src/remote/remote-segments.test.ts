@@ -94,7 +94,10 @@ function epochsOf(history: History, from: number, to: number): EpochStart[] {
   return own.filter(({ epoch }, at) => at === 0 || epoch !== own[at - 1]!.epoch)
 }
 
-/** The offset at which two leaders' histories diverge. No epoch has two leaders, so the same epoch implies the same record. */
+/**
+ * The offset at which two leaders' histories diverge. No epoch has two leaders, so the same epoch implies the same
+ * record.
+ */
 function sharedLength(left: History, right: History): number {
   const at = left.findIndex((epoch, offset) => right[offset] !== epoch)
   return at < 0 ? left.length : at

@@ -1,5 +1,6 @@
 /**
- * A partition's segments in the object store: their metadata, and the operations that a leader performs on the segment list. Pure.
+ * A partition's segments in the object store: their metadata, and the operations that a leader performs on the segment
+ * list. Pure.
  *
  * A list is in offset order, and its segments do not overlap. A gap between two segments indicates corruption.
  */
@@ -43,9 +44,9 @@ export interface Lineage {
 }
 
 /**
- * Returns the offset below which the log has the same records as the segments. As in follower truncation, the search looks for the last
- * epoch that both sides have, because compaction may have removed all records of an earlier epoch before a replica fetched them. An epoch
- * that is older than all epochs of the log is treated as common to both.
+ * Returns the offset below which the log has the same records as the segments. As in follower truncation, the search
+ * looks for the last epoch that both sides have, because compaction may have removed all records of an earlier epoch
+ * before a replica fetched them. An epoch that is older than all epochs of the log is treated as common to both.
  */
 export function sharedEndOffset(segments: readonly RemoteSegment[], { epochs, logEndOffset }: Lineage): number {
   const own = epochs.filter(({ startOffset }) => startOffset < logEndOffset)
@@ -82,7 +83,10 @@ export function coveredEndOffset(segments: readonly RemoteSegment[], offset: num
   return endOffset
 }
 
-/** Binary search for the index of the first segment for which a monotonic condition holds. There may be tens of thousands of segments. */
+/**
+ * Binary search for the index of the first segment for which a monotonic condition holds. There may be tens of
+ * thousands of segments.
+ */
 function firstThat(segments: readonly RemoteSegment[], holds: (segment: RemoteSegment) => boolean): number {
   return firstIndex((index) => holds(segments[index]!), { to: segments.length })
 }

@@ -3,8 +3,8 @@
  *
  * 1. the batches, as in the segment file
  * 2. the offset index and 3. the time index, in their file formats, with fewer entries
- * 4. the aborted transactions that have records in the segment, in the transaction index format. This includes those aborted in later
- *    segments, so that no reader has to search later segments.
+ * 4. the aborted transactions that have records in the segment, in the transaction index format. This includes those
+ *    aborted in later segments, so that no reader has to search later segments.
  * 5. the producer state at the end of the segment, in the snapshot format
  *
  * All parts are in one object, so a failed upload leaves no partial copy.
@@ -33,13 +33,16 @@ import { CHUNK_BYTES, type ObjectChunks } from './object-chunks.ts'
 import type { PartSizes, RemoteSegment } from './remote-segments.ts'
 
 /**
- * The maximum number of entries in each uploaded index. A segment of 1 GB then has one entry per 256 KB, and both indexes together take 80
- * KB.
+ * The maximum number of entries in each uploaded index. A segment of 1 GB then has one entry per 256 KB, and both
+ * indexes together take 80 KB.
  */
 const INDEX_ENTRIES_MAX = 4096
 /** A transaction index up to this size is downloaded together with the other indexes, and stays in memory. */
 const ABORTED_BYTES_MAX = 32 * 1024
-/** A download grows up to this size in order to reach the next indexed batch, because it would otherwise end inside a large batch. */
+/**
+ * A download grows up to this size in order to reach the next indexed batch, because it would otherwise end inside a
+ * large batch.
+ */
 const UNINDEXED_BYTES_MAX = 2 * CHUNK_BYTES
 
 type Part = ObjectSource
@@ -62,10 +65,10 @@ export interface CopiedBatches {
 }
 
 /**
- * Returns the content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater` lists the aborted transactions
- * that have records in this segment and whose marker is in a later segment. `merged` holds batches to copy in place of the segment's own
- * batches, and `isPartial` indicates that they end inside the segment. `uploadedState` replaces a corrupt producer snapshot. Rejects with
- * DiskError, or with the error of `uploadedState`.
+ * Returns the content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater` lists the
+ * aborted transactions that have records in this segment and whose marker is in a later segment. `merged` holds batches
+ * to copy in place of the segment's own batches, and `isPartial` indicates that they end inside the segment.
+ * `uploadedState` replaces a corrupt producer snapshot. Rejects with DiskError, or with the error of `uploadedState`.
  */
 export async function copySegment(
   segment: Segment,
@@ -119,14 +122,20 @@ export async function copySegment(
   return { source, sizes, [Symbol.dispose]: () => abortedFile?.close() }
 }
 
-/** `absent` if the log had no producers at this segment boundary, or was created by a Kafka version that wrote no snapshots. */
+/**
+ * `absent` if the log had no producers at this segment boundary, or was created by a Kafka version that wrote no
+ * snapshots.
+ */
 async function snapshotAt(logFiles: LogFiles, offset: number): Promise<Buffer | 'absent' | 'corrupt'> {
   const bytes = await logFiles.readWhole(`${logFiles.directory}/${fileName(offset, SNAPSHOT_SUFFIX)}`)
   if (bytes === null) return 'absent'
   return isSnapshot(bytes) ? bytes : 'corrupt'
 }
 
-/** Derives the producer state at `endOffset` from the segment's batches, and the snapshot at its start or else the uploaded one. */
+/**
+ * Derives the producer state at `endOffset` from the segment's batches, and the snapshot at its start or else the
+ * uploaded one.
+ */
 async function deriveSnapshot(
   segment: Segment,
   options: Pick<Parameters<typeof copySegment>[1], 'logFiles' | 'endOffset' | 'nowMs' | 'uploadedState'>,
@@ -216,9 +225,9 @@ export class OpenedSegment implements ReadableSegment {
   }
 
   /**
-   * Downloads about `bytes` of batches, starting with the batch that contains `offset`, into a buffer that the caller owns. The download
-   * ends at an indexed batch if possible, so that the next download repeats nothing. Resolves to null if no batch is in the range. Rejects
-   * like `open`.
+   * Downloads about `bytes` of batches, starting with the batch that contains `offset`, into a buffer that the caller
+   * owns. The download ends at an indexed batch if possible, so that the next download repeats nothing. Resolves to
+   * null if no batch is in the range. Rejects like `open`.
    */
   async download(range: { readonly offset: number; readonly maxOffset: number; readonly bytes: number }) {
     const { baseOffset, writtenBytes, offsetIndex } = this

@@ -1,6 +1,6 @@
 /**
- * Reports at startup anything that would prevent the broker from using its object store. The broker starts anyway, because other topics do
- * not need the store.
+ * Reports at startup anything that would prevent the broker from using its object store. The broker starts anyway,
+ * because other topics do not need the store.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'

@@ -78,7 +78,10 @@ test('a timeout aborts a deletion and a removal of uploads', async () => {
   )
 })
 
-/** A store whose writes take 100 ms, and fail for the key `failing`. `sent` has the key and the start time of each write. */
+/**
+ * A store whose writes take 100 ms, and fail for the key `failing`. `sent` has the key and the start time of each
+ * write.
+ */
 function pacedStore(rewriteIntervalMs = 1000) {
   const time = new FakeTime()
   const beganMs = time.monotonicMs()

@@ -1,6 +1,7 @@
 /**
- * Applies a timeout to each object store request, and hedges reads that take much longer than usual. A store that never responds would
- * otherwise stall its partition indefinitely, without any error. An aborted request may still have taken effect.
+ * Applies a timeout to each object store request, and hedges reads that take much longer than usual. A store that never
+ * responds would otherwise stall its partition indefinitely, without any error. An aborted request may still have taken
+ * effect.
  *
  * If the store limits the writes to each key, they are paced (write-pacer.ts).
  */
@@ -24,8 +25,8 @@ const REQUEST_TIMEOUT_MS = 30_000
 /** The lowest expected upload rate. The timeout of an upload grows with the object's size at this rate. */
 const PUT_BYTES_PER_MS_MIN = 250
 /**
- * The maximum read size used to compute the hedging delay. A read of a whole object, such as a manifest, specifies a size limit far
- * above the actual size, and that limit must not delay the hedged request.
+ * The maximum read size used to compute the hedging delay. A read of a whole object, such as a manifest, specifies a
+ * size limit far above the actual size, and that limit must not delay the hedged request.
  */
 const READ_BYTES_EXPECTED_MAX = 4 * 1024 * 1024
 

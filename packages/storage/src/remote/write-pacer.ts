@@ -1,7 +1,7 @@
 /**
- * Spaces one process's writes to each key, for a store with a `rewriteIntervalMs`. The interval counts from the end of the previous write,
- * even a failed one, because the store may have applied it at any time until then. Other processes are not seen, so the store may still
- * throttle a write.
+ * Spaces one process's writes to each key, for a store with a `rewriteIntervalMs`. The interval counts from the end of
+ * the previous write, even a failed one, because the store may have applied it at any time until then. Other processes
+ * are not seen, so the store may still throttle a write.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 
@@ -21,7 +21,9 @@ export class WritePacer {
     return Math.max(0, Math.ceil((this.#writableMs.get(key) ?? -Infinity) - this.#clock.monotonicMs()))
   }
 
-  /** Calls `write` as soon as the key may be written. Rejects with the signal's reason if the signal aborts before that. */
+  /**
+   * Calls `write` as soon as the key may be written. Rejects with the signal's reason if the signal aborts before that.
+   */
   async run<T>(
     write: () => Promise<T>,
     { key, intervalMs, signal }: { readonly key: string; readonly intervalMs: number; readonly signal: AbortSignal },

@@ -1,7 +1,7 @@
 /**
- * Decodes the records of stored batches for the broker's own use: timestamp lookups, delayed records and dead letters. A batch may
- * decompress to tens of megabytes, so only a small batch is decoded on the event loop. Any other batch is decoded in a worker
- * thread. A compressed batch whose records contradict its header is rejected as a whole.
+ * Decodes the records of stored batches for the broker's own use: timestamp lookups, delayed records and dead letters.
+ * A batch may decompress to tens of megabytes, so only a small batch is decoded on the event loop. Any other batch is
+ * decoded in a worker thread. A compressed batch whose records contradict its header is rejected as a whole.
  */
 import type { JobStep, ThreadJob, Threads } from '@ottla/base/threads'
 import {
@@ -55,7 +55,10 @@ const decodingJob: ThreadJob<DecodingInput, never, DecodingResult> = {
   run: decodeBatch,
 }
 
-/** All methods take a buffer that starts with the batch, and reject with RecordFormatError, DecompressionError or MissingModuleError. */
+/**
+ * All methods take a buffer that starts with the batch, and reject with RecordFormatError, DecompressionError or
+ * MissingModuleError.
+ */
 export class BatchDecoder {
   readonly #threads: Threads | null
 
@@ -77,7 +80,10 @@ export class BatchDecoder {
     return (await this.#decode(batch, { kind: 'largest', startOffset })) as TimestampOffset | null
   }
 
-  /** Returns an uncompressed batch of limited size with the first records at or after `startOffset`, or null if there are none. */
+  /**
+   * Returns an uncompressed batch of limited size with the first records at or after `startOffset`, or null if there
+   * are none.
+   */
   async recordsFrom(batch: Buffer, startOffset: number): Promise<Buffer | null> {
     const excerpt = (await this.#decode(batch, { kind: 'excerpt', startOffset })) as Uint8Array | null
     return excerpt && asBuffer(excerpt)
@@ -107,8 +113,8 @@ export class BatchDecoder {
 }
 
 /**
- * Returns null if the batch is too large to decode on the event loop. Throws like the methods of `BatchDecoder`. The reader throws
- * when the steps are spent.
+ * Returns null if the batch is too large to decode on the event loop. Throws like the methods of `BatchDecoder`. The
+ * reader throws when the steps are spent.
  */
 export function smallBatchReader(
   batch: Buffer,
@@ -127,7 +133,10 @@ function isTooLarge(error: unknown): boolean {
   return isOutOfSteps(error) || (error instanceof DecompressionError && error.kind === 'too-large')
 }
 
-/** Resolves to null if there is no thread, because the broker is stopping or an application's bundler has omitted the worker's file. */
+/**
+ * Resolves to null if there is no thread, because the broker is stopping or an application's bundler has omitted the
+ * worker's file.
+ */
 async function inThread(threads: Threads, input: DecodingInput): Promise<DecodingResult | null> {
   const options = { signal: new AbortController().signal, onReport: () => {}, costPerSecondMax: Infinity }
   try {

@@ -18,20 +18,23 @@ export interface ScanRange {
   readonly from: number
   readonly to: number
   /**
-   * With `headers`, the buffer contains only the header of a visited batch, and the bodies of large batches are not read. Control batches
-   * are always complete, because their record indicates whether a transaction was aborted.
+   * With `headers`, the buffer contains only the header of a visited batch, and the bodies of large batches are not
+   * read. Control batches are always complete, because their record indicates whether a transaction was aborted.
    */
   readonly depth: 'headers' | 'whole'
   /** The size of the first read. Default: SCAN_BYTES_MAX. */
   readonly firstBytes?: number
 }
 
-/** Receives the batch that starts at `at` in `buffer` and at `position` in the file. Returns false to end the scan before this batch. */
+/**
+ * Receives the batch that starts at `at` in `buffer` and at `position` in the file. Returns false to end the scan
+ * before this batch.
+ */
 export type BatchVisitor = (buffer: Buffer, at: number, position: number) => boolean
 
 /**
- * Visits each batch. Returns the position where the scan stopped: `range.to`, the first bytes that are not a complete batch, or the batch
- * for which the visitor returned false.
+ * Visits each batch. Returns the position where the scan stopped: `range.to`, the first bytes that are not a complete
+ * batch, or the batch for which the visitor returned false.
  */
 export async function scanBatches(
   file: Pick<DiskFile, 'read'>,
@@ -49,7 +52,8 @@ export async function scanBatches(
     position += at
     if (stopped || read < wanted) return position
     if (at === 0) {
-      // Grow the buffer if the batch does not fit. The batch size has already been validated against the end of the range.
+      // Grow the buffer if the batch does not fit. The batch size has already been validated against the end of the
+      // range.
       if (batchSize(piece, 0) <= buffer.length) return position
       buffer = Buffer.allocUnsafeSlow(batchSize(piece, 0))
     } else if (pieceBytes < SCAN_BYTES_MAX) {

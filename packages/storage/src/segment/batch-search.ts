@@ -1,6 +1,6 @@
 /**
- * Finds the next valid batch after a corrupt region of a segment file. A batch is valid if its header is plausible for the segment and its
- * checksum matches.
+ * Finds the next valid batch after a corrupt region of a segment file. A batch is valid if its header is plausible for
+ * the segment and its checksum matches.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import {
@@ -26,7 +26,9 @@ export interface Span {
   readonly to: number
 }
 
-/** The position of the first valid batch that begins in the span, or null. `baseOffset` is the segment's base offset. */
+/**
+ * The position of the first valid batch that begins in the span, or null. `baseOffset` is the segment's base offset.
+ */
 export async function findBatch(file: DiskFile, { from, to }: Span, baseOffset: number): Promise<number | null> {
   const buffer = Buffer.allocUnsafe(Math.max(0, Math.min(READ_BYTES_MAX, to - from)))
   for (let position = from; position + BATCH_OVERHEAD <= to; ) {

@@ -1,11 +1,13 @@
 /**
- * Remembers the spans (byte ranges) of a segment whose batches need no further check, because this process has appended or checked
- * them. That holds only while the bytes stay in the page cache: a page that is read from the disk again may be corrupt. So the owner calls
- * `forgetFrom` when it finds that a page was evicted.
+ * Remembers the spans (byte ranges) of a segment whose batches need no further check, because this process has appended
+ * or checked them. That holds only while the bytes stay in the page cache: a page that is read from the disk again may
+ * be corrupt. So the owner calls `forgetFrom` when it finds that a page was evicted.
  */
 import type { Span } from './batch-search.ts'
 
-/** Further spans are not remembered, so they are checked again. Sequential readers extend and join the existing ones. */
+/**
+ * Further spans are not remembered, so they are checked again. Sequential readers extend and join the existing ones.
+ */
 export const SPANS_MAX = 16
 
 export class CheckedSpans {
@@ -35,7 +37,10 @@ export class CheckedSpans {
     this.#spans = before.concat([joined], after)
   }
 
-  /** Forgets everything from `position` on. A missing page affects the later ones too, because readahead loads them unnoticed. */
+  /**
+   * Forgets everything from `position` on. A missing page affects the later ones too, because readahead loads them
+   * unnoticed.
+   */
   forgetFrom(position: number): void {
     this.#spans = this.#spans.filter(({ from }) => from < position)
     const last = this.#spans.at(-1)

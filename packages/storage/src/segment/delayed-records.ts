@@ -1,16 +1,25 @@
 /**
- * Determines when records are due for share groups. The `ottla-deliver-at` header gives the time as text, in ms since the Unix epoch; if
- * there are several, the last one applies, as in Kafka's clients. Without the header, a record is due at its timestamp plus the topic's
- * `share.delivery.delay.ms`. An invalid header is ignored.
+ * Determines when records are due for share groups. The `ottla-deliver-at` header gives the time as text, in ms since
+ * the Unix epoch; if there are several, the last one applies, as in Kafka's clients. Without the header, a record is
+ * due at its timestamp plus the topic's `share.delivery.delay.ms`. An invalid header is ignored.
  */
 import type { RecordReader } from '@ottla/protocol/records'
 
 export const DELIVER_AT_HEADER = 'ottla-deliver-at'
-/** The latest valid due time: the end of the year 9999. A larger value is a mistake, such as a time in microseconds or nanoseconds. */
+/**
+ * The latest valid due time: the end of the year 9999. A larger value is a mistake, such as a time in microseconds or
+ * nanoseconds.
+ */
 const LATEST_MS = 253_402_300_799_999
-/** The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded up. */
+/**
+ * The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded
+ * up.
+ */
 const DECIMAL = /^\d{1,15}(\.\d*)?$/
-/** The headers of a record that has more are not decoded, because each becomes an object, and a compressed batch can hold millions. */
+/**
+ * The headers of a record that has more are not decoded, because each becomes an object, and a compressed batch can
+ * hold millions.
+ */
 export const HEADERS_MAX = 100_000
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
@@ -55,8 +64,8 @@ export function delayedRanges(
 /** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
 function deliverAt(reader: RecordReader): number | null {
   const { buffer, headerCount, headersAt, position } = reader.cursor
-  // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than
-  // decoding them into objects.
+  // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching
+  // is faster than decoding them into objects.
   if (headerCount === 0 || headerCount > HEADERS_MAX || buffer.subarray(headersAt, position).indexOf(NAME) < 0)
     return null
   const text =

@@ -1,6 +1,6 @@
 /**
- * Marks a segment's files for deletion: `.deleted` is appended to each name, and the files are removed later, or by recovery
- * after a crash.
+ * Marks a segment's files for deletion: `.deleted` is appended to each name, and the files are removed later, or by
+ * recovery after a crash.
  */
 import type { Disk } from '@ottla/base/disk'
 import {
@@ -12,7 +12,10 @@ import {
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
 
-/** The suffixes in the order in which the files are renamed. Once the `.log` file is gone, recovery removes the other files. */
+/**
+ * The suffixes in the order in which the files are renamed. Once the `.log` file is gone, recovery removes the other
+ * files.
+ */
 export const SEGMENT_SUFFIXES = [
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,

@@ -1,6 +1,6 @@
 /**
- * Limits how many operations of one kind, such as reads, keep files open at a time. Each has at most two files open. The limit may change,
- * but is at least 1, so the queue always advances.
+ * Limits how many operations of one kind, such as reads, keep files open at a time. Each has at most two files open.
+ * The limit may change, but is at least 1, so the queue always advances.
  */
 import { assert, BoundedQueue, type Counter, deferred } from '@ottla/base'
 

@@ -1,5 +1,6 @@
 /**
- * The format of a batch reference, which the log of a diskless partition stores in place of a batch whose records are in an object store.
+ * The format of a batch reference, which the log of a diskless partition stores in place of a batch whose records are
+ * in an object store.
  *
  * | bytes | content                                                                                    |
  * | ----- | ------------------------------------------------------------------------------------------ |
@@ -12,9 +13,9 @@
  * | 4     | the size of the batch                                                                       |
  * | 4     | the checksum in the header of the batch: to detect a different batch                         |
  *
- * All numbers are big-endian. A reference acts as a batch for all code that reads only headers: segments, indexes, recovery, replication,
- * producers, transactions. It is validated like a batch, so recovery removes torn references. Only `ReferencedBatches` reads the referenced
- * records.
+ * All numbers are big-endian. A reference acts as a batch for all code that reads only headers: segments, indexes,
+ * recovery, replication, producers, transactions. It is validated like a batch, so recovery removes torn references.
+ * Only `ReferencedBatches` reads the referenced records.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
@@ -137,8 +138,8 @@ export function readableBytes(buffer: Buffer, at: number): number {
 }
 
 /**
- * Copies the reference's offset and leader epoch into the part of a batch that was read from its object. `at` is the part's position in the
- * batch. Throws CorruptLogError if the object contains a different batch there.
+ * Copies the reference's offset and leader epoch into the part of a batch that was read from its object. `at` is the
+ * part's position in the batch. Throws CorruptLogError if the object contains a different batch there.
  */
 export function restorePart(part: Buffer, at: number, reference: Buffer): void {
   const checked = Buffer.allocUnsafe(4)
@@ -159,7 +160,9 @@ export function deletedKey(clusterId: string, brokerId: number): string {
   return `${DELETED_PREFIX}${clusterId}/${brokerId}`
 }
 
-/** The key prefix of all shared objects, or of those that one broker has written. Tiered topics never use this prefix. */
+/**
+ * The key prefix of all shared objects, or of those that one broker has written. Tiered topics never use this prefix.
+ */
 export function objectPrefix(clusterId: string, brokerId?: number): string {
   return `diskless/${clusterId}/${brokerId === undefined ? '' : `${brokerId}/`}`
 }

@@ -1,6 +1,6 @@
 /**
- * The header checksums of a segment, `<base offset>.checksums`. A batch's own CRC does not cover its base offset and leader epoch, so
- * corruption of these fields would look like a gap or a divergence. Apache Kafka ignores this file.
+ * The header checksums of a segment, `<base offset>.checksums`. A batch's own CRC does not cover its base offset and
+ * leader epoch, so corruption of these fields would look like a gap or a divergence. Apache Kafka ignores this file.
  *
  * | offset | bytes | field                                                                       |
  * | ------ | ----- | --------------------------------------------------------------------------- |
@@ -12,11 +12,12 @@
  *
  * Big-endian, entries back to back, in the order of their ranges. Batches outside all ranges are unchecked.
  *
- * Validity: an entry with a wrong CRC is ignored. So is an entry whose `contents` do not match: it describes other batches, as after an
- * operator has replaced the segment. A range is corrupt if its `contents` match and its `headers` do not.
+ * Validity: an entry with a wrong CRC is ignored. So is an entry whose `contents` do not match: it describes other
+ * batches, as after an operator has replaced the segment. A range is corrupt if its `contents` match and its `headers`
+ * do not.
  *
- * Crash rule: an entry is written only after its batches are durable, and is durably removed before they are truncated. It is never
- * fsynced otherwise, because losing it only leaves its batches unchecked.
+ * Crash rule: an entry is written only after its batches are durable, and is durably removed before they are truncated.
+ * It is never fsynced otherwise, because losing it only leaves its batches unchecked.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { batchSize, crc32c, crc32cPlain } from '@ottla/protocol/records'
@@ -24,7 +25,10 @@ import { CHECKSUMS_SUFFIX, LOG_SUFFIX } from '../files/file-names.ts'
 import type { Span } from './batch-search.ts'
 import type { LogFiles } from './log-files.ts'
 
-/** A range ends with the batch that makes it this large. A range is verified as a whole, and recovery truncates it as a whole. */
+/**
+ * A range ends with the batch that makes it this large. A range is verified as a whole, and recovery truncates it as a
+ * whole.
+ */
 export const RANGE_BYTES = 256 * 1024
 
 const ENTRY_BYTES = 20
@@ -86,7 +90,10 @@ export class ChecksumCheck {
   }
 }
 
-/** Returns the check for the segment file at this path. Blocks, so it is only for threads and commands. Throws DiskError. */
+/**
+ * Returns the check for the segment file at this path. Blocks, so it is only for threads and commands. Throws
+ * DiskError.
+ */
 export function checkOf(disk: Disk, segmentPath: string): ChecksumCheck {
   const path = segmentPath.slice(0, -LOG_SUFFIX.length) + CHECKSUMS_SUFFIX
   return new ChecksumCheck(parseChecksums(disk.exists(path) ? disk.readFile(path) : null))
@@ -117,7 +124,9 @@ export function parseChecksums(bytes: Buffer | null): (ChecksumRange & { readonl
   return ranges
 }
 
-/** Appends the entries of durable batches. If the file cannot be written, as on a full disk, the batches stay unchecked. */
+/**
+ * Appends the entries of durable batches. If the file cannot be written, as on a full disk, the batches stay unchecked.
+ */
 export function appendChecksums(logFiles: LogFiles, path: string, ranges: readonly ChecksumRange[]): void {
   try {
     const file = logFiles.open(path, { create: true })

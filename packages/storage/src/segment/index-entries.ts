@@ -1,9 +1,10 @@
 /**
- * Owns the memory of an index: contiguous fixed-size entries, and the number of entries that have been flushed to the file. offset-index.ts
- * and time-index.ts define the meaning of an entry.
+ * Owns the memory of an index: contiguous fixed-size entries, and the number of entries that have been flushed to the
+ * file. offset-index.ts and time-index.ts define the meaning of an entry.
  *
- * An unloaded index holds only its entry count in memory. Entries that are added later stay in memory, and `restore` loads the earlier
- * entries from the file. An index can be rebuilt from its segment, so no append waits for the index to be written.
+ * An unloaded index holds only its entry count in memory. Entries that are added later stay in memory, and `restore`
+ * loads the earlier entries from the file. An index can be rebuilt from its segment, so no append waits for the index
+ * to be written.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -41,7 +42,10 @@ export class IndexEntries {
     this.#flushed = count
   }
 
-  /** Creates an unloaded index whose `count` entries are only in the file. See `#isFileSynced` for the meaning of `isFileSynced`. */
+  /**
+   * Creates an unloaded index whose `count` entries are only in the file. See `#isFileSynced` for the meaning of
+   * `isFileSynced`.
+   */
   static unloaded(entryBytes: number, { count, isFileSynced }: { count: number; isFileSynced: boolean }): IndexEntries {
     const entries = new IndexEntries(entryBytes)
     entries.#count = count
@@ -67,7 +71,10 @@ export class IndexEntries {
     return (this.#count - this.#flushed) * this.entryBytes
   }
 
-  /** Returns an evenly spaced sample of up to about `countMax` entries, including the last. All entries must be in memory. */
+  /**
+   * Returns an evenly spaced sample of up to about `countMax` entries, including the last. All entries must be in
+   * memory.
+   */
   thinned(countMax: number): Buffer {
     assert(this.#heldFrom === 0, 'All index entries must be in memory')
     const step = Math.max(1, Math.ceil(this.#count / countMax))
@@ -120,8 +127,8 @@ export class IndexEntries {
   }
 
   /**
-   * Writes the unflushed entries, and returns the file for the caller to fsync and close. Returns null if there is nothing to
-   * write.
+   * Writes the unflushed entries, and returns the file for the caller to fsync and close. Returns null if there is
+   * nothing to write.
    */
   flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
     if (this.#isFileSynced && this.#flushed === this.#count) return null

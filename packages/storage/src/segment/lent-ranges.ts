@@ -1,12 +1,13 @@
 /**
  * Owns the ranges of segment files that responses are about to send, for all logs of a broker.
  *
- * Invariant: until a range is released or revoked, its file is open and has the bytes that it had when it was lent. A range pins its
- * segment, so retention, compaction, a move and the deletion of a topic only take away the file's name. Only a truncation changes written
- * bytes, and it first revokes the ranges beyond the new end. Ranges are matched by path, because the truncation may come from the recovery
- * of a log that was closed and opened again.
+ * Invariant: until a range is released or revoked, its file is open and has the bytes that it had when it was lent. A
+ * range pins its segment, so retention, compaction, a move and the deletion of a topic only take away the file's name.
+ * Only a truncation changes written bytes, and it first revokes the ranges beyond the new end. Ranges are matched by
+ * path, because the truncation may come from the recovery of a log that was closed and opened again.
  *
- * A range of a segment that has left its log keeps disk space in use. It is revoked by the second call of `revokeOverdue`.
+ * A range of a segment that has left its log keeps disk space in use. It is revoked by the second call of
+ * `revokeOverdue`.
  */
 import { assert, Counter } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'

@@ -1,4 +1,6 @@
-/** Opens and fsyncs the files of one log. The log's segments share one instance, so that a segment needs little memory. */
+/**
+ * Opens and fsyncs the files of one log. The log's segments share one instance, so that a segment needs little memory.
+ */
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import type { Clock } from '@ottla/base/time'
 import type { OpenSegments } from './open-segments.ts'
@@ -31,8 +33,8 @@ export class LogFiles {
   }
 
   /**
-   * Fsyncs the log's directory. Rejects with DiskError, including when the log was closed in the meantime, so that the caller does not go
-   * on to rename or remove files.
+   * Fsyncs the log's directory. Rejects with DiskError, including when the log was closed in the meantime, so that the
+   * caller does not go on to rename or remove files.
    */
   async syncNames(): Promise<void> {
     await this.syncs.syncNames(this.directory)
@@ -44,12 +46,18 @@ export class LogFiles {
     return this.#clock?.monotonicMs() ?? Number.POSITIVE_INFINITY
   }
 
-  /** Called after a change of a segment's file, because retention may measure its age by the modification time. Throws DiskError. */
+  /**
+   * Called after a change of a segment's file, because retention may measure its age by the modification time. Throws
+   * DiskError.
+   */
   changed(segment: { readonly logPath: string }): void {
     if (this.#clock?.isCorrected === true) this.disk.setModified(segment.logPath, this.#clock.wallMs())
   }
 
-  /** Returns the modification time of a file if that is known to be later than the monotonic time `sinceMs`, and otherwise null. */
+  /**
+   * Returns the modification time of a file if that is known to be later than the monotonic time `sinceMs`, and
+   * otherwise null.
+   */
   modifiedAfter(path: string, sinceMs: number): bigint | null {
     if (this.#clock === undefined) return null
     const elapsedMs = this.#clock.monotonicMs() - sinceMs

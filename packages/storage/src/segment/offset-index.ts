@@ -1,5 +1,6 @@
 /**
- * The offset index, `<base offset>.index`. It maps an offset to the file position at which the search for that offset begins.
+ * The offset index, `<base offset>.index`. It maps an offset to the file position at which the search for that offset
+ * begins.
  *
  * | offset | bytes | field                                                     |
  * | ------ | ----- | --------------------------------------------------------- |
@@ -7,11 +8,11 @@
  * | 4      | 4     | position in the segment's file at which that batch starts |
  *
  * Big-endian, entries back to back, both fields strictly increasing, zeros allowed after the last entry (Kafka
- * preallocates). The first batch never gets an entry, so that no entry is all zeros. An index is rebuilt if it violates these rules, if it
- * points outside its segment, or if its last entry does not point to its batch.
+ * preallocates). The first batch never gets an entry, so that no entry is all zeros. An index is rebuilt if it violates
+ * these rules, if it points outside its segment, or if its last entry does not point to its batch.
  *
- * Crash rule: recovery trusts an index after a clean shutdown, or if its segment lies entirely below the recovery point. It rebuilds all
- * other indexes from the batches.
+ * Crash rule: recovery trusts an index after a clean shutdown, or if its segment lies entirely below the recovery
+ * point. It rebuilds all other indexes from the batches.
  */
 
 import { assert, firstIndex } from '@ottla/base'

@@ -1,4 +1,7 @@
-/** Six segments compete for three descriptors and for index memory, while readers use them, loads fail and descriptors become scarce. */
+/**
+ * Six segments compete for three descriptors and for index memory, while readers use them, loads fail and descriptors
+ * become scarce.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'

@@ -1,12 +1,15 @@
 /**
- * Tracks which segments of a broker's logs are open, with their indexes in memory, and owns the memory blocks for file reads.
+ * Tracks which segments of a broker's logs are open, with their indexes in memory, and owns the memory blocks for file
+ * reads.
  *
- * If too many segments are open, the least recently used ones are unloaded (their files closed, their indexes freed). Segments that have
- * been idle for a while are unloaded too. Eviction uses the second-chance algorithm, so that accessing a segment only sets a flag. A
- * segment in use is pinned, and stays open even beyond the limits. A segment is reloaded on its next access: see segment.ts.
+ * If too many segments are open, the least recently used ones are unloaded (their files closed, their indexes freed).
+ * Segments that have been idle for a while are unloaded too. Eviction uses the second-chance algorithm, so that
+ * accessing a segment only sets a flag. A segment in use is pinned, and stays open even beyond the limits. A segment is
+ * reloaded on its next access: see segment.ts.
  *
- * Segments share the process's file descriptors with connections and all other files (descriptor-budget.ts in `base`). When those are
- * scarce, idle segments are closed below the limit too, no ranges are lent, and reads wait (`admitRead`).
+ * Segments share the process's file descriptors with connections and all other files (descriptor-budget.ts in `base`).
+ * When those are scarce, idle segments are closed below the limit too, no ranges are lent, and reads wait
+ * (`admitRead`).
  */
 import { assert, ByteBudget, Counter, deferred, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
@@ -20,8 +23,8 @@ export const SMALL_BLOCK_BYTES = 64 * 1024
 export const LARGE_BLOCK_BYTES = 1024 * 1024
 
 /**
- * The maximum number of open segments, provided that the process may open at least twice as many files. It is above 10,000, so that a
- * broker with 10,000 busy partitions does not have to open a file for each write.
+ * The maximum number of open segments, provided that the process may open at least twice as many files. It is above
+ * 10,000, so that a broker with 10,000 busy partitions does not have to open a file for each write.
  */
 export const OPEN_SEGMENTS_MAX = 12_000
 /** How many segments are closed at a time when file descriptors are scarce. */
@@ -29,10 +32,15 @@ const CLOSED_WHEN_SCARCE = 64
 
 /** The number of concurrent reads of each of the two kinds while file descriptors are scarce. */
 const SCARCE_READS_MAX = 8
-/** The number of concurrent searches, and of truncations in a log directory. It grows by this fraction of the open segments. */
+/**
+ * The number of concurrent searches, and of truncations in a log directory. It grows by this fraction of the open
+ * segments.
+ */
 const FIXED_QUEUE = { countMin: 4, share: 1 / 128 }
 
-/** The number of lent ranges is limited to this fraction of the open segments, because a range keeps its segment open. */
+/**
+ * The number of lent ranges is limited to this fraction of the open segments, because a range keeps its segment open.
+ */
 const RANGES_SHARE = 1 / 2
 
 const REPLY_BYTES_DEFAULT = 96 * 1024 * 1024
@@ -46,7 +54,10 @@ const DEFAULT_LIMITS: OpenSegmentsLimits = {
   freeBlockBytesMax: 16 * 1024 * 1024,
 }
 
-/** Limits the pooled free blocks to a fraction of the response memory budget, because they are not charged to that budget. */
+/**
+ * Limits the pooled free blocks to a fraction of the response memory budget, because they are not charged to that
+ * budget.
+ */
 const FREE_BLOCKS_DIVISOR = 6
 
 /** The segment interface that OpenSegments uses. */
@@ -58,8 +69,8 @@ export interface OpenableSegment {
   /** Whether the segment cannot be unloaded now, because its file is in use. */
   readonly isPinned: boolean
   /**
-   * If set, the segment stays open while idle: the kernel may drop the write-back error of a closed file, and the next fsync would wrongly
-   * succeed.
+   * If set, the segment stays open while idle: the kernel may drop the write-back error of a closed file, and the next
+   * fsync would wrongly succeed.
    */
   readonly isInJournal?: boolean
   readonly indexMemoryBytes: number
@@ -88,8 +99,8 @@ export interface OpenSegmentsOptions extends OpenSegmentsLimits {
 }
 
 /**
- * What a file read does while the response memory budget is exhausted: wait for memory, skip the read, or exceed the budget. A reader that
- * already holds memory must not wait for more, because readers could then deadlock.
+ * What a file read does while the response memory budget is exhausted: wait for memory, skip the read, or exceed the
+ * budget. A reader that already holds memory must not wait for more, because readers could then deadlock.
  */
 export type WhenFull = 'wait' | 'skip' | 'exceed'
 
@@ -111,7 +122,10 @@ export class OpenSegments implements BlockPool {
   readonly #scarceFiles = new Set<DiskFile>()
   /** The open segments among them. */
   readonly #scarceSegments = new Set<OpenableSegment>()
-  /** Reads that may wait for memory have their own queue, because the holders of that memory may be waiting for a descriptor. */
+  /**
+   * Reads that may wait for memory have their own queue, because the holders of that memory may be waiting for a
+   * descriptor.
+   */
   readonly #reads = {
     waitingForMemory: new DescriptorQueue(() => this.#readsMax, this.waits),
     others: new DescriptorQueue(() => this.#readsMax, this.waits),
@@ -121,7 +135,9 @@ export class OpenSegments implements BlockPool {
   readonly #truncations = new Map<string, DescriptorQueue>()
   readonly #replyBytes: ByteBudget
   readonly #freeBlockBytesMax: number
-  /** The open segments, in second-chance eviction order. A segment is `recent` if it was used since it was last checked. */
+  /**
+   * The open segments, in second-chance eviction order. A segment is `recent` if it was used since it was last checked.
+   */
   readonly #open = new Set<OpenableSegment>()
   #indexBytes = 0
   readonly #freeSmall = new FreeList<Buffer>()
@@ -152,7 +168,10 @@ export class OpenSegments implements BlockPool {
     return this.#indexBytes
   }
 
-  /** Runs a read. It must open its files before its first `await`, because the next read waits only if those were scarce. */
+  /**
+   * Runs a read. It must open its files before its first `await`, because the next read waits only if those were
+   * scarce.
+   */
   admitRead<T>(read: () => Promise<T>, whenFull: WhenFull = 'exceed'): Promise<T> {
     return this.#reads[whenFull === 'wait' ? 'waitingForMemory' : 'others'].run(read)
   }
@@ -170,7 +189,9 @@ export class OpenSegments implements BlockPool {
     return getOrInsert(this.#truncations, logDirectory, () => this.#newFixedQueue()).run(truncate)
   }
 
-  /** For operations that open their files later, when it is too late to wait. The reserve of descriptors covers them. */
+  /**
+   * For operations that open their files later, when it is too late to wait. The reserve of descriptors covers them.
+   */
   #newFixedQueue(): DescriptorQueue {
     return new DescriptorQueue(() => FIXED_QUEUE.countMin + this.#limits.filesMax * FIXED_QUEUE.share, this.waits)
   }
@@ -243,8 +264,8 @@ export class OpenSegments implements BlockPool {
   }
 
   /**
-   * Unloads the segments that were not used since the last call, and frees the pooled blocks that stayed unused. `soon` may spread the work
-   * over several event loop iterations.
+   * Unloads the segments that were not used since the last call, and frees the pooled blocks that stayed unused. `soon`
+   * may spread the work over several event loop iterations.
    */
   unloadIdle(soon: (act: () => void) => void = (act) => act()): void {
     for (const segment of this.#open) {
@@ -263,8 +284,8 @@ export class OpenSegments implements BlockPool {
   }
 
   /**
-   * Returns a block of at least `bytes`. The block is charged to the response budget before it is allocated, and stays charged until
-   * `giveBlock`. Returns null if the budget is exhausted and the reader chose to skip.
+   * Returns a block of at least `bytes`. The block is charged to the response budget before it is allocated, and stays
+   * charged until `giveBlock`. Returns null if the budget is exhausted and the reader chose to skip.
    */
   takeBlock(bytes: number, whenFull: 'exceed'): Buffer
   takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer>
@@ -319,7 +340,10 @@ export class OpenSegments implements BlockPool {
     segment.countedIndexBytes = bytes
   }
 
-  /** Unloads segments until the limits are met. Visits each segment at most twice: first to clear `recent`, then to unload it. */
+  /**
+   * Unloads segments until the limits are met. Visits each segment at most twice: first to clear `recent`, then to
+   * unload it.
+   */
   #evict(exempt: OpenableSegment | null): void {
     for (const segment of this.#scarceSegments) {
       if (segment !== exempt && !segment.isPinned) this.#unload(segment, 'descriptors')

@@ -1,9 +1,10 @@
 /**
- * Finds the batches that a read would return as a range of a segment file, by reading only headers, and only from the page cache.
+ * Finds the batches that a read would return as a range of a segment file, by reading only headers, and only from the
+ * page cache.
  *
- * The search handles only the ordinary case: consecutive offsets in the expected leader epoch, beginning with data. It gives up on
- * anything else, such as a gap, a damaged header, many tiny batches to check, or a page that is not in memory. The caller then reads the
- * bytes (segment-read.ts), which decides what is damage.
+ * The search handles only the ordinary case: consecutive offsets in the expected leader epoch, beginning with data. It
+ * gives up on anything else, such as a gap, a damaged header, many tiny batches to check, or a page that is not in
+ * memory. The caller then reads the bytes (segment-read.ts), which decides what is damage.
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import type { FileSpan } from '@ottla/base/sending'
@@ -26,8 +27,8 @@ import { headerProblem } from './segment-read.ts'
 /** The headers of smaller batches are read together, and those of larger batches one by one. */
 const SMALL_BATCH_BYTES = 4 * 1024
 /**
- * A search reads at most this many headers, and one more for each `BYTES_PER_HEADER` that it has passed. All ranges of a fetch are found in
- * one event loop turn, and checking a full response of single records would take over 30 ms.
+ * A search reads at most this many headers, and one more for each `BYTES_PER_HEADER` that it has passed. All ranges of
+ * a fetch are found in one event loop turn, and checking a full response of single records would take over 30 ms.
  */
 const FIRST_HEADERS_MAX = 128
 const BYTES_PER_HEADER = 512
@@ -44,7 +45,10 @@ export interface RangeSearch {
   readonly start: number
   /** The leader epoch of the requested offset. The request's `maxOffset` must not be beyond the end of this epoch. */
   readonly leaderEpoch: number
-  /** The headers before this position need no check, so the offset index leads from the first batch to the last ones before it. */
+  /**
+   * The headers before this position need no check, so the offset index leads from the first batch to the last ones
+   * before it.
+   */
   readonly skipsTo: number
   readonly isCached: (span: FileSpan) => boolean
   /** The buffer into which headers are read. */
@@ -110,8 +114,8 @@ interface Header {
   readonly lastOffset: number
   readonly leaderEpoch: number
   /**
-   * `other` is an empty batch or one of Ottla's own control records. Before the first data, these need the bytes: see `forClients`, and
-   * the handling of emptied batches in a fetch.
+   * `other` is an empty batch or one of Ottla's own control records. Before the first data, these need the bytes: see
+   * `forClients`, and the handling of emptied batches in a fetch.
    */
   readonly kind: 'data' | 'transaction marker' | 'other'
 }

@@ -1,9 +1,9 @@
 /**
- * Owns the two indexes of one segment, and the state that determines when the next entries are added: the bytes since the
- * last entry, and the largest timestamp so far. The file formats are in offset-index.ts and time-index.ts.
+ * Owns the two indexes of one segment, and the state that determines when the next entries are added: the bytes since
+ * the last entry, and the largest timestamp so far. The file formats are in offset-index.ts and time-index.ts.
  *
- * The indexes of a sealed segment are either fully loaded or fully unloaded. The indexes of an active segment can be unloaded:
- * an append needs only a summary of their last entries. A lookup loads the entries from the files again.
+ * The indexes of a sealed segment are either fully loaded or fully unloaded. The indexes of an active segment can be
+ * unloaded: an append needs only a summary of their last entries. A lookup loads the entries from the files again.
  */
 import { DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import {
@@ -146,7 +146,10 @@ export class SegmentIndexes {
     this.#maxTimestampOffset = lastOffset
   }
 
-  /** Starts restoring the largest timestamp. The caller must then call `noteTimestamp` for each batch, from the last index entry on. */
+  /**
+   * Starts restoring the largest timestamp. The caller must then call `noteTimestamp` for each batch, from the last
+   * index entry on.
+   */
   beginEnd(): void {
     this.#maxTimestamp = this.time.lastTimestamp
     this.#maxTimestampOffset = this.time.lastOffset
@@ -172,7 +175,10 @@ export class SegmentIndexes {
     return isOffsetWhole && (this.time.isWhole || this.time.restore(files.time))
   }
 
-  /** Takes over the state and the in-memory entries from the segment's previous indexes. The entries in the old index files are invalid. */
+  /**
+   * Takes over the state and the in-memory entries from the segment's previous indexes. The entries in the old index
+   * files are invalid.
+   */
   continueWith(others: SegmentIndexes): void {
     this.offset.addHeldOf(others.offset)
     this.time.addHeldOf(others.time)
@@ -193,9 +199,10 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes the rebuilt indexes of a sealed segment. They are renamed into place once durable: after a crash, a partial index could be
-   * mistaken for a complete index, and the segment would appear older than it is. Lookups are served from memory, so a failed write is not
-   * an error. `isCurrent` returns whether these paths still belong to this segment.
+   * Writes the rebuilt indexes of a sealed segment. They are renamed into place once durable: after a crash, a partial
+   * index could be mistaken for a complete index, and the segment would appear older than it is. Lookups are served
+   * from memory, so a failed write is not an error. `isCurrent` returns whether these paths still belong to this
+   * segment.
    */
   async storeWhole(logFiles: LogFiles, paths: IndexPaths, isCurrent: () => boolean): Promise<void> {
     const temporary = { offset: paths.offset + TEMPORARY_SUFFIX, time: paths.time + TEMPORARY_SUFFIX }
@@ -233,8 +240,8 @@ async function syncAndClose(files: readonly DiskFile[], syncs: SyncQueue): Promi
 }
 
 /**
- * Whether the last index entry points to the expected batch. After a partial restore from a backup, an index may belong to another
- * version of the segment. Such an index passes all other checks, but reads that use it would skip records.
+ * Whether the last index entry points to the expected batch. After a partial restore from a backup, an index may belong
+ * to another version of the segment. Such an index passes all other checks, but reads that use it would skip records.
  */
 async function isOf(
   { file, baseOffset }: IndexedSegment,
@@ -248,9 +255,11 @@ async function isOf(
   if (batchBaseOffset(header, 0) < baseOffset || batchBaseOffset(header, 0) > end.lastOffset) return false
   // Batches of the message formats v0 and v1 are not checked further: reading them fails anyway.
   if (batchMagic(header, 0) < MAGIC_V2) return true
-  // Reject an empty time index for a segment that has timestamps. Earlier versions could leave such an index after a crash.
+  // Reject an empty time index for a segment that has timestamps. Earlier versions could leave such an index after a
+  // crash.
   if (time.count === 0 && batchMaxTimestamp(header, 0) >= 0) return false
-  // Kafka before 4.0 wrote one entry for several batches, with the offset of the last batch and the position of the first batch.
+  // Kafka before 4.0 wrote one entry for several batches, with the offset of the last batch and the position of the
+  // first batch.
   return nextBatchAt(header, 0) !== BATCH_MALFORMED && batchLastOffset(header, 0) <= end.lastOffset
 }
 

@@ -234,10 +234,11 @@ interface ReadEnd {
 }
 
 /**
- * Caches where recent reads of a segment ended, so that a sequential reader needs no search. The index entry for an offset usually
- * points to the preceding batch, and skipping a batch of a megabyte would take a second file read.
+ * Caches where recent reads of a segment ended, so that a sequential reader needs no search. The index entry for an
+ * offset usually points to the preceding batch, and skipping a batch of a megabyte would take a second file read.
  *
- * The cache is valid until a batch below these positions changes. A truncation discards it, including updates from in-flight reads.
+ * The cache is valid until a batch below these positions changes. A truncation discards it, including updates from
+ * in-flight reads.
  */
 export class ReadEnds {
   readonly #ends: ReadEnd[] = []

@@ -1,12 +1,14 @@
 /**
- * One segment of a log: the file `<base offset>.log`, which contains only contiguous record batches, and its two indexes. The base offset
- * is the log end offset at the time the segment was created, in 20 digits.
+ * One segment of a log: the file `<base offset>.log`, which contains only contiguous record batches, and its two
+ * indexes. The base offset is the log end offset at the time the segment was created, in 20 digits.
  *
- * Validity: each batch starts where the previous one ends, with a larger offset. Crash rule: the fsynced part is complete. Anything may
- * follow it, and recovery.ts truncates the file at the first batch that is incomplete or has a wrong checksum.
+ * Validity: each batch starts where the previous one ends, with a larger offset. Crash rule: the fsynced part is
+ * complete. Anything may follow it, and recovery.ts truncates the file at the first batch that is incomplete or has a
+ * wrong checksum.
  *
- * A segment can be unloaded: its file is closed, and its index entries are not in memory. OpenSegments decides when to unload it. A read
- * reloads the segment, whereas a write only opens the file, because the active segment keeps a summary of its last index entries in memory.
+ * A segment can be unloaded: its file is closed, and its index entries are not in memory. OpenSegments decides when to
+ * unload it. A read reloads the segment, whereas a write only opens the file, because the active segment keeps a
+ * summary of its last index entries in memory.
  */
 import { assert } from '@ottla/base'
 import { DiskError, type DiskFile } from '@ottla/base/disk'
@@ -85,8 +87,8 @@ export class Segment {
   /** The index memory that OpenSegments has accounted to this segment. */
   countedIndexBytes = 0
   /**
-   * The positions at which recent reads ended. Null until the segment is read, and again after it is truncated or unloaded. Only
-   * segment-read.ts and segment-ranges.ts use it.
+   * The positions at which recent reads ended. Null until the segment is read, and again after it is truncated or
+   * unloaded. Only segment-read.ts and segment-ranges.ts use it.
    */
   readEnds: ReadEnds | null = null
   /** The bytes that a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
@@ -103,7 +105,10 @@ export class Segment {
   #loading: Promise<void> | null = null
   /** The largest timestamp in the segment. Null until the segment is loaded or appended to. */
   #largestTimestamp: number | null = null
-  /** The modification time of the segment file, which is the time of its last append. Compaction preserves it. Null if it must be read again. */
+  /**
+   * The modification time of the segment file, which is the time of its last append. Compaction preserves it. Null if
+   * it must be read again.
+   */
   #lastChangeMs: number | null = null
   /** The largest timestamp of the first batch; null if it must be read first, −1 if it has none. */
   #firstTimestamp: number | null = null
@@ -113,8 +118,8 @@ export class Segment {
   #verified: Span | null = null
   #closesWhenUnpinned = false
   /**
-   * The lifecycle stage. In `swap`, this is a compacted segment whose files do not have their final names yet. In `retired`, its files are
-   * renamed, and are removed when no reader needs them. In `removed`, their removal has begun.
+   * The lifecycle stage. In `swap`, this is a compacted segment whose files do not have their final names yet. In
+   * `retired`, its files are renamed, and are removed when no reader needs them. In `removed`, their removal has begun.
    */
   #stage: 'swap' | 'named' | 'retired' | 'removed' = 'named'
 
@@ -126,8 +131,8 @@ export class Segment {
   }
 
   /**
-   * Creates the active segment with an empty file, replacing any file of this name. The directory entry is durable once the directory is
-   * fsynced.
+   * Creates the active segment with an empty file, replacing any file of this name. The directory entry is durable once
+   * the directory is fsynced.
    */
   static create(logFiles: LogFiles, options: { baseOffset: number; nowMs: number }): Segment {
     const segment = new Segment(logFiles, options.baseOffset)
@@ -176,7 +181,8 @@ export class Segment {
     return { baseOffset, bytes, createdMs, firstTimestamp: this.#firstTimestamp, largestTimestamp }
   }
   /**
-   * The indexes of the active segment, which are available even while their entries are unloaded. Must not be accessed on a sealed segment.
+   * The indexes of the active segment, which are available even while their entries are unloaded. Must not be accessed
+   * on a sealed segment.
    */
   get activeIndexes(): SegmentIndexes {
     assert(this.#indexes !== null, 'An active segment must have indexes')
@@ -202,7 +208,10 @@ export class Segment {
   get indexMemoryBytes(): number {
     return this.#indexes?.memoryBytes ?? 0
   }
-  /** Whether the segment cannot be unloaded now, because its file is in use. Unwritten batches do not count: their write reopens it. */
+  /**
+   * Whether the segment cannot be unloaded now, because its file is in use. Unwritten batches do not count: their write
+   * reopens it.
+   */
   get isPinned(): boolean {
     return this.#pins > 0
   }
@@ -233,8 +242,8 @@ export class Segment {
   }
 
   /**
-   * Adopts the indexes in the files without loading them. `areFilesSynced` means that the files durably contain exactly the entries up to
-   * `end`.
+   * Adopts the indexes in the files without loading them. `areFilesSynced` means that the files durably contain exactly
+   * the entries up to `end`.
    */
   resumeIndexes(end: IndexesEnd, { areFilesSynced }: { areFilesSynced: boolean }): void {
     this.#indexes = SegmentIndexes.unloaded(this.baseOffset, end, areFilesSynced)
@@ -263,7 +272,10 @@ export class Segment {
     this.#hasUncheckedCrcs = true
   }
 
-  /** Whether the CRCs of these bytes need no check. Discards `checked` if it lacks CRCs, or if another program has changed the file. */
+  /**
+   * Whether the CRCs of these bytes need no check. Discards `checked` if it lacks CRCs, or if another program has
+   * changed the file.
+   */
   isIntact(span: Span): boolean {
     if (this.checked?.has(span) !== true) return false
     const modifiedNs = this.#logFiles.modifiedAfter(this.logPath, this.unchangedSinceMs) ?? this.#foreignWriteNs
@@ -293,7 +305,9 @@ export class Segment {
     return parseChecksums(await this.#logFiles.readWhole(this.path(CHECKSUMS_SUFFIX)))
   }
 
-  /** Verifies the stored header checksums whose ranges overlap these bytes. Rejects with CorruptLogError or DiskError. */
+  /**
+   * Verifies the stored header checksums whose ranges overlap these bytes. Rejects with CorruptLogError or DiskError.
+   */
   async verifyChecksums({ from, to }: Span): Promise<void> {
     const isVerified = this.#verified !== null && this.#verified.from <= from && to <= this.#verified.to
     if (isVerified || this.#logFiles.isClosed) return
@@ -311,7 +325,10 @@ export class Segment {
     this.#verified = span
   }
 
-  /** Durably removes the header checksums of the batches after `position`, before those are truncated. Rejects with DiskError. */
+  /**
+   * Durably removes the header checksums of the batches after `position`, before those are truncated. Rejects with
+   * DiskError.
+   */
   async truncateChecksums(position: number): Promise<void> {
     this.#unstoredChecksums?.truncateTo(position)
     this.#verified = null
@@ -331,7 +348,10 @@ export class Segment {
     if (this.activeIndexes.unflushedBytes > UNFLUSHED_INDEX_BYTES_MAX) this.flushIndexes().forEach(closeFile)
   }
 
-  /** Seals the segment: adds the last entry of the time index and writes both indexes. The caller fsyncs and closes the returned files. */
+  /**
+   * Seals the segment: adds the last entry of the time index and writes both indexes. The caller fsyncs and closes the
+   * returned files.
+   */
   seal(): DiskFile[] {
     this.activeIndexes.seal()
     return this.flushIndexes()
@@ -367,7 +387,10 @@ export class Segment {
     return this.#loading
   }
 
-  /** Closes the file, and frees the memory of the index entries that are already in the index files. The next use reloads them. */
+  /**
+   * Closes the file, and frees the memory of the index entries that are already in the index files. The next use
+   * reloads them.
+   */
   unload(): void {
     assert(!this.isPinned, 'A segment must not be unloaded while it is in use')
     this.readEnds = null
@@ -402,7 +425,10 @@ export class Segment {
     }
   }
 
-  /** The largest timestamp of the first batch, or −1 if it has none. The batch must be in the file. Throws DiskError or CorruptLogError. */
+  /**
+   * The largest timestamp of the first batch, or −1 if it has none. The batch must be in the file. Throws DiskError or
+   * CorruptLogError.
+   */
   get firstTimestamp(): number {
     if (this.#firstTimestamp !== null) return this.#firstTimestamp
     assert(this.writtenBytes > 0, 'The first batch must have been written to the file')
@@ -438,7 +464,10 @@ export class Segment {
     return largest === null || largest >= 0 ? largest : this.#lastChangeMs
   }
 
-  /** Reads `retentionTimeMs`. Returns false if the time index is insufficient, in which case the segment must be loaded first. */
+  /**
+   * Reads `retentionTimeMs`. Returns false if the time index is insufficient, in which case the segment must be loaded
+   * first.
+   */
   async learnRetentionTime(): Promise<boolean> {
     if (this.largestTimestamp === null) {
       const timestamp = await readLastTimestamp(this.#logFiles, this.path(TIME_INDEX_SUFFIX))
@@ -470,8 +499,8 @@ export class Segment {
   }
 
   /**
-   * Reads the batches from the last indexed batch to the end. Restores the largest timestamp and the bytes since the last index entry,
-   * which are not persisted. Returns the end offset, and the position after the last complete batch.
+   * Reads the batches from the last indexed batch to the end. Restores the largest timestamp and the bytes since the
+   * last index entry, which are not persisted. Returns the end offset, and the position after the last complete batch.
    */
   async readEnd(): Promise<{ endOffset: number; position: number }> {
     const indexes = this.#loadedIndexes()
@@ -503,8 +532,8 @@ export class Segment {
   }
 
   /**
-   * Removes the segment from the log. Its files are renamed now, so that recovery ignores them, and closed when the last reader is done.
-   * Throws DiskError, in which case the segment is unchanged if `isNamed` is true.
+   * Removes the segment from the log. Its files are renamed now, so that recovery ignores them, and closed when the
+   * last reader is done. Throws DiskError, in which case the segment is unchanged if `isNamed` is true.
    */
   retire(): void {
     assert(this.#stage === 'named', 'A segment must be retired only once')
@@ -544,7 +573,8 @@ export class Segment {
     this.recent = true
     const file = this.#logFiles.open(this.path(LOG_SUFFIX), options)
     this.#file = file
-    // Pin the segment, because OpenSegments may now unload other segments, and unloading can open files and run out of file descriptors.
+    // Pin the segment, because OpenSegments may now unload other segments, and unloading can open files and run out of
+    // file descriptors.
     this.#pins++
     try {
       this.#logFiles.openSegments.opened(this, file)
@@ -571,7 +601,10 @@ export class Segment {
     this.#indexes = null
   }
 
-  /** Writes the index entries and frees their memory. If they cannot be written, they stay in memory, so nothing is lost. */
+  /**
+   * Writes the index entries and frees their memory. If they cannot be written, they stay in memory, so nothing is
+   * lost.
+   */
   #unloadIndexes(): void {
     try {
       if (this.activeIndexes.unflushedBytes > 0) this.flushIndexes().forEach(closeFile)
@@ -602,8 +635,8 @@ export class Segment {
   }
 
   /**
-   * Rebuilds the indexes from the file. Batches that are appended meanwhile are added to the old indexes, so their entries are copied from
-   * there.
+   * Rebuilds the indexes from the file. Batches that are appended meanwhile are added to the old indexes, so their
+   * entries are copied from there.
    */
   async #rebuildIndexes(indexIntervalBytes: number): Promise<void> {
     const to = this.writtenBytes
@@ -614,8 +647,8 @@ export class Segment {
     if (this.#indexes !== null) indexes.continueWith(this.#indexes)
     if (!this.#isActive) indexes.seal()
     this.#indexes = indexes
-    // The rebuilt indexes have no entries after the corruption, so they are not written to disk. A read that reaches the corruption reports
-    // an error.
+    // The rebuilt indexes have no entries after the corruption, so they are not written to disk. A read that reaches
+    // the corruption reports an error.
     if (this.isRetired || end < to) return
     if (this.#isActive) this.flushIndexes().forEach(closeFile)
     else await indexes.storeWhole(this.#logFiles, this.#indexPaths, () => !this.isRetired && !this.#logFiles.isClosed)
@@ -632,8 +665,8 @@ function closeFile(file: DiskFile): void {
 }
 
 /**
- * Rebuilds a segment's indexes from its batches below position `to`, if their files are missing or invalid. `end` is the position after the
- * last batch that can be indexed.
+ * Rebuilds a segment's indexes from its batches below position `to`, if their files are missing or invalid. `end` is
+ * the position after the last batch that can be indexed.
  */
 async function indexesFromBatches(
   segment: Segment,

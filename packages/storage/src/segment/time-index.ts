@@ -1,5 +1,6 @@
 /**
- * The time index, `<base offset>.timeindex`. It maps a timestamp to the offset at which the search for that timestamp begins.
+ * The time index, `<base offset>.timeindex`. It maps a timestamp to the offset at which the search for that timestamp
+ * begins.
  *
  * | offset | bytes | field                                                                              |
  * | ------ | ----- | ---------------------------------------------------------------------------------- |
@@ -8,8 +9,8 @@
  *
  * Big-endian, entries back to back, timestamps strictly increasing and offsets never decreasing, zeros allowed after
  * the last entry. An entry is added with each offset index entry, if the largest timestamp has increased.
- * Sealing a segment adds a final entry, so that the last entry of a sealed segment holds the segment's largest timestamp. Crash rule:
- * as in offset-index.ts.
+ * Sealing a segment adds a final entry, so that the last entry of a sealed segment holds the segment's largest
+ * timestamp. Crash rule: as in offset-index.ts.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -86,7 +87,9 @@ export class TimeIndex {
     this.#lastOffset = offset
   }
 
-  /** Returns the offset at which a search can start: no earlier record of the segment has an equal or larger timestamp. */
+  /**
+   * Returns the offset at which a search can start: no earlier record of the segment has an equal or larger timestamp.
+   */
   lookup(timestamp: number): number {
     const found = this.#lastBelow(timestamp)
     return found < 0 ? this.#baseOffset : this.#offset(found)
@@ -157,7 +160,8 @@ function countEntries(bytes: Buffer): number | null {
     lastOffset = offset
   }
   if (!isZeroFrom(bytes, count * TIME_ENTRY_BYTES)) return null
-  // A record with timestamp 0 at the base offset has an all-zero entry. If only zeros follow, that entry is treated as preallocated space.
+  // A record with timestamp 0 at the base offset has an all-zero entry. If only zeros follow, that entry is treated as
+  // preallocated space.
   return count === 1 && lastTimestamp === 0 && lastOffset === 0 && bytes.length > TIME_ENTRY_BYTES ? 0 : count
 }
 

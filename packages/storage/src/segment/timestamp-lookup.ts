@@ -1,8 +1,9 @@
 /**
  * Finds a record in one segment by its timestamp: first the batch, through the indexes, then the record in the batch.
  *
- * The indexes follow the batch headers. If the records of an unvalidated batch contradict their header, the header counts. Otherwise one
- * faulty batch would fail every search that reaches it, and a run of them would all be decompressed by one search.
+ * The indexes follow the batch headers. If the records of an unvalidated batch contradict their header, the header
+ * counts. Otherwise one faulty batch would fail every search that reaches it, and a run of them would all be
+ * decompressed by one search.
  */
 import {
   batchBaseOffset,
@@ -40,7 +41,9 @@ export interface TimestampTarget extends SegmentSearch {
 
 type SearchedSegment = Omit<ReadableSegment, 'readEnds'> & { readonly timeIndex: Pick<TimeIndex, 'lookup'> }
 
-/** Finds the first record at or after `startOffset` whose timestamp is at least the target. The segment must be pinned. */
+/**
+ * Finds the first record at or after `startOffset` whose timestamp is at least the target. The segment must be pinned.
+ */
 export async function findTimestamp(
   segment: SearchedSegment,
   target: TimestampTarget,
@@ -63,9 +66,9 @@ export async function findTimestamp(
 }
 
 /**
- * Finds the first record with the largest timestamp in a range of the pinned segment. No batch straddles the end of the range.
- * `timestampMax` is an upper bound from the segment's index. The record that had this timestamp may be outside the range, or compaction may
- * have removed it; only then are the batch headers scanned.
+ * Finds the first record with the largest timestamp in a range of the pinned segment. No batch straddles the end of the
+ * range. `timestampMax` is an upper bound from the segment's index. The record that had this timestamp may be outside
+ * the range, or compaction may have removed it; only then are the batch headers scanned.
  */
 export async function findLargestTimestamp(
   segment: SearchedSegment,
@@ -81,7 +84,10 @@ export async function findLargestTimestamp(
   return timestamp < 0 ? null : await findTimestamp(segment, { ...search, timestamp })
 }
 
-/** Whether a search for the largest timestamp prefers this record. Of two records with the same timestamp, it prefers the first. */
+/**
+ * Whether a search for the largest timestamp prefers this record. Of two records with the same timestamp, it prefers
+ * the first.
+ */
 export function isNewer({ timestamp, offset }: TimestampOffset, best: TimestampOffset | null): boolean {
   return best === null || timestamp > best.timestamp || (timestamp === best.timestamp && offset < best.offset)
 }
@@ -92,7 +98,8 @@ async function largestTimestampIn(
   { startOffset, endOffset, ...search }: SegmentSearch & { readonly endOffset: number },
 ): Promise<number> {
   const to = segment.writtenBytes
-  // If the log starts inside a batch, the largest timestamp of that batch may belong to a record below the log start offset.
+  // If the log starts inside a batch, the largest timestamp of that batch may belong to a record below the log start
+  // offset.
   let straddling: Buffer | null = null
   const near = { from: segment.offsetIndex.lookup(startOffset), to, depth: 'whole', firstBytes: LOOKUP_BYTES } as const
   const from = await scanBatches(segment.file, near, (buffer, at) => {

@@ -1,5 +1,6 @@
 /**
- * The transaction index, `<base offset>.txnindex`. It lists the aborted transactions whose abort marker lies in the segment.
+ * The transaction index, `<base offset>.txnindex`. It lists the aborted transactions whose abort marker lies in the
+ * segment.
  *
  * | offset | bytes | field                                                              |
  * | ------ | ----- | ------------------------------------------------------------------ |
@@ -11,8 +12,8 @@
  *
  * Big-endian, entries back to back, in the order of the markers. A segment without entries has no file.
  *
- * Crash rule: an incomplete entry at the end is ignored. When a segment is truncated, the entries of the removed markers are
- * removed too.
+ * Crash rule: an incomplete entry at the end is ignored. When a segment is truncated, the entries of the removed
+ * markers are removed too.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { readInt64, writeInt64 } from '@ottla/protocol/records'
@@ -52,7 +53,10 @@ export function parseAbortedTransactions(bytes: Buffer, path: string): AbortedTr
 /** How many entries are in memory at a time: 34 KB of the file. */
 export const BLOCK_ENTRIES = 1000
 
-/** Reads an open transaction index in the thread pool, one block at a time, because a segment may have millions of entries. */
+/**
+ * Reads an open transaction index in the thread pool, one block at a time, because a segment may have millions of
+ * entries.
+ */
 export class TransactionIndexReader {
   readonly #file: Pick<DiskFile, 'path' | 'read'>
   readonly count: number
@@ -64,8 +68,8 @@ export class TransactionIndexReader {
   }
 
   /**
-   * Reads entries starting at this entry number. Returns no entries at the end of the file. Rejects with DiskError, and with
-   * CorruptLogError for an unknown version.
+   * Reads entries starting at this entry number. Returns no entries at the end of the file. Rejects with DiskError, and
+   * with CorruptLogError for an unknown version.
    */
   async read(index: number, entriesMax = BLOCK_ENTRIES): Promise<AbortedTransaction[]> {
     const bytes = Buffer.alloc(Math.min(entriesMax, this.count - index) * TRANSACTION_ENTRY_BYTES)
@@ -95,8 +99,8 @@ export class TransactionIndexReader {
 }
 
 /**
- * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated. A segment without aborted
- * transactions has no file. A file of an unknown version is left unchanged. Rejects with DiskError.
+ * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated. A segment
+ * without aborted transactions has no file. A file of an unknown version is left unchanged. Rejects with DiskError.
  */
 export async function truncateTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
   if (!logFiles.disk.exists(path)) return

@@ -28,8 +28,9 @@ export interface ReadRange {
 const RECENT_MAX = 500
 
 /**
- * The transaction indexes of one log's segments, which list the aborted transactions. Only the newest entries are in memory, because a
- * producer that keeps aborting and retrying creates millions of them. A log without aborted transactions has no such files.
+ * The transaction indexes of one log's segments, which list the aborted transactions. Only the newest entries are in
+ * memory, because a producer that keeps aborting and retrying creates millions of them. A log without aborted
+ * transactions has no such files.
  */
 export class TransactionIndexes {
   readonly #logFiles: LogFiles
@@ -37,7 +38,10 @@ export class TransactionIndexes {
   #recent: AbortedTransaction[] = []
   #recentFrom = Number.POSITIVE_INFINITY
   #additions = 0
-  /** The base offsets of the segments that have a transaction index, in ascending order. Null until the directory is read. */
+  /**
+   * The base offsets of the segments that have a transaction index, in ascending order. Null until the directory is
+   * read.
+   */
   #bases: number[] | null = null
 
   constructor(logFiles: LogFiles) {
@@ -45,8 +49,8 @@ export class TransactionIndexes {
   }
 
   /**
-   * The aborted transactions that have records in the range, or null if a file must be read to determine them. `baseOffset` identifies the
-   * segment that contains the start of the range. Throws DiskError.
+   * The aborted transactions that have records in the range, or null if a file must be read to determine them.
+   * `baseOffset` identifies the segment that contains the start of the range. Throws DiskError.
    */
   findAtOnce(baseOffset: number, range: ReadRange): AbortedTransaction[] | null {
     // Most segments have no transaction index, and a log may have thousands of segments, so avoid checking each one.
@@ -58,8 +62,9 @@ export class TransactionIndexes {
   }
 
   /**
-   * Like `findAtOnce`, but reads the files. `segmentAt` returns the segment that begins at an offset, or undefined if it is gone. The
-   * result is invalid if the log is truncated or compacted meanwhile. Rejects with DiskError and CorruptLogError.
+   * Like `findAtOnce`, but reads the files. `segmentAt` returns the segment that begins at an offset, or undefined if
+   * it is gone. The result is invalid if the log is truncated or compacted meanwhile. Rejects with DiskError and
+   * CorruptLogError.
    */
   async find(
     baseOffset: number,
@@ -74,7 +79,8 @@ export class TransactionIndexes {
       const segment = segmentAt(bases[index]!)
       if (segment !== undefined && (await this.#findIn(segment, range, { found, scanned }))) return found
     }
-    // All entries after `from` have been read. Cache them, so that the next reads of a consumer at the log end need no file access.
+    // All entries after `from` have been read. Cache them, so that the next reads of a consumer at the log end need no
+    // file access.
     if (bases === this.#bases && additions === this.#additions && scanned.length < RECENT_MAX) {
       this.#recent = scanned
       this.#recentFrom = range.from
@@ -83,8 +89,8 @@ export class TransactionIndexes {
   }
 
   /**
-   * Returns true if no later segment can contain an aborted transaction that overlaps the range. `scanned` receives the first entries that
-   * are read.
+   * Returns true if no later segment can contain an aborted transaction that overlaps the range. `scanned` receives the
+   * first entries that are read.
    */
   async #findIn(
     segment: IndexedSegment,
@@ -168,7 +174,8 @@ export class TransactionIndexes {
 }
 
 /**
- * Collects the entries that have records in the range. Returns true if no transaction that is aborted later can have records in the range.
+ * Collects the entries that have records in the range. Returns true if no transaction that is aborted later can have
+ * records in the range.
  */
 export function collect(
   entries: readonly AbortedTransaction[],
@@ -188,12 +195,13 @@ function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boo
 }
 
 /**
- * Rewrites a segment's transaction index after the segment's batches were scanned from `from` on, so that the index lists the transactions
- * that these batches abort. The entries of earlier batches are retained, because they were already durable. Returns the file for the caller
- * to fsync and close, or null if the segment needs no index. Rejects with DiskError.
+ * Rewrites a segment's transaction index after the segment's batches were scanned from `from` on, so that the index
+ * lists the transactions that these batches abort. The entries of earlier batches are retained, because they were
+ * already durable. Returns the file for the caller to fsync and close, or null if the segment needs no index. Rejects
+ * with DiskError.
  *
- * The entries are rewritten even if the file has them: a process that was killed, or whose fsync failed, may have left them only in the
- * page cache.
+ * The entries are rewritten even if the file has them: a process that was killed, or whose fsync failed, may have left
+ * them only in the page cache.
  */
 export async function restoreTransactionIndex(
   logFiles: LogFiles,

@@ -2,16 +2,20 @@
  * Owns the memory that the tails of all logs share: its limit, the eviction policy, and the
  * pool of free chunks.
  *
- * The least recently used tail loses its oldest chunk first. A chunk is not evicted until all its bytes are written to the file. So the
- * tails may exceed the limit, but only by the amount of unwritten data that each log's writer allows.
+ * The least recently used tail loses its oldest chunk first. A chunk is not evicted until all its bytes are written to
+ * the file. So the tails may exceed the limit, but only by the amount of unwritten data that each log's writer allows.
  *
- * A chunk can be evicted while readers still use it; the last reader then releases it. A client that does not read its response holds such
- * chunks for minutes, and a response of a few bytes pins a whole chunk. So readers may hold at most half of the memory (plus one chunk).
- * Beyond that limit, they read from the files, using memory from the response budget.
+ * A chunk can be evicted while readers still use it; the last reader then releases it. A client that does not read its
+ * response holds such chunks for minutes, and a response of a few bytes pins a whole chunk. So readers may hold at most
+ * half of the memory (plus one chunk). Beyond that limit, they read from the files, using memory from the response
+ * budget.
  */
 import { assert, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 
-/** The smallest chunk size. It is small enough that ten thousand low-traffic logs can each keep their newest batches in memory. */
+/**
+ * The smallest chunk size. It is small enough that ten thousand low-traffic logs can each keep their newest batches in
+ * memory.
+ */
 export const CHUNK_BYTES_MIN = 4 * 1024
 export const CHUNK_BYTES_MAX = 1024 * 1024
 /** The assumed average batch size, used to presize a new chunk's array of batch positions. */
@@ -25,7 +29,9 @@ const LENT_SHARE = 1 / 2
 
 assert(CHUNK_BYTES_MAX % CHUNK_BYTES_MIN === 0, 'The largest chunk size must be a multiple of the smallest')
 
-/** A buffer of contiguous batches. The bytes below `usedBytes` do not change while a tail or a reader holds the chunk. */
+/**
+ * A buffer of contiguous batches. The bytes below `usedBytes` do not change while a tail or a reader holds the chunk.
+ */
 export class TailChunk {
   readonly buffer: Buffer
   usedBytes = 0
@@ -46,7 +52,10 @@ export class TailChunk {
     this.positions = new Int32Array(batches)
   }
 
-  /** Publishes the batch of `bytes` that the caller has copied to position `usedBytes`, which makes it visible to readers. */
+  /**
+   * Publishes the batch of `bytes` that the caller has copied to position `usedBytes`, which makes it visible to
+   * readers.
+   */
   publish(baseOffset: number, bytes: number): void {
     assert(this.usedBytes + bytes <= this.buffer.length, 'A batch must fit into its chunk')
     const isNext = this.batchCount === 0 || baseOffset > this.baseOffsets[this.batchCount - 1]!
@@ -159,8 +168,8 @@ export class TailBudget {
   }
 
   /**
-   * Takes back a chunk that neither a tail nor a reader holds. The chunk is pooled for reuse, because newly allocated memory causes page
-   * faults, and V8 runs a garbage collection for every few megabytes allocated.
+   * Takes back a chunk that neither a tail nor a reader holds. The chunk is pooled for reuse, because newly allocated
+   * memory causes page faults, and V8 runs a garbage collection for every few megabytes allocated.
    */
   give(chunk: TailChunk): void {
     chunk.reset()
@@ -197,8 +206,8 @@ export class TailBudget {
   }
 
   /**
-   * Reclaims the chunks of all tails that have been idle since the last call. Frees most of the pooled chunks that no tail has needed since
-   * then.
+   * Reclaims the chunks of all tails that have been idle since the last call. Frees most of the pooled chunks that no
+   * tail has needed since then.
    */
   giveBackIdle(): void {
     for (let tail = this.#oldest; tail !== null; ) {
@@ -225,7 +234,10 @@ export class TailBudget {
     )
   }
 
-  /** Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually evict a chunk. */
+  /**
+   * Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually
+   * evict a chunk.
+   */
   #evict(bytes: number): void {
     for (let failures = 0; failures < FAILED_EVICTIONS_MAX && this.#isOver(bytes); ) {
       // Reuse a free chunk of the right size: it adds no memory, and new memory would cause page faults.
@@ -234,7 +246,8 @@ export class TailBudget {
       if (this.#pooledBytes > 0) this.#shrinkPool(Math.max(0, this.#bytesMax - this.#liveBytes - bytes))
       else if (oldest === null) return
       else if (!oldest.evictOldest()) {
-        // This tail's oldest chunk is not written yet, so move the tail to the end of the LRU list and try the others first.
+        // This tail's oldest chunk is not written yet, so move the tail to the end of the LRU list and try the others
+        // first.
         this.touch(oldest)
         failures++
       }

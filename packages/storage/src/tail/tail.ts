@@ -1,20 +1,22 @@
 /**
- * Holds the newest batches of one log in memory, whether or not they have been written to the file. Consumers and followers that are caught
- * up read from here, without copying.
+ * Holds the newest batches of one log in memory, whether or not they have been written to the file. Consumers and
+ * followers that are caught up read from here, without copying.
  *
- * The chunks hold one contiguous run of batches, up to the end of the log. Batches that compaction has replaced in the files are no longer
- * served: `startOffset` is the first offset that is read from here. A tail without chunks uses almost no memory. The first chunk is small,
- * and each further chunk is twice as large as its predecessor.
+ * The chunks hold one contiguous run of batches, up to the end of the log. Batches that compaction has replaced in the
+ * files are no longer served: `startOffset` is the first offset that is read from here. A tail without chunks uses
+ * almost no memory. The first chunk is small, and each further chunk is twice as large as its predecessor.
  *
- * Once a log has grown by more than `UNREAD_BYTES_MAX` without a read, it keeps only two chunks. Its appends then reuse memory that is still
- * in the CPU's cache, and do not evict the tails that have readers.
+ * Once a log has grown by more than `UNREAD_BYTES_MAX` without a read, it keeps only two chunks. Its appends then reuse
+ * memory that is still in the CPU's cache, and do not evict the tails that have readers.
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
 import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
 import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, type TailBudget, type TailChunk } from './tail-budget.ts'
 
-/** A reader that keeps up fetches before its log has grown by this much. One that lags is served from the page cache. */
+/**
+ * A reader that keeps up fetches before its log has grown by this much. One that lags is served from the page cache.
+ */
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024
 
 export class Tail implements BudgetedTail {
@@ -25,8 +27,8 @@ export class Tail implements BudgetedTail {
   #chunks: TailChunk[] = []
   #nextChunkBytes = CHUNK_BYTES_MIN
   /**
-   * Below this offset, the batches have been replaced by compacted segments on disk. The first chunk may have batches both below and above
-   * this offset.
+   * Below this offset, the batches have been replaced by compacted segments on disk. The first chunk may have batches
+   * both below and above this offset.
    */
   #compactedBelow = 0
   /** The size of the chunks that were added since the log was last read. */
@@ -43,7 +45,10 @@ export class Tail implements BudgetedTail {
     return Math.max(first.baseOffsets[0]!, this.#compactedBelow)
   }
 
-  /** Returns the chunk that has space for a batch of `bytes`. The caller copies the batch to its `usedBytes` position and publishes it. */
+  /**
+   * Returns the chunk that has space for a batch of `bytes`. The caller copies the batch to its `usedBytes` position
+   * and publishes it.
+   */
   chunkFor(bytes: number): TailChunk {
     this.recent = true
     const last = this.#chunks.at(-1)
@@ -70,8 +75,8 @@ export class Tail implements BudgetedTail {
   }
 
   /**
-   * Reads complete batches starting with the batch that contains `request.offset`, which must not be below `startOffset`. Returns null if
-   * readers have reached their limit on tail memory.
+   * Reads complete batches starting with the batch that contains `request.offset`, which must not be below
+   * `startOffset`. Returns null if readers have reached their limit on tail memory.
    */
   read(request: ReadRequest): ReadLease | null {
     const { offset, maxOffset, maxBytes } = request
@@ -130,8 +135,8 @@ export class Tail implements BudgetedTail {
   }
 
   /**
-   * Called when compaction has replaced the segments below `offset`, so that reads below it go to the files. Outstanding leases stay
-   * valid.
+   * Called when compaction has replaced the segments below `offset`, so that reads below it go to the files.
+   * Outstanding leases stay valid.
    */
   compactedBelow(offset: number): void {
     const firstRetained = this.#chunks.findIndex((chunk) => chunk.baseOffsets[chunk.batchCount - 1]! >= offset)
@@ -207,8 +212,8 @@ class TailLease implements ReadLease {
 }
 
 /**
- * The index of the batch that contains the offset, or of the first batch after it. Returns `batchCount` if all batches end before the
- * offset.
+ * The index of the batch that contains the offset, or of the first batch after it. Returns `batchCount` if all batches
+ * end before the offset.
  */
 function batchHolding(chunk: TailChunk, offset: number): number {
   const batch = countBelow(chunk, offset + 1) - 1
@@ -217,7 +222,10 @@ function batchHolding(chunk: TailChunk, offset: number): number {
   return batchLastOffset(chunk.buffer, chunk.positions[batch]!) < offset ? batch + 1 : batch
 }
 
-/** Returns the end position of the last batch that starts before `maxOffset` and fits within `maxBytes`, searching from batch `from`. */
+/**
+ * Returns the end position of the last batch that starts before `maxOffset` and fits within `maxBytes`, searching from
+ * batch `from`.
+ */
 function endOfBatches(chunk: TailChunk, limit: { from: number; maxOffset: number; maxBytes: number }): number {
   const start = chunk.positions[limit.from]!
   const last = countBelow(chunk, limit.maxOffset) - 1

@@ -1,3 +1,5 @@
-/** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
+/**
+ * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
+ */
 export { UNWRITTEN_BYTES_MAX } from '../log-writer.ts'
 export { RECOVERY_CHECKPOINT_NAME } from '../recovery/recovery-checkpoint.ts'

@@ -89,8 +89,8 @@ export class JournalFixture {
   }
 
   /**
-   * Opens the logs `t-0`, `t-1` and so on, and fsyncs one batch to each log's segment file, so that their next batches go to the
-   * journal.
+   * Opens the logs `t-0`, `t-1` and so on, and fsyncs one batch to each log's segment file, so that their next batches
+   * go to the journal.
    */
   async openLogs(count: number, prefix = 't'): Promise<Log[]> {
     const logs = await this.until(Promise.all(Array.from({ length: count }, (_, i) => this.opening(`${prefix}-${i}`))))

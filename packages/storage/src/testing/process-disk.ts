@@ -1,6 +1,7 @@
 /**
- * A simulated process's view of the disk. After the process has ended, its remaining callbacks can no longer change the disk, so that the
- * next process has exclusive access. The disk can also ignore fsyncs, so that a test can prove that it would detect lost data.
+ * A simulated process's view of the disk. After the process has ended, its remaining callbacks can no longer change the
+ * disk, so that the next process has exclusive access. The disk can also ignore fsyncs, so that a test can prove that
+ * it would detect lost data.
  */
 import {
   type BlockingDisk,
@@ -47,7 +48,10 @@ export class ProcessDisk implements BlockingDisk {
     for (const sync of this.#fileSystemSyncs) void sync[Symbol.asyncDispose]()
   }
 
-  /** Lets the port end with the process. It is unusable on a disk that ignores fsyncs, because it would make up for them. */
+  /**
+   * Lets the port end with the process. It is unusable on a disk that ignores fsyncs, because it would make up for
+   * them.
+   */
   adopt(sync: FileSystemSync): FileSystemSync {
     this.#fileSystemSyncs.push(sync)
     if (this.#isOver || this.#lie !== null) void sync[Symbol.asyncDispose]()

@@ -1,6 +1,7 @@
 /**
- * A simulated process's view of timers and clocks. No callback runs after the process has ended. While the process is stopped (SIGSTOP),
- * callbacks are deferred, and all overdue callbacks run when it resumes. The wall clock is the machine's, which may be wrong and may jump.
+ * A simulated process's view of timers and clocks. No callback runs after the process has ended. While the process is
+ * stopped (SIGSTOP), callbacks are deferred, and all overdue callbacks run when it resumes. The wall clock is the
+ * machine's, which may be wrong and may jump.
  */
 import type { WithProbes } from '@ottla/base/probes'
 import { type Clock, Scheduler, sleepWith, type Timer, type Timers } from '@ottla/base/time'
@@ -18,7 +19,10 @@ export class ProcessTimers implements Timers, Clock {
   #state: State = 'running'
   #overdue: (() => void)[] = []
   readonly #turnMs: number
-  /** The callbacks that are deferred to the end of the current event loop iteration. Used only if iterations take simulated time. */
+  /**
+   * The callbacks that are deferred to the end of the current event loop iteration. Used only if iterations take
+   * simulated time.
+   */
   #turn: (() => void)[] = []
 
   /** `turnMs` is the simulated duration of an event loop iteration. Default: 0. */
@@ -30,7 +34,8 @@ export class ProcessTimers implements Timers, Clock {
     this.#time = time
     this.#turnMs = options.turnMs ?? 0
     this.#wallOffsetMs = options.wallOffsetMs ?? (() => 0)
-    // Simulated work takes no time, so no budget would ever be spent. The scheduler's own clock therefore advances with each reading.
+    // Simulated work takes no time, so no budget would ever be spent. The scheduler's own clock therefore advances with
+    // each reading.
     const { probes } = options
     const stepMs = probes?.knob('limit.step-ms') ?? STEP_MS
     let readings = 0

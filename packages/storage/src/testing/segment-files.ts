@@ -1,4 +1,7 @@
-/** For tests of recovery: a partition's directory whose files are written directly. Names are abbreviated, as in `40.log.swap`. */
+/**
+ * For tests of recovery: a partition's directory whose files are written directly. Names are abbreviated, as in
+ * `40.log.swap`.
+ */
 import { seededRandom } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { fileName, fileNamesIn } from '../files/file-names.ts'

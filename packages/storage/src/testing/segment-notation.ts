@@ -5,8 +5,9 @@ import type { RemoteSegment } from '../remote/remote-segments.ts'
 const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
 
 /**
- * Parses segments such as `0-4 by 2`: offsets 0 to 3, uploaded in leader epoch 2. Their records have that epoch, unless another one follows:
- * `0-4 by 2 of 1`. Each segment is a group of its own, unless the start of its group follows: `4-8 by 2 with 0`.
+ * Parses segments such as `0-4 by 2`: offsets 0 to 3, uploaded in leader epoch 2. Their records have that epoch, unless
+ * another one follows: `0-4 by 2 of 1`. Each segment is a group of its own, unless the start of its group follows:
+ * `4-8 by 2 with 0`.
  */
 export function segmentsOf(text: string, fields: Partial<RemoteSegment> = {}): RemoteSegment[] {
   return Array.from(text.matchAll(/(\d+)-(\d+) by (\d+)(?: of (\d+))?(?: with (\d+))?/g), (match) => {

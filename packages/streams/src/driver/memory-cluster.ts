@@ -1,4 +1,7 @@
-/** Holds a topology's topics, stores and tasks in memory. The caller decides which task runs next, and how much input it gets. */
+/**
+ * Holds a topology's topics, stores and tasks in memory. The caller decides which task runs next, and how much input it
+ * gets.
+ */
 import { type Deferred, deferred, getOrInsert } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -105,7 +108,10 @@ export class MemoryCluster implements StateAccess {
     }
   }
 
-  /** Fetches up to `recordsMax` records of each input, processes them, and commits. Returns whether the task made progress. */
+  /**
+   * Fetches up to `recordsMax` records of each input, processes them, and commits. Returns whether the task made
+   * progress.
+   */
   async step(one: MemoryTask, recordsMax = Infinity): Promise<boolean> {
     const appendCount = this.#appendCount
     const count = this.process(one, recordsMax)

@@ -1,4 +1,7 @@
-/** The test driver's store. A checkpoint encodes the written values, so that a test detects state that would not survive a restart. */
+/**
+ * The test driver's store. A checkpoint encodes the written values, so that a test detects state that would not survive
+ * a restart.
+ */
 import { firstIndex } from '@ottla/base'
 import { UnstorableError } from '../operators/barriers.ts'
 import type { Change, Store, StoreCodec, StoreKey, StoreRange } from '../topology.ts'

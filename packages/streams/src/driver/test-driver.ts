@@ -12,8 +12,8 @@ export interface TestOptions {
   /** The partition count of all topics, or of some topics by name. Default: 1. */
   readonly partitions?: number | Readonly<Record<string, number>>
   /**
-   * The initial time of the clock, in ms since the Unix epoch. It is the timestamp of records that have none. Default: 0, and no event time
-   * counts as far in the future.
+   * The initial time of the clock, in ms since the Unix epoch. It is the timestamp of records that have none. Default:
+   * 0, and no event time counts as far in the future.
    */
   readonly nowMs?: number
 }
@@ -28,8 +28,8 @@ export interface OutputRecord<K, V> {
 }
 
 /**
- * Runs an application without a broker. Each method resolves when all resulting records have been processed, and rejects if a handler
- * fails.
+ * Runs an application without a broker. Each method resolves when all resulting records have been processed, and
+ * rejects if a handler fails.
  */
 export class TestDriver {
   readonly #topology: Topology
@@ -62,12 +62,18 @@ export class TestDriver {
     this.#cluster.nowMs = durationMs(nowMs, 'The "nowMs" option of test()')
   }
 
-  /** The records that were late, undecodable, skipped, failed or far in the future, and inputs that are partitioned incorrectly. */
+  /**
+   * The records that were late, undecodable, skipped, failed or far in the future, and inputs that are partitioned
+   * incorrectly.
+   */
   get events(): readonly TaskEvent[] {
     return this.#cluster.events
   }
 
-  /** Appends records to an input topic, and processes them. To send invalid bytes, use a topic of the same name with `formats.bytes`. */
+  /**
+   * Appends records to an input topic, and processes them. To send invalid bytes, use a topic of the same name with
+   * `formats.bytes`.
+   */
   async send<VIn, VOut, KIn, KOut>(
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
     records: TypedRecord<NoInfer<KIn>, NoInfer<VIn>> | readonly TypedRecord<NoInfer<KIn>, NoInfer<VIn>>[],
@@ -101,8 +107,8 @@ export class TestDriver {
   }
 
   /**
-   * Advances the wall clock, so that partitions without records become idle. It advances event time only if the application sets
-   * `advanceByClockAndDropLateAfter`.
+   * Advances the wall clock, so that partitions without records become idle. It advances event time only if the
+   * application sets `advanceByClockAndDropLateAfter`.
    */
   async advance(duration: Duration): Promise<void> {
     const ms = durationMs(duration, 'The argument of advance()')
@@ -112,7 +118,10 @@ export class TestDriver {
     })
   }
 
-  /** Ends the input as `run({ until: 'end' })` does: all windows close, and pending timers fire. More input starts a new run. */
+  /**
+   * Ends the input as `run({ until: 'end' })` does: all windows close, and pending timers fire. More input starts a new
+   * run.
+   */
   async end(): Promise<void> {
     await this.#run(() => {
       this.#cluster.isBounded = true

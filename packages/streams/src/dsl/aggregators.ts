@@ -6,14 +6,17 @@ import type { Fold } from '../operators/windowed.ts'
 import { checkedFunction } from './options.ts'
 
 /**
- * Folds values of type `V` into an accumulator `A`, which is stored, and from which the result `R` is computed. The functions are
- * synchronous. They may modify the accumulator and return it, but must not modify a value, even after it has become part of the
- * accumulator.
+ * Folds values of type `V` into an accumulator `A`, which is stored, and from which the result `R` is computed. The
+ * functions are synchronous. They may modify the accumulator and return it, but must not modify a value, even after it
+ * has become part of the accumulator.
  */
 export interface Aggregator<V, A, R = A> {
   start(): A
   add(accumulator: A, value: V): A
-  /** Replaces `add` in the aggregators that need event time. `add` gets no third argument, because it may be `Math.max`. @internal */
+  /**
+   * Replaces `add` in the aggregators that need event time. `add` gets no third argument, because it may be
+   * `Math.max`. @internal
+   */
   addAt?(accumulator: A, value: V, timestampMs: number): A
   /** Merges the accumulators of two sessions. Required only for session windows. */
   merge?(earlier: A, later: A): A
@@ -22,8 +25,8 @@ export interface Aggregator<V, A, R = A> {
   /** Computes the result from the accumulator, which it must not modify. Default: the accumulator itself. */
   result?(accumulator: A): R
   /**
-   * The version of the accumulator format. Change it when stored accumulators are no longer compatible with the functions. The application
-   * then fails to start until the state is reset.
+   * The version of the accumulator format. Change it when stored accumulators are no longer compatible with the
+   * functions. The application then fails to start until the state is reset.
    */
   readonly version?: string
 }
@@ -42,7 +45,10 @@ export type Aggregated<Fields> = {
 
 /** The options of `sum`, `average`, `min` and `max` for a value that may be missing. */
 export interface NullOptions {
-  /** Ignores null and undefined, as SQL does. The other aggregators of the step still get the record. Default: they are errors. */
+  /**
+   * Ignores null and undefined, as SQL does. The other aggregators of the step still get the record. Default: they are
+   * errors.
+   */
   readonly skipNulls: true
 }
 
@@ -51,7 +57,9 @@ export function count(): Aggregator<unknown, number> {
   return { version: 'count', start: () => 0, add: (total) => total + 1, merge: plus, subtract: (total) => total - 1 }
 }
 
-/** Adds numbers or bigints. Fails if a sum of integers exceeds `Number.MAX_SAFE_INTEGER`, where it would lose precision. */
+/**
+ * Adds numbers or bigints. Fails if a sum of integers exceeds `Number.MAX_SAFE_INTEGER`, where it would lose precision.
+ */
 export function sum<V, N extends number | bigint = number>(
   of: (value: V) => N,
 ): Aggregator<V, N extends bigint ? bigint : number>
@@ -122,8 +130,8 @@ export function max<V>(of: (value: V) => unknown, options?: NullOptions): Aggreg
 }
 
 /**
- * The accumulator wraps the value in an array, because a value may be null. Each value is copied, because any part of it may become part
- * of the accumulator, which `reduce` may modify.
+ * The accumulator wraps the value in an array, because a value may be null. Each value is copied, because any part of
+ * it may become part of the accumulator, which `reduce` may modify.
  */
 export function reducer(
   reduce: (earlier: unknown, later: unknown) => unknown,
@@ -142,7 +150,10 @@ export function reducer(
 type Ordered = number | bigint | string
 type Unknown = Aggregator<unknown, unknown, unknown>
 
-/** Validates an aggregator or an object of aggregators. Returns its internal form, together with the format of its state. */
+/**
+ * Validates an aggregator or an object of aggregators. Returns its internal form, together with the format of its
+ * state.
+ */
 export function foldOf(
   given: unknown,
   use: { name: string; needs: 'merge' | 'subtract' | null },
@@ -164,7 +175,10 @@ export function foldOf(
   return { fold, format: aggregator.version ?? 'custom' }
 }
 
-/** The accumulator is an array sorted by field name, so reordering the fields in the source code does not affect stored state. */
+/**
+ * The accumulator is an array sorted by field name, so reordering the fields in the source code does not affect stored
+ * state.
+ */
 function combined(fields: [string, unknown][], use: Parameters<typeof foldOf>[1]): { fold: Fold; format: string } {
   const names = fields.map(([name]) => name).sort()
   const declared = fields.map(([name, field]) => {

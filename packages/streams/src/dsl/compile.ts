@@ -1,4 +1,7 @@
-/** Compiles a graph into a topology: it finds the sub-topologies, derives the partition counts, and connects the operators of a task. */
+/**
+ * Compiles a graph into a topology: it finds the sub-topologies, derives the partition counts, and connects the
+ * operators of a task.
+ */
 import { createHash } from 'node:crypto'
 import { getOrInsert } from '@ottla/base'
 import { Stage } from '../operators/barriers.ts'
@@ -116,7 +119,10 @@ function storeInputsOf(nodes: readonly Node[]): Map<string, StoreInputs> {
   return all
 }
 
-/** Divides the effects by whether they are downstream of a repartition topic. The writer of such a topic comes before its reader. */
+/**
+ * Divides the effects by whether they are downstream of a repartition topic. The writer of such a topic comes before
+ * its reader.
+ */
 function effectsAround(topic: string, nodes: readonly Node[]): Pick<RepartitionReader, 'feeds' | 'bypasses'> {
   const [reached, topics] = [new Set<Node>(), new Set<string | undefined>([topic])]
   for (const node of nodes) {
@@ -229,7 +235,8 @@ function createTask(nodes: readonly Node[], plan: TaskPlan & { context: TaskCont
     if (context.partition >= context.partitionCounts.get(node.reads)!) absent.push(...outputs)
     else inputs.unshift(node.createInput(scope, outputs, facts))
   }
-  // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
+  // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a
+  // stateless sub-topology.
   for (const receiver of absent) receiver.advance(Infinity, null)
   return new StreamTask(scope, inputs, { stages: { roots, count: nodes.length }, waits })
 }
@@ -251,8 +258,9 @@ function edgesInto(node: OperatorNode, { stage, receivers }: { stage: Stage; rec
 }
 
 /**
- * All inputs of a stateful sub-topology must be co-partitioned. A repartition topic gets the partition count of the source topics that are
- * read by the same sub-topology or, if there are none, the partition count of the sub-topology that writes it.
+ * All inputs of a stateful sub-topology must be co-partitioned. A repartition topic gets the partition count of the
+ * source topics that are read by the same sub-topology or, if there are none, the partition count of the sub-topology
+ * that writes it.
  */
 function partitionCounts(
   subtopologies: readonly Subtopology[],

@@ -1,4 +1,7 @@
-/** The graph that the DSL builds: a node for each operator, which instantiates the operator for a task, and the named stores. */
+/**
+ * The graph that the DSL builds: a node for each operator, which instantiates the operator for a task, and the named
+ * stores.
+ */
 import { END, keyOf, TIME_LENGTH } from '../encoding/keys.ts'
 import { decodeValue, detachValue, encodeValue } from '../encoding/values.ts'
 import type { Receiver } from '../operators/item.ts'
@@ -19,7 +22,10 @@ interface Described {
   readonly label: string
   /** The names of the outputs, for the diagram. Default: a single unnamed output. */
   readonly outputs?: readonly string[]
-  /** The output of the node's failures, if it has one of its own. Any other operator gets one from a guard (operators/guard.ts). */
+  /**
+   * The output of the node's failures, if it has one of its own. Any other operator gets one from a guard
+   * (operators/guard.ts).
+   */
   readonly failedIndex?: number
 }
 
@@ -87,8 +93,9 @@ export interface GraphAnalysis {
   /** The key formats that stateful operators assume were used to partition a source topic. */
   assumedKeyFormats(topic: string): readonly TopicKeyFormat[]
   /**
-   * Whether a repartition record may pack many events, which are then processed in one step. Packing would break the merge with other
-   * inputs by event time, the ordering of timers and records, and the limit on queued asynchronous calls.
+   * Whether a repartition record may pack many events, which are then processed in one step. Packing would break the
+   * merge with other inputs by event time, the ordering of timers and records, and the limit on queued asynchronous
+   * calls.
    */
   allowsPacks(topic: string): boolean
   /** Whether the application consumes the failures that travel through a repartition topic. */
@@ -160,7 +167,9 @@ export class Graph {
     return { node, index: 0 }
   }
 
-  /** Notes the objects that a call has received beyond its `count` parameters. Only JavaScript programs can pass them. */
+  /**
+   * Notes the objects that a call has received beyond its `count` parameters. Only JavaScript programs can pass them.
+   */
   noteExtra(call: string, [given, count]: readonly [given: ArrayLike<unknown>, count: number]): void {
     if (Array.from(given).some((one, at) => at >= count && typeof one === 'object' && one !== null))
       this.ignoredOptions.add(`${call} takes ${count} argument${count === 1 ? '' : 's'}, and ignores the others`)

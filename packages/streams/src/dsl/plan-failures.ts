@@ -1,6 +1,6 @@
 /**
- * Connects the failures of a step to the stream that `failed()` returns. A step can span a repartition topic. The failures before it then
- * travel through that topic, because a direct connection would join two sub-topologies.
+ * Connects the failures of a step to the stream that `failed()` returns. A step can span a repartition topic. The
+ * failures before it then travel through that topic, because a direct connection would join two sub-topologies.
  */
 import type { Failed } from '../operators/attempts.ts'
 import type { Item, Receiver } from '../operators/item.ts'

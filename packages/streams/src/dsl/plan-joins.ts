@@ -1,4 +1,7 @@
-/** Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the other side. */
+/**
+ * Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the
+ * other side.
+ */
 import { type Duration, durationMs } from '../duration.ts'
 import { mergeInputs, NOWHERE } from '../operators/operator.ts'
 import { synchronous } from '../operators/stateless.ts'
@@ -181,7 +184,9 @@ function alignedCopy(table: TableFlow, name: string, target: TableFlow): TableFl
   return materialized(repartitioned(table, { name, keyFormat }), store)
 }
 
-/** Records that the join depends on both sides being partitioned correctly, and returns the partitioning of the result. */
+/**
+ * Records that the join depends on both sides being partitioned correctly, and returns the partitioning of the result.
+ */
 function joined(first: Partitioned, second: Partitioned): Omit<Partitioned, 'port'> {
   const { graph } = first
   const sources = Array.from(new Set([...first.partitioning.sources, ...second.partitioning.sources]))

@@ -1,4 +1,7 @@
-/** Adds the nodes of streams to the graph: sources, stateless operators, repartitioning, `process`, and sinks. It is untyped. */
+/**
+ * Adds the nodes of streams to the graph: sources, stateless operators, repartitioning, `process`, and sinks. It is
+ * untyped.
+ */
 import { getOrInsert, isBytes } from '@ottla/base'
 import { type Format, formats } from '@ottla/client'
 import type { RecordHeader } from '@ottla/protocol/records'
@@ -247,8 +250,8 @@ function hasKeyFormat({ partitioning }: Flow, keyFormat: KeyFormat): boolean {
 }
 
 /**
- * Returns the flow if it is co-partitioned with `target`, and otherwise null. Two custom key formats cannot be compared, so they count as
- * equal only if both flows come directly from source topics, which check each key.
+ * Returns the flow if it is co-partitioned with `target`, and otherwise null. Two custom key formats cannot be
+ * compared, so they count as equal only if both flows come directly from source topics, which check each key.
  */
 export function partitionedLike(flow: Flow, target: Flow): Partitioned | null {
   if (target.partitioning === null) return null
@@ -257,7 +260,10 @@ export function partitionedLike(flow: Flow, target: Flow): Partitioned | null {
   return canCheck || hasKeyFormat(flow, keyFormat) ? assumingKeyFormat(flow, keyFormat) : null
 }
 
-/** Makes the source topics of a partitioned flow check their keys. Text and raw bytes need no check, because decoding loses nothing. */
+/**
+ * Makes the source topics of a partitioned flow check their keys. Text and raw bytes need no check, because decoding
+ * loses nothing.
+ */
 function assumingKeyFormat(flow: Flow, keyFormat: KeyFormat): Partitioned {
   const { sources } = flow.partitioning!
   if (keyFormat !== null && !(keyFormat.format === formats.bytes && hasKeyFormat(flow, keyFormat))) {
@@ -330,7 +336,10 @@ export function byKey(flow: Flow, name: string): Partitioned {
   return assumingKeyFormat(flow, flow.partitioning.keyFormat)
 }
 
-/** Adds to the descriptor of a store how its inputs are partitioned, so that a later version cannot move keys away from their state. */
+/**
+ * Adds to the descriptor of a store how its inputs are partitioned, so that a later version cannot move keys away from
+ * their state.
+ */
 export function placed(store: StoreDefinition, ...inputs: [Flow, ...Flow[]]): StoreDefinition {
   const writer = inputs.some(hasPassedRepartition) ? 'a repartition' : 'the producers of its input'
   const { keyFormat } = inputs[0].partitioning!

@@ -28,7 +28,10 @@ export interface TableFlow extends Partitioned {
   readonly ttlMs: number
 }
 
-/** The flow of a windowed aggregation's updates. Its second output emits the final results, and its third the late records. */
+/**
+ * The flow of a windowed aggregation's updates. Its second output emits the final results, and its third the late
+ * records.
+ */
 export interface WindowFlow extends Flow {
   readonly state: QueriedState
 }

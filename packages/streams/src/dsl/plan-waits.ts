@@ -1,13 +1,14 @@
 /**
- * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event time, and only for a
- * versioned table does a backlog wait for the next record of a repartition. The table is read ahead instead if:
+ * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event
+ * time, and only for a versioned table does a backlog wait for the next record of a repartition. The table is read
+ * ahead instead if:
  *
  * - the join has `loadTableFirst`;
  * - it is versioned, and no other operator depends on the order of its input;
  * - at the start, it comes from a source topic and the stream from a repartition.
  *
- * Invariant: the waits and the flow of records form no cycle between inputs, and a waiting task still processes the inputs on which its
- * waits depend. So some task can always continue.
+ * Invariant: the waits and the flow of records form no cycle between inputs, and a waiting task still processes the
+ * inputs on which its waits depend. So some task can always continue.
  */
 import type { TaskWaits, WaitPlan } from '../task/table-waits.ts'
 import { type Graph, type InputNode, type Node, parentsOf, reachable, type TableJoin } from './graph.ts'
@@ -78,7 +79,10 @@ function waitsOf(graph: Graph, { join, group }: { join: TableJoin; group: readon
   })
 }
 
-/** Whether an operator relies on the order by event time between one of these inputs and an input that is not among them. */
+/**
+ * Whether an operator relies on the order by event time between one of these inputs and an input that is not among
+ * them.
+ */
 function isOrderUsed(graph: Graph, ahead: readonly Node[]): boolean {
   const tableJoins = graph.tableJoins.filter(
     ({ versions, loadsFirst }) => versions !== undefined || loadsFirst === true,

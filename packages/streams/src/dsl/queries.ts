@@ -1,7 +1,7 @@
 /**
- * Interactive queries: the typed reader, which finds the partition, and the function that serves a request from a store. Requests and
- * responses are encoded by `encodeValue`. A response contains the raw stored values, and the reader applies filters, maps and aggregators'
- * results.
+ * Interactive queries: the typed reader, which finds the partition, and the function that serves a request from a
+ * store. Requests and responses are encoded by `encodeValue`. A response contains the raw stored values, and the reader
+ * applies filters, maps and aggregators' results.
  */
 import { keyAfter, keyId, keyOf, prefixRange, scan } from '../encoding/keys.ts'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
@@ -15,7 +15,10 @@ import type { ReadonlyStore, StateAccess, StoreKey } from '../topology.ts'
 import { checkOptions } from './options.ts'
 
 const WINDOWS_PER_QUERY_MAX = 10_000
-/** The maximum length of a page of rows, in characters, so that it fits into a response in any encoding. A larger row gets its own page. */
+/**
+ * The maximum length of a page of rows, in characters, so that it fits into a response in any encoding. A larger row
+ * gets its own page.
+ */
 const PAGE_LENGTH_MAX = 200_000
 /** Rows are read from the store in small batches, because only a few may fit into a page. */
 const READ_ROWS_MAX = 50
@@ -30,7 +33,10 @@ export interface TableReader<K, V> {
 
 /** Reads the committed windows of an aggregation: the open ones, and the closed ones within their retention. */
 export interface WindowReader<K, V> {
-  /** The windows of a key that start between `from` and `to`, inclusive, ordered by their start. Rejects if there are over 10,000. */
+  /**
+   * The windows of a key that start between `from` and `to`, inclusive, ordered by their start. Rejects if there are
+   * over 10,000.
+   */
   get(key: K, range?: { readonly from?: number | Date; readonly to?: number | Date }): Promise<Windowed<V>[]>
 }
 

@@ -9,21 +9,27 @@ type Rank = number | bigint | string
 /** Values with their rank, in the order of the result. */
 type Ranked<R> = [rank: Rank, value: R][]
 
-/** The value with the earliest event time, or the part of it that `of` returns. Of values with equal times, the first to arrive. */
+/**
+ * The value with the earliest event time, or the part of it that `of` returns. Of values with equal times, the first to
+ * arrive.
+ */
 export function first<V, R = V>(of?: (value: V) => R): Aggregator<V, Ranked<R>, R> {
   const kept = ranking({ version: 'first', of, limit: 1, rankOf: timeOf, precedes: isLess })
   return { ...kept, result: (ranked) => ranked[0]![1] }
 }
 
-/** The value with the latest event time, or the part of it that `of` returns. Of values with equal times, the last to arrive. */
+/**
+ * The value with the latest event time, or the part of it that `of` returns. Of values with equal times, the last to
+ * arrive.
+ */
 export function last<V, R = V>(of?: (value: V) => R): Aggregator<V, Ranked<R>, R> {
   const kept = ranking({ version: 'last', of, limit: 1, rankOf: timeOf, precedes: (left, right) => left >= right })
   return { ...kept, result: (ranked) => ranked[0]![1] }
 }
 
 /**
- * The values in the order of event time, or the parts of them that `of` returns. `limit` keeps only that many of the earliest. The list is
- * one state value, which must fit into a record.
+ * The values in the order of event time, or the parts of them that `of` returns. `limit` keeps only that many of the
+ * earliest. The list is one state value, which must fit into a record.
  */
 export function collect<V, R = V>(
   of?: (value: V) => R,
@@ -34,7 +40,10 @@ export function collect<V, R = V>(
   return ranking({ version: 'collect', of, limit, rankOf: timeOf, precedes: isLess })
 }
 
-/** The `count` values for which `by` is highest, in descending order. Of values with equal ranks, the first to arrive comes first. */
+/**
+ * The `count` values for which `by` is highest, in descending order. Of values with equal ranks, the first to arrive
+ * comes first.
+ */
 export function topN<V>(count: number, by: (value: V) => number | bigint | string): Aggregator<V, Ranked<V>, V[]> {
   checkedFunction(by, 'The second argument of topN()')
   const rankOf = (value: V): Rank => {
@@ -47,8 +56,8 @@ export function topN<V>(count: number, by: (value: V) => number | bigint | strin
 }
 
 /**
- * The distinct values, or the distinct results of `of`. They are compared by content, like keys, and their order does not depend on the
- * input. Null and undefined are ignored. The set is one state value, which must fit into a record.
+ * The distinct values, or the distinct results of `of`. They are compared by content, like keys, and their order does
+ * not depend on the input. Null and undefined are ignored. The set is one state value, which must fit into a record.
  */
 export function distinct<V, R = V>(of?: (value: V) => R): Aggregator<V, Set<string>, NonNullable<R>[]> {
   const select = selector(of, 'distinct')

@@ -1,6 +1,6 @@
 /**
- * The typed API: streams, tables and groups. They refer to each other, so they share a file. These classes provide only types and
- * documentation; the `plan-` files build the graph.
+ * The typed API: streams, tables and groups. They refer to each other, so they share a file. These classes provide only
+ * types and documentation; the `plan-` files build the graph.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the arguments that are ignored would become part of the public types.
 import type { TypedTopic } from '@ottla/client'
@@ -45,26 +45,31 @@ import type { Windows } from './windows.ts'
 
 export interface HandlerOptions extends FailureOptions {
   /**
-   * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap. Default: 1.
+   * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap.
+   * Default: 1.
    */
   readonly concurrency?: number
   /**
-   * Emits each result when its call has finished, so that a slow call delays only its own key. The value names the state that stores the
-   * records in flight, which must therefore be storable. Default: results keep the order of the input.
+   * Emits each result when its call has finished, so that a slow call delays only its own key. The value names the
+   * state that stores the records in flight, which must therefore be storable. Default: results keep the order of the
+   * input.
    */
   readonly unordered?: string
 }
 
 export interface ExpiryOptions {
   /**
-   * Deletes a row when its key has had no record for this long in event time, and emits a tombstone. A new `ttl` also applies to existing
-   * rows. Default: never.
+   * Deletes a row when its key has had no record for this long in event time, and emits a tombstone. A new `ttl` also
+   * applies to existing rows. Default: never.
    */
   readonly ttl?: Duration
 }
 
 export interface DistinctOptions<K, V> {
-  /** Returns the identity of a record, by which the stream is then repartitioned. The record keeps its key. Default: the key. */
+  /**
+   * Returns the identity of a record, by which the stream is then repartitioned. The record keeps its key. Default: the
+   * key.
+   */
   readonly by?: (value: V, record: StreamRecord<K>) => unknown
   /** How long an identity is remembered after its first record, in event time. Default: forever. */
   readonly ttl?: Duration
@@ -75,16 +80,17 @@ export type HeaderChanges = Readonly<Record<string, string | Uint8Array | null |
 
 export interface TableOptions extends ExpiryOptions {
   /**
-   * Makes the table versioned: a stream joins the value that was valid at the record's event time, within this history. An update that is
-   * older than the history is dropped as late. Default: the table has only the value with the highest offset.
+   * Makes the table versioned: a stream joins the value that was valid at the record's event time, within this history.
+   * An update that is older than the history is dropped as late. Default: the table has only the value with the highest
+   * offset.
    */
   readonly history?: Duration
 }
 
 export interface UpdateOptions {
   /**
-   * Emits only the last update of each key or window in a commit. The final value is unaffected, but which intermediate updates appear
-   * depends on timing. Default: false.
+   * Emits only the last update of each key or window in a commit. The final value is unaffected, but which intermediate
+   * updates appear depends on timing. Default: false.
    */
   readonly coalesce?: boolean
 }
@@ -102,17 +108,23 @@ export interface JoinOptions<K, Left, Right, Result> {
 /** The options of a join of a stream with a table. */
 export interface TableJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
   /**
-   * With true, each record waits until the table has read all that was written before, so it also finds rows with a later event time. By
-   * default, a record that misses the row of its time is counted in `dropped`. False turns off that count, and all waits for the table.
-   * A table with `history` always gives the row of the record's time.
+   * With true, each record waits until the table has read all that was written before, so it also finds rows with a
+   * later event time. By default, a record that misses the row of its time is counted in `dropped`. False turns off
+   * that count, and all waits for the table. A table with `history` always gives the row of the record's time.
    */
   readonly loadTableFirst?: boolean
 }
 
 export interface StreamJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
-  /** The maximum time difference between matching records of the two streams, inclusive: one value for both directions, or one for each. */
+  /**
+   * The maximum time difference between matching records of the two streams, inclusive: one value for both directions,
+   * or one for each.
+   */
   readonly within: Duration | { readonly before: Duration; readonly after: Duration }
-  /** How far a record may lag event time before it is late. There is no default, because the grace period delays unmatched results. */
+  /**
+   * How far a record may lag event time before it is late. There is no default, because the grace period delays
+   * unmatched results.
+   */
   readonly grace: Duration
 }
 
@@ -122,12 +134,15 @@ export interface JoinKey<Value, Context, Key> {
 }
 
 /**
- * The second member of the union is never used at runtime. It only lets the compiler infer the parameters of `Aggregators` before it tries
- * the overload for `Aggregators`.
+ * The second member of the union is never used at runtime. It only lets the compiler infer the parameters of
+ * `Aggregators` before it tries the overload for `Aggregators`.
  */
 type SingleAggregator<V, A, R> = Aggregator<V, A, R> | (Aggregators<V> & { readonly [Symbol.species]: true })
 
-/** An unbounded sequence of records with keys of type `K` and values of type `V`. Handlers must not modify the values that they receive. */
+/**
+ * An unbounded sequence of records with keys of type `K` and values of type `V`. Handlers must not modify the values
+ * that they receive.
+ */
 export class Stream<K, V> {
   readonly #flow: Flow
 
@@ -136,7 +151,9 @@ export class Stream<K, V> {
     this.#flow = flow
   }
 
-  /** Keeps the records that the predicate accepts. A type guard narrows the value. The predicate may be asynchronous. */
+  /**
+   * Keeps the records that the predicate accepts. A type guard narrows the value. The predicate may be asynchronous.
+   */
   filter<Narrow extends V>(accepts: (value: V, record: StreamRecord<K>) => value is Narrow): HandledStream<K, Narrow, V>
   filter(
     accepts: (value: V, record: StreamRecord<K>) => boolean | PromiseLike<boolean>,
@@ -159,12 +176,18 @@ export class Stream<K, V> {
     return new HandledStream(handled(this.#flow, { label: 'flatMap', handler, options }))
   }
 
-  /** Calls a function for its side effects, and forwards the record. The call is repeated after a failure (at-least-once). */
+  /**
+   * Calls a function for its side effects, and forwards the record. The call is repeated after a failure
+   * (at-least-once).
+   */
   forEach(handler: (value: V, record: StreamRecord<K>) => unknown, options?: HandlerOptions): HandledStream<K, V, V> {
     return new HandledStream(handled(this.#flow, { label: 'forEach', handler, options }))
   }
 
-  /** Replaces the key. The next stateful operator repartitions the stream. Keys may be strings, numbers, or objects and arrays of them. */
+  /**
+   * Replaces the key. The next stateful operator repartitions the stream. Keys may be strings, numbers, or objects and
+   * arrays of them.
+   */
   keyBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): Stream<Key extends undefined ? null : Key, V> {
     this.#flow.graph.noteExtra('keyBy()', [arguments, 1])
     return new Stream(asStep(this.#flow, () => rekeyed(this.#flow, keyOf, 'keyBy()')))
@@ -176,7 +199,10 @@ export class Stream<K, V> {
     return new Stream(asStep(this.#flow, () => withHeaders(this.#flow, headers)))
   }
 
-  /** Keeps the first record of each identity, and drops its duplicates. Records whose identity is null or undefined are all kept. */
+  /**
+   * Keeps the first record of each identity, and drops its duplicates. Records whose identity is null or undefined are
+   * all kept.
+   */
   distinct(name: string, options: DistinctOptions<K, V> = {}): Stream<K, V> {
     checkOptions('distinct()', options, ['by', 'ttl'])
     return new Stream(
@@ -201,8 +227,8 @@ export class Stream<K, V> {
   }
 
   /**
-   * Repartitions the stream by key at this point. This is needed only before a join or merge of topics with different partition counts or
-   * partitioners, or to repartition once for several operators.
+   * Repartitions the stream by key at this point. This is needed only before a join or merge of topics with different
+   * partition counts or partitioners, or to repartition once for several operators.
    */
   repartition(name: string): Stream<K, V> {
     this.#flow.graph.noteExtra('repartition()', [arguments, 1])
@@ -228,9 +254,9 @@ export class Stream<K, V> {
   }
 
   /**
-   * Joins each record with the table row that has the same key. If `on` is given, its result is looked up instead and becomes the record's
-   * key. With a stream, joins each record with the other stream's records that have the same key and lie within the join window. Unmatched
-   * records are dropped. A join with a global table keeps the record's key.
+   * Joins each record with the table row that has the same key. If `on` is given, its result is looked up instead and
+   * becomes the record's key. With a stream, joins each record with the other stream's records that have the same key
+   * and lie within the join window. Unmatched records are dropped. A join with a global table keeps the record's key.
    */
   join<Key, Right, R>(
     name: string,
@@ -257,8 +283,8 @@ export class Stream<K, V> {
   }
 
   /**
-   * Like `join`, but an unmatched record is combined with null: immediately for a table, and for a stream when no match can arrive any
-   * more.
+   * Like `join`, but an unmatched record is combined with null: immediately for a table, and for a stream when no match
+   * can arrive any more.
    */
   leftJoin<Key, Right, R>(
     name: string,
@@ -297,7 +323,8 @@ export class Stream<K, V> {
   /**
    * Runs handlers with per-key state and per-key event-time timers. Records without a key are skipped.
    *
-   * After a repartition, a record can arrive before a timer with an earlier time has fired. If the order matters, compare their times.
+   * After a repartition, a record can arrive before a timer with an earlier time has fired. If the order matters,
+   * compare their times.
    */
   process<S = unknown, Out = V>(
     name: string,
@@ -323,11 +350,13 @@ export class Stream<K, V> {
   }
 
   /**
-   * Returns the records that the step before this stream has rejected: its function threw, or the record could not be decoded, stored or
-   * repartitioned. They have no effect in that step. Unless the application consumes this stream, they are errors.
+   * Returns the records that the step before this stream has rejected: its function threw, or the record could not be
+   * decoded, stored or repartitioned. They have no effect in that step. Unless the application consumes this stream,
+   * they are errors.
    *
-   * The key is null for an input and for a step that changes the key. The value of an input is its bytes. A value is null if it cannot pass
-   * the step's repartition topic, or if a window's result has failed. Throws TypeError after `merge`, which rejects nothing.
+   * The key is null for an input and for a step that changes the key. The value of an input is its bytes. A value is
+   * null if it cannot pass the step's repartition topic, or if a window's result has failed. Throws TypeError after
+   * `merge`, which rejects nothing.
    */
   failed(): Stream<K | null, Failed<unknown>> {
     return new Stream(failuresOf(this.#flow))
@@ -353,8 +382,9 @@ export class Sink<K, V> {
   }
 
   /**
-   * Returns the records that the topic's formats reject, that are too large, or that the topic's settings forbid: a null key in a compacted
-   * topic, or a timestamp out of range. Unless the application consumes this stream, they are errors.
+   * Returns the records that the topic's formats reject, that are too large, or that the topic's settings forbid: a
+   * null key in a compacted topic, or a timestamp out of range. Unless the application consumes this stream, they are
+   * errors.
    */
   failed(): Stream<K, Failed<V>> {
     return new Stream(this.#failed)
@@ -372,8 +402,8 @@ export class SourceStream<K, V> extends Stream<K, V> {
   }
 
   /**
-   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application consumes this stream,
-   * such a record is an error.
+   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application
+   * consumes this stream, such a record is an error.
    */
   undecodable(): Stream<Buffer | null, Undecodable> {
     return new Stream(this.#undecodable)
@@ -390,7 +420,10 @@ export class HandledStream<K, V, In> extends Stream<K, V> {
     this.#failed = { ...output(flow, 1), step: undefined }
   }
 
-  /** Returns the records for which the handler has failed in every attempt. Unless the application consumes this stream, they are errors. */
+  /**
+   * Returns the records for which the handler has failed in every attempt. Unless the application consumes this stream,
+   * they are errors.
+   */
   override failed(): Stream<K, Failed<In>> {
     return new Stream(this.#failed)
   }
@@ -412,7 +445,10 @@ export class JoinedStream<K, V, Late> extends Stream<K, V> {
   }
 }
 
-/** The stream that the handlers of `process` emit. Querying it reads the handlers' state. A failed timer has the value null. */
+/**
+ * The stream that the handlers of `process` emit. Querying it reads the handlers' state. A failed timer has the value
+ * null.
+ */
 export class ProcessedStream<K, V, S, In = unknown>
   extends HandledStream<K, V, In | null>
   implements Queryable<TableReader<K, S>>
@@ -428,8 +464,8 @@ export class ProcessedStream<K, V, S, In = unknown>
   }
 
   /**
-   * Returns the records for which a handler has failed in every attempt, or whose state or repartition was rejected. Unless the application
-   * consumes this stream, they are errors.
+   * Returns the records for which a handler has failed in every attempt, or whose state or repartition was rejected.
+   * Unless the application consumes this stream, they are errors.
    */
   override failed(): Stream<K, Failed<In | null>> {
     return new Stream({ ...failuresOf(this.#flow), partitioning: this.#flow.partitioning })
@@ -441,7 +477,10 @@ export class ProcessedStream<K, V, S, In = unknown>
   }
 }
 
-/** A table with the latest value of each key. Functions passed to its operators must be synchronous, and depend only on their arguments. */
+/**
+ * A table with the latest value of each key. Functions passed to its operators must be synchronous, and depend only on
+ * their arguments.
+ */
 export class Table<K, V> implements Queryable<TableReader<K, V>> {
   /** @internal */
   readonly flow: TableFlow
@@ -466,8 +505,8 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   }
 
   /**
-   * Groups the rows for an aggregation, which subtracts a row's old value and adds its new value. Rows whose key is null or undefined
-   * belong to no group.
+   * Groups the rows for an aggregation, which subtracts a row's old value and adds its new value. Rows whose key is
+   * null or undefined belong to no group.
    */
   groupBy<Key>(keyOf: (value: V, row: Keyed<K>) => Key): GroupedTable<NonNullable<Key>, V> {
     this.flow.graph.noteExtra('groupBy()', [arguments, 1])
@@ -476,8 +515,8 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   }
 
   /**
-   * Joins each row with the other table's row that has the same key, or the foreign key that `on` returns. The result keeps this table's
-   * key.
+   * Joins each row with the other table's row that has the same key, or the foreign key that `on` returns. The result
+   * keeps this table's key.
    */
   join<Key, Right, R>(
     name: string,
@@ -520,8 +559,8 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   }
 
   /**
-   * Returns the records that this table has rejected, as `Stream.failed` does. They leave their row unchanged. Throws TypeError for a table
-   * that is derived from another table, because it must apply each change of that table.
+   * Returns the records that this table has rejected, as `Stream.failed` does. They leave their row unchanged. Throws
+   * TypeError for a table that is derived from another table, because it must apply each change of that table.
    */
   failed(): Stream<K | null, Failed<unknown>> {
     return new Stream(failuresOf(this.flow))
@@ -553,8 +592,8 @@ export class SourceTable<K, V> extends Table<K, V> {
   }
 
   /**
-   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application consumes this stream,
-   * such a record is an error.
+   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application
+   * consumes this stream, such a record is an error.
    */
   undecodable(): Stream<Buffer | null, Undecodable> {
     return new Stream(this.#undecodable)
@@ -578,7 +617,10 @@ export class GroupedStream<K, V> {
     this.#flow = flow
   }
 
-  /** Returns the records for which the key function of `groupBy` has thrown. Unless the application consumes this stream, they are errors. */
+  /**
+   * Returns the records for which the key function of `groupBy` has thrown. Unless the application consumes this
+   * stream, they are errors.
+   */
   failed(): Stream<null, Failed<V>> {
     return new Stream(failuresOf(this.#flow))
   }
@@ -626,7 +668,9 @@ export class GroupedStream<K, V> {
   }
 }
 
-/** A table whose rows are grouped by a new key. A group that becomes empty is retained, with the aggregate of no values. */
+/**
+ * A table whose rows are grouped by a new key. A group that becomes empty is retained, with the aggregate of no values.
+ */
 export class GroupedTable<K, V> {
   readonly #flow: Flow
   readonly #groupOf: View
@@ -669,7 +713,10 @@ export class WindowedStream<K, V, Retracted = never> {
     this.#shape = shape
   }
 
-  /** Aggregates the records of each window, with one aggregator or with one for each field of the result. Sessions need `merge`. */
+  /**
+   * Aggregates the records of each window, with one aggregator or with one for each field of the result. Sessions need
+   * `merge`.
+   */
   aggregate<A, R = A>(name: string, aggregator: SingleAggregator<V, A, R>): WindowedTable<K, R, V, Retracted>
   aggregate<Fields extends Aggregators<V>>(
     name: string,
@@ -708,17 +755,25 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
     return new Stream(output(this.#flow, 1))
   }
 
-  /** The new result after each change. When a session grows or merges, a null value is first emitted for its previous bounds. */
+  /**
+   * The new result after each change. When a session grows or merges, a null value is first emitted for its previous
+   * bounds.
+   */
   updates(options: UpdateOptions = {}): Stream<K, Windowed<R | Retracted>> {
     return new Stream(updatesOf(this.#flow, options, 'windows'))
   }
 
-  /** Returns the records that arrived after one of their windows had closed. They are still aggregated in their windows that were open. */
+  /**
+   * Returns the records that arrived after one of their windows had closed. They are still aggregated in their windows
+   * that were open.
+   */
   late(): Stream<K, V> {
     return new Stream(output(this.#flow, 2))
   }
 
-  /** Returns the records that the aggregation has rejected, as `Stream.failed` does. They are in none of their windows. */
+  /**
+   * Returns the records that the aggregation has rejected, as `Stream.failed` does. They are in none of their windows.
+   */
   failed(): Stream<K | null, Failed<V | null>> {
     return new Stream(failuresOf(this.#flow))
   }

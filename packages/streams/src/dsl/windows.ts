@@ -26,8 +26,8 @@ export function tumbling(size: Duration, options: WindowTiming): Windows<'tumbli
 }
 
 /**
- * Windows of a fixed size that start every `advance`, aligned to the Unix epoch: [start, end). A record may belong to at most 10,000
- * windows.
+ * Windows of a fixed size that start every `advance`, aligned to the Unix epoch: [start, end). A record may belong to
+ * at most 10,000 windows.
  */
 export function hopping(size: Duration, options: WindowTiming & { readonly advance: Duration }): Windows<'hopping'> {
   checkOptions('hopping()', options, ['advance', 'grace', 'retention'])
@@ -55,7 +55,8 @@ export function session(gap: Duration, options: WindowTiming): Windows<'session'
 }
 
 /**
- * The days, weeks, months, quarters or years of an IANA time zone, such as `'Europe/Berlin'`: [start, end). A day can have 23 or 25 hours.
+ * The days, weeks, months, quarters or years of an IANA time zone, such as `'Europe/Berlin'`: [start, end). A day can
+ * have 23 or 25 hours.
  */
 export function calendar(
   unit: CalendarUnit,

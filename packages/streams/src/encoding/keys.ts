@@ -36,8 +36,8 @@ export function keyOf(id: string): unknown {
 }
 
 /**
- * Caches the store keys of recent record keys. A store lookup is faster with a reused string than with an equal new string, which must be
- * flattened, hashed and compared.
+ * Caches the store keys of recent record keys. A store lookup is faster with a reused string than with an equal new
+ * string, which must be flattened, hashed and compared.
  */
 export class RecentKeys<Derived> {
   readonly #derive: (id: string) => Derived
@@ -61,7 +61,10 @@ export class RecentKeys<Derived> {
   }
 }
 
-/** Serializes a key canonically, so that equal keys produce the same text regardless of the order of properties, entries or members. */
+/**
+ * Serializes a key canonically, so that equal keys produce the same text regardless of the order of properties, entries
+ * or members.
+ */
 export function canonicalText(key: unknown): string {
   return encodeValue(canonicalKey(key))
 }
@@ -113,7 +116,10 @@ export function* scan(
   }
 }
 
-/** Returns an equal key with sorted properties, entries and members, so that any format encodes equal keys to the same bytes. */
+/**
+ * Returns an equal key with sorted properties, entries and members, so that any format encodes equal keys to the same
+ * bytes.
+ */
 export function canonicalKey(key: unknown): unknown {
   if (typeof key !== 'object') return key
   if (Array.isArray(key)) return key.map(canonicalKey)

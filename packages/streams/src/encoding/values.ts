@@ -1,5 +1,6 @@
 /**
- * The encoding of values in stores and repartition topics: JSON, extended so that a restored value equals the cached one.
+ * The encoding of values in stores and repartition topics: JSON, extended so that a restored value equals the cached
+ * one.
  *
  * A value that JSON would change is written as `{"$":[tag, content]}`:
  *
@@ -28,8 +29,8 @@ const SCALAR_LENGTH = 8
 type Fields = Record<string, unknown>
 
 /**
- * The stored watermark of an operator that has spilled entries in `section` of its store. Releases up to 0.7.0 would overlook those entries.
- * They read the watermark before any record, and fail at its unknown tag.
+ * The stored watermark of an operator that has spilled entries in `section` of its store. Releases up to 0.7.0 would
+ * overlook those entries. They read the watermark before any record, and fail at its unknown tag.
  */
 export class SpilledWatermark {
   readonly timeMs: number
@@ -53,16 +54,16 @@ export function decodeValue(text: string): unknown {
 }
 
 /**
- * A small Buffer or substring can keep a whole record or fetch response in memory, so a value that may contain one is rebuilt from its
- * encoding. `text` is the encoding of the value.
+ * A small Buffer or substring can keep a whole record or fetch response in memory, so a value that may contain one is
+ * rebuilt from its encoding. `text` is the encoding of the value.
  */
 export function detachValue(value: unknown, text: string): unknown {
   return text.includes('"') ? decodeValue(text) : value
 }
 
 /**
- * Values that share an entry of a store get separate entries beyond this estimated length. Even if each character takes six bytes, the entry
- * then fits into a record.
+ * Values that share an entry of a store get separate entries beyond this estimated length. Even if each character takes
+ * six bytes, the entry then fits into a record.
  */
 export const SHARED_LENGTH_MAX = 64 * 1024
 
@@ -79,7 +80,10 @@ export function estimatedLength(value: unknown, depth = 0): number {
   return length
 }
 
-/** A deep copy of typed arrays and of all types that can be stored. Instances of other classes, including subclasses, are shared. */
+/**
+ * A deep copy of typed arrays and of all types that can be stored. Instances of other classes, including subclasses,
+ * are shared.
+ */
 export function copyValue(value: unknown, depth = 0): unknown {
   if (typeof value !== 'object' || value === null) return value
   checkDepth(depth)

@@ -1,4 +1,7 @@
-/** Applies the failure policy of a handler: a timeout for each attempt, retries, and a stream for the records that still fail. */
+/**
+ * Applies the failure policy of a handler: a timeout for each attempt, retries, and a stream for the records that still
+ * fail.
+ */
 import { exponentialBackoffMs, retry } from '@ottla/base/time'
 import type { Duration } from '../duration.ts'
 import { isOutage, isUnreadableState, reasonOf } from './errors.ts'
@@ -20,7 +23,10 @@ export interface Failed<V> {
   readonly offset: number
 }
 
-/** What happens when a handler throws or rejects. A record that still fails stops the application, unless `failed()` is consumed. */
+/**
+ * What happens when a handler throws or rejects. A record that still fails stops the application, unless `failed()` is
+ * consumed.
+ */
 export interface FailureOptions {
   /** An asynchronous attempt fails after this time, and its `signal` aborts. Default: no timeout. */
   readonly timeout?: Duration
@@ -47,7 +53,10 @@ export class Failure {
 
 type Handler = (item: Item) => unknown
 
-/** The failure of a record that a step rejects. An error of the schema registry or of the state directory is thrown instead. */
+/**
+ * The failure of a record that a step rejects. An error of the schema registry or of the state directory is thrown
+ * instead.
+ */
 export function failureOf(item: Item, error: unknown): Failure {
   if (isOutage(error)) throw error
   return failureAfter(item, { error, attempts: 1 })
@@ -87,7 +96,10 @@ export class Attempts {
     this.#failed = failed
   }
 
-  /** Returns the handler's result or a `Failure`, or a promise of either. A call that succeeds synchronously stays synchronous. */
+  /**
+   * Returns the handler's result or a `Failure`, or a promise of either. A call that succeeds synchronously stays
+   * synchronous.
+   */
   run(item: Item, handler: Handler): unknown {
     let result: unknown
     try {

@@ -1,13 +1,20 @@
 /**
- * Runs the handler calls of one operator. Execution stays synchronous until a call returns a promise. Calls then run concurrently, except
- * that those of the same key run sequentially, and results are delivered in input order unless `isUnordered` is set.
+ * Runs the handler calls of one operator. Execution stays synchronous until a call returns a promise. Calls then run
+ * concurrently, except that those of the same key run sequentially, and results are delivered in input order unless
+ * `isUnordered` is set.
  */
 import type { Item } from './item.ts'
 import { isPromise, type Scope } from './operator.ts'
 
-/** The limit on calls that have not finished, for each unit of concurrency and for each key. A shutdown waits for these calls. */
+/**
+ * The limit on calls that have not finished, for each unit of concurrency and for each key. A shutdown waits for these
+ * calls.
+ */
 const UNFINISHED_PER_CALL_MAX = 16
-/** The limit on all calls for each unit of concurrency, including the finished ones whose results wait for an earlier slow call. */
+/**
+ * The limit on all calls for each unit of concurrency, including the finished ones whose results wait for an earlier
+ * slow call.
+ */
 const QUEUED_PER_CALL_MAX = 512
 
 export interface CallOptions<Job, Result> {
@@ -81,7 +88,10 @@ export class Calls<Job, Result> {
     this.#startReady()
   }
 
-  /** Runs `act` when the results of all earlier jobs have been delivered. Unordered results of later jobs can precede it. */
+  /**
+   * Runs `act` when the results of all earlier jobs have been delivered. Unordered results of later jobs can precede
+   * it.
+   */
   afterEarlier(act: () => void): void {
     if (this.isEmpty) act()
     else this.#append({ act, next: null, isWatermark: false })

@@ -1,18 +1,22 @@
 /**
  * Combines the event times of several inputs into one watermark.
  *
- * Invariant: the watermark passes an idle input only up to an event time that another input had reached by the time up to which the idle
- * input is confirmed. So an input whose task is stalled holds back the watermark, and the records that it has not delivered yet do not
- * become late.
+ * Invariant: the watermark passes an idle input only up to an event time that another input had reached by the time up
+ * to which the idle input is confirmed. So an input whose task is stalled holds back the watermark, and the records
+ * that it has not delivered yet do not become late.
  *
- * The history of these event times spans a whole wait, so its owner stores it with each commit. A lost sample only delays the watermark.
+ * The history of these event times spans a whole wait, so its owner stores it with each commit. A lost sample only
+ * delays the watermark.
  */
 import { firstIndex } from '@ottla/base'
 
 /** The history has one sample for each interval of this length. */
 const SAMPLE_MS = 100
 const SAMPLES_MAX = 1024
-/** A full history drops samples until they are up to this share of their age apart, which delays the watermark by that share at most. */
+/**
+ * A full history drops samples until they are up to this share of their age apart, which delays the watermark by that
+ * share at most.
+ */
 const GAP_PER_AGE = 1 / 16
 
 export interface InputTime {
@@ -32,14 +36,20 @@ export class CombinedTime {
   #history: { readMs: number; watermarkMs: number }[]
   /** The wall-clock time of the last call. */
   #readMs = -Infinity
-  /** The latest time of the samples that were dropped because they came from a clock that was ahead, here or on another instance. */
+  /**
+   * The latest time of the samples that were dropped because they came from a clock that was ahead, here or on another
+   * instance.
+   */
   #aheadUntilMs = -Infinity
 
   constructor(stored: readonly Sample[] = []) {
     this.#history = stored.map(([readMs, watermarkMs]) => ({ readMs, watermarkMs }))
   }
 
-  /** The samples to store: the last one of each step, for the `spanMs` before the newest. They change only with the event time. */
+  /**
+   * The samples to store: the last one of each step, for the `spanMs` before the newest. They change only with the
+   * event time.
+   */
   samples(spanMs: number, stepCount = STORED_STEPS_MAX): Sample[] {
     const newest = this.#history.at(-1)
     if (newest === undefined || spanMs === 0) return []
@@ -50,8 +60,9 @@ export class CombinedTime {
   }
 
   /**
-   * Returns the minimum time of the inputs, where an idle input counts as having kept up with the others. Returns Infinity when all inputs
-   * have ended. `readMs` is a wall-clock time by which the records that determine these times had been read.
+   * Returns the minimum time of the inputs, where an idle input counts as having kept up with the others. Returns
+   * Infinity when all inputs have ended. `readMs` is a wall-clock time by which the records that determine these times
+   * had been read.
    */
   of(inputs: readonly InputTime[], readMs: number): InputTime {
     let [activeMs, idleMs, confirmedMs, newestMs] = [Infinity, Infinity, Infinity, -Infinity]
@@ -85,7 +96,8 @@ export class CombinedTime {
   #record(watermarkMs: number, readMs: number): void {
     if (watermarkMs === -Infinity) return
     this.#readMs = readMs
-    // After the clock was set back, these samples would hold the watermark until it has caught up. Their event time counts as read now.
+    // After the clock was set back, these samples would hold the watermark until it has caught up. Their event time
+    // counts as read now.
     while ((this.#history.at(-1)?.readMs ?? -Infinity) > Math.ceil(readMs))
       this.#aheadUntilMs = Math.max(this.#aheadUntilMs, this.#history.pop()!.readMs)
     const last = this.#history.at(-1)

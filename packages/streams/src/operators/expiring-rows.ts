@@ -1,5 +1,6 @@
 /**
- * Deletes the rows of a table, an aggregation or `distinct` when event time reaches their timestamp plus the time to live.
+ * Deletes the rows of a table, an aggregation or `distinct` when event time reaches their timestamp plus the time to
+ * live.
  *
  *     key                value
  *     "v" key id         Row
@@ -63,7 +64,10 @@ class ExpiringRows extends TimedOperator implements Receiver {
     this.#options = options
   }
 
-  /** After a repartition the watermark can trail the record, so the record's own time decides whether it continues its row. */
+  /**
+   * After a repartition the watermark can trail the record, so the record's own time decides whether it continues its
+   * row.
+   */
   push(item: Item): void {
     const { writer, ttlMs } = this.#options
     if (item.key === null) return writer.push(item)

@@ -1,6 +1,6 @@
 /**
- * Aggregates over tumbling, hopping and calendar windows, which are [start, end) and the same for all keys. A window closes when event time
- * reaches its end plus the grace period.
+ * Aggregates over tumbling, hopping and calendar windows, which are [start, end) and the same for all keys. A window
+ * closes when event time reaches its end plus the grace period.
  *
  *     key                       value
  *     "v" time(start) key id    WindowEntry
@@ -24,8 +24,8 @@ import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type
 const WINDOWS = 'v'
 const CURSOR_KEY = 'c'
 /**
- * A smaller page size for use while asynchronous handlers are in flight. Processing then yields early, so most of a full page would be
- * wasted.
+ * A smaller page size for use while asynchronous handlers are in flight. Processing then yields early, so most of a
+ * full page would be wasted.
  */
 const BUSY_PAGE_ENTRIES = 32
 
@@ -108,8 +108,8 @@ export class FixedWindows extends WindowOperator {
   }
 
   /**
-   * Deletes expired windows. This also runs without a retention period, because an earlier version of the application may have configured
-   * one.
+   * Deletes expired windows. This also runs without a retention period, because an earlier version of the application
+   * may have configured one.
    */
   #purge(): boolean {
     const { graceMs, retentionMs } = this.shape

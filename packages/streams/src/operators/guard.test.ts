@@ -1,4 +1,6 @@
-/** Each step that can reject a value passes the record to `failed()`, and continues as if the record had not existed. */
+/**
+ * Each step that can reject a value passes the record to `failed()`, and continues as if the record had not existed.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formats, TypedTopic } from '@ottla/client'

@@ -1,9 +1,9 @@
 /**
- * Gives a synchronous operator a stream of failures. It is applied only if the application consumes that stream, because it copies and
- * encodes the state that each record touches.
+ * Gives a synchronous operator a stream of failures. It is applied only if the application consumes that stream,
+ * because it copies and encodes the state that each record touches.
  *
- * Invariant: a record has all of its effects in the operator, or none. Its output is held back until the operator has accepted it, so an
- * error of a later operator is never taken for one of this operator.
+ * Invariant: a record has all of its effects in the operator, or none. Its output is held back until the operator has
+ * accepted it, so an error of a later operator is never taken for one of this operator.
  */
 import { copyValue } from '../encoding/values.ts'
 import type { Change, Store, StoreDefinition, StoreKey, StoreRange } from '../topology.ts'
@@ -77,7 +77,9 @@ export function guarding(scope: Scope, { name, store: definition, outputs, faile
   })
 }
 
-/** Between `begin` and `end`, this store returns copies, rejects what a commit would reject, and can undo its writes. */
+/**
+ * Between `begin` and `end`, this store returns copies, rejects what a commit would reject, and can undo its writes.
+ */
 class GuardedStore implements Store {
   readonly #scope: Scope
   readonly #definition: StoreDefinition

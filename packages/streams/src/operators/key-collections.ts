@@ -1,5 +1,6 @@
 /**
- * The lists and maps that `process` keeps for a key. Each element is an entry of the store, so a change writes only that element.
+ * The lists and maps that `process` keeps for a key. Each element is an entry of the store, so a change writes only
+ * that element.
  *
  *     key                                      value
  *     "c" key id END "l" name END              [first index, end index]
@@ -25,7 +26,10 @@ export interface KeyList<T> {
   clear(): void
 }
 
-/** A map of the current key. Its keys are compared by content. Values are copied when they are stored and when they are read. */
+/**
+ * A map of the current key. Its keys are compared by content. Values are copied when they are stored and when they are
+ * read.
+ */
 export interface KeyMap<K, V> {
   readonly size: number
   get(key: K): V | undefined

@@ -1,6 +1,6 @@
 /**
- * Stores the timers of `process`. The earliest timers of a key are a sorted list in its entry. In a backlog they can be any number, so the
- * later ones are spilled.
+ * Stores the timers of `process`. The earliest timers of a key are a sorted list in its entry. In a backlog they can be
+ * any number, so the later ones are spilled.
  *
  *     key                    value
  *     "s" time key id        the schedule of all timers

@@ -8,8 +8,8 @@
  *     "c"…                lists and maps (key-collections.ts)
  *     "e"                 the time of the last timer that fires at the end of a bounded run
  *
- * The entry is authoritative; the schedule only indexes its timers. Each job for a key first fires that key's due timers, so the order of a
- * key's records and timers does not depend on the latency of asynchronous handlers.
+ * The entry is authoritative; the schedule only indexes its timers. Each job for a key first fires that key's due
+ * timers, so the order of a key's records and timers does not depend on the latency of asynchronous handlers.
  */
 import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
@@ -39,8 +39,8 @@ export interface KeyState<S> {
 /** The event-time timers of the current key. A key has at most one timer for each time. */
 export interface KeyTimers {
   /**
-   * Sets a timer for a time in ms since the Unix epoch. If that time has already passed in event time, the timer fires right after the
-   * handler.
+   * Sets a timer for a time in ms since the Unix epoch. If that time has already passed in event time, the timer fires
+   * right after the handler.
    */
   at(timeMs: number): void
   /** Sets a timer relative to the timestamp of the current record or timer, and returns its time. */
@@ -57,7 +57,10 @@ export interface ProcessContext<K, S, Out> extends StreamRecord<K> {
   /** The key's map with this name. A change writes only one entry. */
   readonly map: <Key = unknown, Value = unknown>(name: string) => KeyMap<Key, Value>
   readonly timers: KeyTimers
-  /** Emits a copy of the value, with the current key and timestamp. Instances of classes that cannot be stored are not copied. */
+  /**
+   * Emits a copy of the value, with the current key and timestamp. Instances of classes that cannot be stored are not
+   * copied.
+   */
   readonly emit: (value: Out) => void
 }
 
@@ -65,15 +68,17 @@ export interface ProcessOptions<K, V, S, Out> extends FailureOptions {
   /** The format of the state, such as `formats.json<Order>()`. Default: JSON. */
   readonly state?: Format<S>
   /**
-   * The version of the state format. Change it when the stored state is no longer compatible with the handlers. The application then fails
-   * to start until the state is reset.
+   * The version of the state format. Change it when the stored state is no longer compatible with the handlers. The
+   * application then fails to start until the state is reset.
    */
   readonly version?: string
-  /** The number of asynchronous handlers in flight for each partition. Calls for the same key never overlap. Default: 1. */
+  /**
+   * The number of asynchronous handlers in flight for each partition. Calls for the same key never overlap. Default: 1.
+   */
   readonly concurrency?: number
   /**
-   * Deletes a key's state, lists and maps when it has had no record for this long in event time. Its timers remain. If it is added later,
-   * it applies to a key from its next record on. Default: never.
+   * Deletes a key's state, lists and maps when it has had no record for this long in event time. Its timers remain. If
+   * it is added later, it applies to a key from its next record on. Default: never.
    */
   readonly ttl?: Duration
   onRecord(value: V, context: ProcessContext<K, S, Out>): void | PromiseLike<void>
@@ -128,8 +133,8 @@ export class Process extends TimedOperator implements Receiver {
   readonly #expiries = new Schedule(this.store, 'x')
   readonly #calls: Calls<Job, void>
   /**
-   * The time of the last timer that fires at the end of a bounded run, valid until the next record. Without this limit, a periodic timer
-   * would keep the run from ending.
+   * The time of the last timer that fires at the end of a bounded run, valid until the next record. Without this limit,
+   * a periodic timer would keep the run from ending.
    */
   #endMs = (this.store.get(END_KEY) as number | undefined) ?? null
   #isWaiting = false
@@ -165,7 +170,9 @@ export class Process extends TimedOperator implements Receiver {
     if (!this.#isDraining) super.resume()
   }
 
-  /** Handlers write to the store in the order in which they finish, so no call may start until the barrier has passed. */
+  /**
+   * Handlers write to the store in the order in which they finish, so no call may start until the barrier has passed.
+   */
   #drain(pass: () => void): void {
     if (this.#calls.isEmpty) return pass()
     this.#isDraining = true
@@ -194,8 +201,8 @@ export class Process extends TimedOperator implements Receiver {
       this.store.put(END_KEY, this.#endMs)
     }
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
-    // Timers that fire at the end of a bounded run do not move the watermark. Otherwise the next run's earlier timers would fire as soon as
-    // they are set.
+    // Timers that fire at the end of a bounded run do not move the watermark. Otherwise the next run's earlier timers
+    // would fire as soon as they are set.
     const haveFired = this.takeDue(this.#timers, dueMs + 1, ({ subject, timeMs: timerMs }) => {
       this.#submit(subject, { timeMs: timerMs, checksExpiry: false })
     })
@@ -213,8 +220,8 @@ export class Process extends TimedOperator implements Receiver {
   protected forward(timeMs: number, idleAsOfMs: number | null): void {
     if (this.#calls.isEmpty) return this.#outputs.advance(timeMs, idleAsOfMs)
     if (this.#isWaiting) return
-    // Handlers in flight may still set timers before `timeMs`. Once they finish, each such timer is either in the schedule or belongs to a
-    // queued job. The watermark is forwarded only after those jobs.
+    // Handlers in flight may still set timers before `timeMs`. Once they finish, each such timer is either in the
+    // schedule or belongs to a queued job. The watermark is forwarded only after those jobs.
     this.#isWaiting = true
     const reachedMs = this.watermarkMs
     this.#calls.afterEarlier(() => {
@@ -264,7 +271,10 @@ export class Process extends TimedOperator implements Receiver {
     return true
   }
 
-  /** Each attempt starts from the stored entry, so a failed attempt has no effect. A timer is removed even if its handler fails. */
+  /**
+   * Each attempt starts from the stored entry, so a failed attempt has no effect. A timer is removed even if its
+   * handler fails.
+   */
   #call(job: Job, { stored, item, isTimer }: { stored: Entry | undefined; item: Item; isTimer: boolean }) {
     const entryOf = (): Entry => [stored?.[0] ?? null, stored?.[1] ?? []]
     const timersOf = (): TimerChanges => ({
@@ -344,7 +354,10 @@ interface CallOptions {
   readonly isTimer: boolean
 }
 
-/** One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot modify the store. */
+/**
+ * One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot modify the
+ * store.
+ */
 class Call {
   readonly context: ProcessContext<unknown, unknown, unknown>
   readonly emitted: unknown[] = []

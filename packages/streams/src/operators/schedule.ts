@@ -1,7 +1,7 @@
 /**
- * A priority queue ordered by time, kept in one section of a store. It holds timers, and the times at which windows close or entries
- * expire. The key of an entry is the section, the time and a subject. Only the earliest keys are cached, so the queue may be larger than
- * memory, and range reads are rare.
+ * A priority queue ordered by time, kept in one section of a store. It holds timers, and the times at which windows
+ * close or entries expire. The key of an entry is the section, the time and a subject. Only the earliest keys are
+ * cached, so the queue may be larger than memory, and range reads are rare.
  */
 import { firstIndex } from '@ottla/base'
 import { keyAfter, PAGE_ENTRIES, prefixRange, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'

@@ -1,6 +1,6 @@
 /**
- * Aggregates over sessions: the records of a key that are at most the gap apart. A session closes when event time passes its end plus the
- * gap and the grace period, and is not merged afterwards.
+ * Aggregates over sessions: the records of a key that are at most the gap apart. A session closes when event time
+ * passes its end plus the gap and the grace period, and is not merged afterwards.
  *
  *     key                                       value
  *     "v" key id                                OpenSessions
@@ -10,10 +10,12 @@
  *     "h" key id END time(start) time(end)      the accumulator of a closed session, in an array, while it is retained
  *     "x" time(end) "h"…                        the schedule of retained sessions
  *
- * A key is scheduled no later than the earliest end of its sessions. Extending a session therefore does not change the schedule.
+ * A key is scheduled no later than the earliest end of its sessions. Extending a session therefore does not change the
+ * schedule.
  *
- * Live input leaves a key few open sessions, which share one entry, so a record needs no range read. In a backlog they can be any number.
- * When the entry is full, all but the last are spilled to entries of their own. A record that touches a spilled session moves it back.
+ * Live input leaves a key few open sessions, which share one entry, so a record needs no range read. In a backlog they
+ * can be any number. When the entry is full, all but the last are spilled to entries of their own. A record that
+ * touches a spilled session moves it back.
  */
 import {
   END,
@@ -47,9 +49,15 @@ export class SessionWindows extends WindowOperator {
   readonly #closing = new Schedule(this.store, 's')
   readonly #retained = new Schedule(this.store, 'x')
   readonly #recent = new RecentKeys((id) => ({ id, key: OPEN + id }))
-  /** The ids of the changed entries with several sessions. Their size is checked once for each commit, because that reads all of it. */
+  /**
+   * The ids of the changed entries with several sessions. Their size is checked once for each commit, because that
+   * reads all of it.
+   */
   readonly #unmeasured = new Set<string>()
-  /** By key id, the times between which the last range read has left no spilled session. It saves a read for most records. */
+  /**
+   * By key id, the times between which the last range read has left no spilled session. It saves a read for most
+   * records.
+   */
   readonly #gaps = new Map<string, { readonly fromMs: number; toMs: number }>()
 
   constructor(scope: Scope, options: WindowOptions) {
@@ -140,7 +148,10 @@ export class SessionWindows extends WindowOperator {
     return taken
   }
 
-  /** A fast path without allocations for a record that extends the only session of its entry. Returns false for any other record. */
+  /**
+   * A fast path without allocations for a record that extends the only session of its entry. Returns false for any
+   * other record.
+   */
   #extend(sessions: readonly Session[], { timestampMs, value }: Item, endMsMin: number): boolean {
     if (sessions.length !== 1 || this.wantsUpdates) return false
     const session = sessions[0]!

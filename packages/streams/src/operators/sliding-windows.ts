@@ -1,7 +1,8 @@
 /**
- * Aggregates over sliding windows (KIP-450), which include both ends. Each record defines the window that ends at its timestamp, and the
- * window that starts 1 ms later, if that window contains a record. A window closes when event time passes its end plus the grace period.
- * Records are stored as long as a new window could contain them, so an aggregator needs no `merge`.
+ * Aggregates over sliding windows (KIP-450), which include both ends. Each record defines the window that ends at its
+ * timestamp, and the window that starts 1 ms later, if that window contains a record. A window closes when event time
+ * passes its end plus the grace period. Records are stored as long as a new window could contain them, so an aggregator
+ * needs no `merge`.
  *
  *     key                           value
  *     "v" key id END time(start)    WindowEntry

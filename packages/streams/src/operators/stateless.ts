@@ -41,7 +41,8 @@ export function idOfKey({ key }: Item): string | null {
 }
 
 /**
- * Throws if a handler that must be synchronous returns a promise. The promise would otherwise be treated as true, or be stored as a value.
+ * Throws if a handler that must be synchronous returns a promise. The promise would otherwise be treated as true, or be
+ * stored as a value.
  */
 export function synchronous<Result>(result: Result, handler: string): Result {
   if (!isPromise(result)) return result
@@ -91,7 +92,10 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
 
 export interface SinkOptions {
   readonly topic: AnyTopic
-  /** Whether equal keys must be serialized to the same bytes, regardless of the record or stored entry that produced the result. */
+  /**
+   * Whether equal keys must be serialized to the same bytes, regardless of the record or stored entry that produced the
+   * result.
+   */
   readonly hasCanonicalKeys: boolean
   readonly failed: Receiver
 }

@@ -1,11 +1,11 @@
 /**
- * Stores the histories of a task's merges and joins (combined-time.ts). A merge has no state store, so they are fields in the metadata of
- * the task's first offset:
+ * Stores the histories of a task's merges and joins (combined-time.ts). A merge has no state store, so they are fields
+ * in the metadata of the task's first offset:
  *
  *     "reached:" operator id ":" numbers, separated by ","
  *
- * The numbers are the samples, each as its difference from the one before. An operator's id is derived from everything upstream of it, so
- * a changed topology starts with an empty history instead of the history of another operator.
+ * The numbers are the samples, each as its difference from the one before. An operator's id is derived from everything
+ * upstream of it, so a changed topology starts with an empty history instead of the history of another operator.
  */
 import { getOrInsert } from '@ottla/base'
 import type { InputPosition } from '../topology.ts'

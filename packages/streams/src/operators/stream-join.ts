@@ -1,9 +1,10 @@
 /**
- * Joins the records of two streams that have the same key and are close in time. A record is late if it is more than the grace period
- * behind event time. Matching records that are not late are therefore always joined. A record is emitted unmatched only when no match can
- * arrive.
+ * Joins the records of two streams that have the same key and are close in time. A record is late if it is more than
+ * the grace period behind event time. Matching records that are not late are therefore always joined. A record is
+ * emitted unmatched only when no match can arrive.
  *
- * Records are stored in time buckets of the same length as the join window, so a lookup reads at most two buckets, and needs no range read.
+ * Records are stored in time buckets of the same length as the join window, so a lookup reads at most two buckets, and
+ * needs no range read.
  *
  *     key                                          value
  *     "v" time(bucket) side key id                 Bucket
@@ -20,7 +21,9 @@ import type { JoinOptions } from './table-joins.ts'
 import { TimedOperator } from './timed.ts'
 
 const BUCKETS = 'v'
-/** A bucket is rewritten for each record, so the records of a hot key are moved into separate chunks of up to this many. */
+/**
+ * A bucket is rewritten for each record, so the records of a hot key are moved into separate chunks of up to this many.
+ */
 const CHUNK_RECORDS = 16
 
 export type Side = 'l' | 'r'
@@ -145,8 +148,8 @@ export class StreamJoin extends TimedOperator {
   }
 
   /**
-   * A record is retained until all unmatched records that it could match have been closed. A partially deleted bucket is never read,
-   * because every record that could match it is late or closed.
+   * A record is retained until all unmatched records that it could match have been closed. A partially deleted bucket
+   * is never read, because every record that could match it is late or closed.
    */
   #purge(): boolean {
     const bucket = Math.floor((this.watermarkMs - this.#options.graceMs) / this.#bucketMs) - 1

@@ -1,15 +1,16 @@
 /**
- * Stream-table and table-table joins. A join of two tables passes its results through `materializing`, which drops tombstones of absent
- * rows.
+ * Stream-table and table-table joins. A join of two tables passes its results through `materializing`, which drops
+ * tombstones of absent rows.
  *
  * A foreign-key join has three steps, with a repartition topic after the first and the second:
  *
- * 1. The left task sends a subscription for each changed row to the partition of its foreign key, and cancels the previous subscription.
+ * 1. The left task sends a subscription for each changed row to the partition of its foreign key, and cancels the
+ *    previous subscription.
  * 2. The right task responds to a subscription with the current right value, and again whenever that value changes.
  * 3. The left task joins a response with the current left row, unless that row now has another foreign key.
  *
- * Invariant: the last response for a row's current foreign key has the current right value, because the responses for one foreign key
- * come from one task, in order.
+ * Invariant: the last response for a row's current foreign key has the current right value, because the responses for
+ * one foreign key come from one task, in order.
  *
  *     store          key                                  value
  *     NAME           "f" left key id                      the foreign key, in an array
@@ -55,7 +56,10 @@ export function streamTableJoin(
   })
 }
 
-/** Makes the versioned table in `store` retain the versions that a joined stream still needs, as long as that stream may be lagging. */
+/**
+ * Makes the versioned table in `store` retain the versions that a joined stream still needs, as long as that stream may
+ * be lagging.
+ */
 export function retainingVersions(
   scope: Scope,
   { store, join, mayLag }: { store: string; join: Receiver; mayLag(): boolean },
@@ -144,7 +148,10 @@ export function responding(
   return mergeInputs([onSubscription, onRight], { scope, next })
 }
 
-/** Step 3. Returns the receivers of responses and of the left table's changes. A row without a foreign key needs no response. */
+/**
+ * Step 3. Returns the receivers of responses and of the left table's changes. A row without a foreign key needs no
+ * response.
+ */
 export function resolving(
   left: TableLookup,
   options: JoinOptions & { scope: Scope; foreignKeyOf: ForeignKeyOf },

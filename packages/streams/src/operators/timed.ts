@@ -1,9 +1,10 @@
 /**
- * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases, and runs the work that is due
- * in slices. A commit between two slices is safe, because the remaining work is still in the store.
+ * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases, and runs
+ * the work that is due in slices. A commit between two slices is safe, because the remaining work is still in the
+ * store.
  *
- * The store key "w" holds the watermark minus the grace period, so that a deployment with a longer grace period does not reopen closed
- * windows. It is a `SpilledWatermark` while the store has spilled sessions or timers.
+ * The store key "w" holds the watermark minus the grace period, so that a deployment with a longer grace period does
+ * not reopen closed windows. It is a `SpilledWatermark` while the store has spilled sessions or timers.
  */
 import { PAGE_ENTRIES, prefixRange } from '../encoding/keys.ts'
 import { SpilledWatermark } from '../encoding/values.ts'
@@ -13,7 +14,10 @@ import type { Scope } from './operator.ts'
 import type { Schedule, Scheduled } from './schedule.ts'
 
 const WATERMARK_KEY = 'w'
-/** An operator is reported as stalled when its input time has not advanced for this long, and trails a record by at least as much. */
+/**
+ * An operator is reported as stalled when its input time has not advanced for this long, and trails a record by at
+ * least as much.
+ */
 const STALL_MS = 120_000
 
 interface DueResult {
@@ -27,8 +31,8 @@ export abstract class TimedOperator {
   protected readonly name: string
   protected readonly store: Store
   /**
-   * The operator's watermark, which is never Infinity. At the end of a bounded run it advances only as far as the last result requires, so
-   * that a later run can continue.
+   * The operator's watermark, which is never Infinity. At the end of a bounded run it advances only as far as the last
+   * result requires, so that a later run can continue.
    */
   protected watermarkMs: number
   /** The section of the store that may have spilled entries. An operator sets it when it spills one. */
@@ -78,14 +82,17 @@ export abstract class TimedOperator {
 
   resume(): void {
     const timeMs = this.#isEnding ? Infinity : this.watermarkMs
-    // An operator with pending results is not reported as idle. Otherwise downstream operators would advance, and treat those results as
-    // late.
+    // An operator with pending results is not reported as idle. Otherwise downstream operators would advance, and treat
+    // those results as late.
     if (this.expire(timeMs))
       this.forward(timeMs, this.#idleAsOfMs === null || this.hasPendingResults() ? null : this.#idleAsOfMs)
     else this.scope.deferred.add(this)
   }
 
-  /** A periodic run is too short to observe a stall. It reports one at its end, if it has not advanced the operator at all. */
+  /**
+   * A periodic run is too short to observe a stall. It reports one at its end, if it has not advanced the operator at
+   * all.
+   */
   reportOpenResults(): void {
     if (this.watermarkMs === this.#restoredMs) this.#reportStall()
   }
@@ -95,7 +102,10 @@ export abstract class TimedOperator {
     return Infinity
   }
 
-  /** The watermark for outputs that pass records through without delay. `watermarkMs` is ahead of it after the grace period was raised. */
+  /**
+   * The watermark for outputs that pass records through without delay. `watermarkMs` is ahead of it after the grace
+   * period was raised.
+   */
   protected get inputWatermarkMs(): number {
     return this.#isEnding ? Infinity : this.#inputMs
   }
@@ -116,8 +126,8 @@ export abstract class TimedOperator {
   }
 
   /**
-   * Whether the end of a bounded run is closing a result far in the future. Such a result must not advance the watermark, or all records
-   * of the next run would be late.
+   * Whether the end of a bounded run is closing a result far in the future. Such a result must not advance the
+   * watermark, or all records of the next run would be late.
    */
   protected isFuture(startMs: number): boolean {
     return this.#isEnding && startMs > Math.max(this.scope.nowMs, this.#inputMs) + this.scope.time.futureMsMax
@@ -128,8 +138,8 @@ export abstract class TimedOperator {
   }
 
   /**
-   * Returns the watermark that determines whether a record is late. The operator's watermark exceeds the record's only after an input was
-   * idle or ended.
+   * Returns the watermark that determines whether a record is late. The operator's watermark exceeds the record's only
+   * after an input was idle or ended.
    */
   protected timeFor(item: Item): number {
     this.observe(item)
@@ -140,7 +150,10 @@ export abstract class TimedOperator {
     if (watermarkMs > this.#newestMs) this.#newestMs = watermarkMs
   }
 
-  /** Emits a result that event time has made due. It has no record of its own, so the guard of a record does not cover it. */
+  /**
+   * Emits a result that event time has made due. It has no record of its own, so the guard of a record does not cover
+   * it.
+   */
   protected emitDue(next: Receiver, { key, timestampMs, compute }: DueResult): void {
     this.scope.actsOn(key)
     let value: unknown

@@ -1,12 +1,12 @@
 /**
- * Calls a handler, and forwards each result as soon as it is known. A barrier does not wait for the calls in flight. Their records are
- * stored instead, as in Flink's asynchronous operator, and the calls are repeated after a restart.
+ * Calls a handler, and forwards each result as soon as it is known. A barrier does not wait for the calls in flight.
+ * Their records are stored instead, as in Flink's asynchronous operator, and the calls are repeated after a restart.
  *
  *     key                         value
  *     "q" key id END sequence     the `StoredRecord` of a call that was unfinished at the last barrier, encoded as text
  *
- * Invariant: at each barrier, every earlier record has either its result in the output or itself in the store, and never both. The output
- * watermark does not pass a record until its result is forwarded.
+ * Invariant: at each barrier, every earlier record has either its result in the output or itself in the store, and
+ * never both. The output watermark does not pass a record until its result is forwarded.
  */
 import type { RecordHeader } from '@ottla/protocol/records'
 import { END, keyId, prefixRange, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
@@ -70,7 +70,8 @@ export class UnorderedCalls<Result> implements Receiver {
       },
     })
     stage.flushes.push(() => this.#save())
-    // Before a shutdown or a rebalance the calls may finish, so that they are not repeated. The operator's gate holds later records.
+    // Before a shutdown or a rebalance the calls may finish, so that they are not repeated. The operator's gate holds
+    // later records.
     stage.hold = (pass) => (stage.epoch.isFinal ? this.#calls.afterEarlier(pass) : pass())
   }
 
@@ -81,7 +82,8 @@ export class UnorderedCalls<Result> implements Receiver {
     let job: Job
     try {
       const storeKey = RECORDS + keyId(item.key) + END + timeKey(this.#nextSequence!++)
-      // Every record is encoded, so that it does not depend on timing whether a value that cannot be stored is rejected.
+      // Every record is encoded, so that it does not depend on timing whether a value that cannot be stored is
+      // rejected.
       job = { item, storeKey, text: encodeValue(storedRecordOf(item)), before: this.#time }
       if (divert !== null) this.#scope.checkStorable(store, [storeKey, job.text])
     } catch (error) {

@@ -1,4 +1,7 @@
-/** Where the windows of `FixedWindows` start and end: at multiples of a duration, or at the boundaries of a calendar in a time zone. */
+/**
+ * Where the windows of `FixedWindows` start and end: at multiples of a duration, or at the boundaries of a calendar in
+ * a time zone.
+ */
 import { firstIndex } from '@ottla/base'
 import { DAY_MS, dateOf } from '@ottla/base/time'
 import type { CalendarUnit, WindowShape } from './windowed.ts'
@@ -75,7 +78,8 @@ class CalendarGrid implements WindowGrid {
 
   #windowOf(timeMs: number): { readonly startMs: number; readonly endMs: number } {
     for (const window of this.#recent) if (timeMs >= window.startMs && timeMs < window.endMs) return window
-    // The search range depends only on the period, so a clock that is set back across midnight cannot give it two different starts.
+    // The search range depends only on the period, so a clock that is set back across midnight cannot give it two
+    // different starts.
     let period = this.#periodAt(timeMs)
     const dayMs = Math.floor(timeMs / DAY_MS) * DAY_MS
     if (timeMs < this.#startOf(period, dayMs)) period--

@@ -1,10 +1,16 @@
-/** The base of the aggregations over all window types: their outputs, and the watermark that they forward to each output. */
+/**
+ * The base of the aggregations over all window types: their outputs, and the watermark that they forward to each
+ * output.
+ */
 import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
 import { NOWHERE } from './operator.ts'
 import { TimedOperator } from './timed.ts'
 
-/** The internal aggregator interface that operators call. `result` returns a snapshot that later `add` calls do not modify. */
+/**
+ * The internal aggregator interface that operators call. `result` returns a snapshot that later `add` calls do not
+ * modify.
+ */
 export interface Fold {
   start(): unknown
   add(accumulator: unknown, value: unknown, timestampMs: number): unknown

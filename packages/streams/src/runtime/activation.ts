@@ -1,9 +1,9 @@
 /**
- * Records in the catalog which states and repartition topics the topology uses from now on. This must finish before the topology processes
- * records, whenever another topology may have run since the last time.
+ * Records in the catalog which states and repartition topics the topology uses from now on. This must finish before the
+ * topology processes records, whenever another topology may have run since the last time.
  *
- * The write is a transaction that also commits the unchanged offsets of one of the instance's tasks. So the group coordinator fences it,
- * and an instance that has lost its tasks cannot mark its successor's state as stale.
+ * The write is a transaction that also commits the unchanged offsets of one of the instance's tasks. So the group
+ * coordinator fences it, and an instance that has lost its tasks cannot mark its successor's state as stale.
  */
 import { pause } from '@ottla/base/time'
 import type { MemberIdentity } from '@ottla/client/consumer'

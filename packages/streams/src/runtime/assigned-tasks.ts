@@ -1,4 +1,7 @@
-/** The active and standby tasks of an instance, and their local state stores. This module opens and closes tasks; instance.ts runs them. */
+/**
+ * The active and standby tasks of an instance, and their local state stores. This module opens and closes tasks;
+ * instance.ts runs them.
+ */
 import { ProtocolError } from '@ottla/protocol'
 import { ActiveTask, type ActiveTaskOptions, type TaskSpec } from './active-task.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
@@ -11,8 +14,8 @@ import { savedView } from './state/cached-store.ts'
 import type { StoreCopy } from './state/store-copy.ts'
 
 /**
- * Local state without an assigned task is deleted after this time, in ms. Until then, the task can be reassigned here without a full
- * restore.
+ * Local state without an assigned task is deleted after this time, in ms. Until then, the task can be reassigned here
+ * without a full restore.
  */
 const UNUSED_COPY_MS_MAX = 10 * 60_000
 const QUERIED_UNSAVED_BYTES_MAX = 512 * 1024
@@ -125,7 +128,10 @@ export class AssignedTasks {
     for (const { stores } of this.running) for (const store of stores.values()) store.evict(store.bytes * share)
   }
 
-  /** Saves a store partition if it has many unsaved changes, because a query of a range would save them without yielding. */
+  /**
+   * Saves a store partition if it has many unsaved changes, because a query of a range would save them without
+   * yielding.
+   */
   async prepareQuery(name: string, { partition }: { partition: number }): Promise<void> {
     const { state, context } = this.host
     const copy = this.#taskOf(name, partition)?.stores.get(name)?.copy
@@ -143,7 +149,8 @@ export class AssignedTasks {
   }
 
   /**
-   * Deletes local state whose task has been unassigned for a while. An instance without any tasks keeps its state for a rolling upgrade.
+   * Deletes local state whose task has been unassigned for a while. An instance without any tasks keeps its state for a
+   * rolling upgrade.
    */
   maintainCopies(): void {
     const { state, context } = this.host

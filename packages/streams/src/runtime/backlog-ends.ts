@@ -1,6 +1,7 @@
 /**
- * Finds the offsets up to which an input has all records, or their results, that the source topics have now. A task commits its outputs with
- * its input offsets. So for a repartition topic, these are its end offsets once the group has committed those of the topics before it.
+ * Finds the offsets up to which an input has all records, or their results, that the source topics have now. A task
+ * commits its outputs with its input offsets. So for a repartition topic, these are its end offsets once the group has
+ * committed those of the topics before it.
  */
 import { getOrInsert } from '@ottla/base'
 import { exponentialBackoffMs, pause } from '@ottla/base/time'
@@ -31,7 +32,10 @@ export class BacklogEnds {
   readonly #host: BacklogHost
   readonly #coordinator: Coordinator
   readonly #closing = new AbortController()
-  /** The topics that have a search in progress, with the requests that came too late for it, by partition. They share the next one. */
+  /**
+   * The topics that have a search in progress, with the requests that came too late for it, by partition. They share
+   * the next one.
+   */
   readonly #requests = new Map<string, Map<number, Request>>()
   /** The last result for each topic, which holds while its source topics have the same ends. */
   readonly #known = new Map<string, { readonly sourceEnds: Offsets; readonly ends: Offsets }>()

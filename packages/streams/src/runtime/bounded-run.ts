@@ -14,7 +14,10 @@ export class BoundedRun {
   readonly sourceEnds: Offsets
   /** The high watermarks of the sources, which exceed their ends where a transaction is open. */
   readonly #writtenEnds: Offsets
-  /** The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were listed. */
+  /**
+   * The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were
+   * listed.
+   */
   #repartitionEnds: Offsets | null = null
 
   /** Starts a bounded run over the records that are committed at this point. */
@@ -37,23 +40,26 @@ export class BoundedRun {
     return this.sourceEnds.get(partitionKey({ topic, partition })) ?? 0
   }
 
-  /** Whether an open transaction hides records of a source partition from this run, so that the partition is not quiet. */
+  /**
+   * Whether an open transaction hides records of a source partition from this run, so that the partition is not quiet.
+   */
   isBlocked(topic: string, partition: number): boolean {
     const key = partitionKey({ topic, partition })
     return (this.#writtenEnds.get(key) ?? 0) > (this.sourceEnds.get(key) ?? 0)
   }
 
   /**
-   * Whether all source topics have been read. After that, the loop commits whenever it is idle, because the remaining input comes from its
-   * own commits.
+   * Whether all source topics have been read. After that, the loop commits whenever it is idle, because the remaining
+   * input comes from its own commits.
    */
   hasReadSources({ running }: AssignedTasks): boolean {
     return running.length > 0 && running.every((task) => task.hasReadSources)
   }
 
   /**
-   * The tasks that skip a round, because another of their sub-topology is further behind in event time. Otherwise a calm partition would
-   * run months ahead, and all of its windows would stay open. A continuous run does not do this, because it would delay live records.
+   * The tasks that skip a round, because another of their sub-topology is further behind in event time. Otherwise a
+   * calm partition would run months ahead, and all of its windows would stay open. A continuous run does not do this,
+   * because it would delay live records.
    */
   tasksAhead(running: readonly ActiveTask[]): Set<ActiveTask> {
     const paced = running.filter(({ paceMs }) => paceMs !== null)
@@ -72,7 +78,10 @@ export class BoundedRun {
     if (repartitionTopics.some((topic) => outputs.has(topic))) this.#repartitionEnds = null
   }
 
-  /** Called after a commit. Sub-topologies can form cycles, so finished tasks may still have records in flight between them. */
+  /**
+   * Called after a commit. Sub-topologies can form cycles, so finished tasks may still have records in flight between
+   * them.
+   */
   async isComplete(tasks: AssignedTasks, signal: AbortSignal): Promise<boolean> {
     if (!tasks.areFinished) return false
     const call = { partitions: partitionsOf(tasks.host.layout, this.#context.topology.repartitionTopics), signal }

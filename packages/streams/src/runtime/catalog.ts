@@ -1,6 +1,6 @@
 /**
- * The catalog of an application: a compacted topic that lists its internal topics, and the descriptor of each named state. It is used to
- * detect lost or incompatible state at startup, and to find the topics that a reset must delete.
+ * The catalog of an application: a compacted topic that lists its internal topics, and the descriptor of each named
+ * state. It is used to detect lost or incompatible state at startup, and to find the topics that a reset must delete.
  *
  * A key is the name of an internal topic, or `COMMITTED`. A value is a `CatalogEntry` as JSON.
  */
@@ -22,9 +22,14 @@ export interface StateEntry {
   /** The cluster in which `topicId` is valid. Topic ids differ after an application is mirrored to another cluster. */
   readonly clusterId: string | null
   readonly topicId: string
-  /** Absent until a topology that uses this state has run. Becomes `stale` if a topology without this state runs later. */
+  /**
+   * Absent until a topology that uses this state has run. Becomes `stale` if a topology without this state runs later.
+   */
   readonly status?: 'active' | 'stale'
-  /** The inputs under which the state was last updated. Version 0.3.0 does not store them, and keeps those that it finds. */
+  /**
+   * The inputs under which the state was last updated. Version 0.3.0 does not store them, and keeps those that it
+   * finds.
+   */
   readonly inputs?: StoreInputs
   /** How often the state has become stale. */
   readonly gapCount?: number

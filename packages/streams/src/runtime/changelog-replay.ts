@@ -1,4 +1,7 @@
-/** Replays a changelog partition into the local state store: up to the end offset for a restore, and continuously for a standby. */
+/**
+ * Replays a changelog partition into the local state store: up to the end offset for a restore, and continuously for a
+ * standby.
+ */
 import { nextTurn } from '@ottla/base/time'
 import { listOffsets } from '@ottla/client'
 import type { FetchedBatch } from '@ottla/client/consumer'
@@ -16,7 +19,10 @@ const PROGRESS_INTERVAL_MS = 1_000
 const TURN_RECORDS_MAX = 10_000
 /** A replay of more records than this stages them in sorted runs (state/copy-tables.ts). */
 const LOADED_RECORDS_MIN = 500_000
-/** A shorter pause of a replay is never an interruption, so that a replay can finish even if delete.retention.ms is very low. */
+/**
+ * A shorter pause of a replay is never an interruption, so that a replay can finish even if delete.retention.ms is very
+ * low.
+ */
 const INTERRUPTION_MS_MIN = 60_000
 
 /** The resources that the tasks of an instance share. */
@@ -52,8 +58,8 @@ export class ChangelogReplay {
   }
 
   /**
-   * Reads until the position reaches the high watermark, because the last offset may not hold a record. Stopping at the last stable offset
-   * would be incorrect:
+   * Reads until the position reaches the high watermark, because the last offset may not hold a record. Stopping at the
+   * last stable offset would be incorrect:
    * 1. A zombie leaves a transaction open in the changelog.
    * 2. Its successor commits records after it, and crashes.
    * 3. A restore up to the last stable offset would miss these records, although their input offsets are committed.
@@ -125,8 +131,8 @@ export class ChangelogReplay {
   }
 
   /**
-   * Applies batches for as long as `step` returns true. Returns false if the replay was interrupted for so long that compaction may have
-   * removed tombstones. The copy must then be opened again.
+   * Applies batches for as long as `step` returns true. Returns false if the replay was interrupted for so long that
+   * compaction may have removed tombstones. The copy must then be opened again.
    */
   async #read(
     copy: StoreCopy,
@@ -137,7 +143,8 @@ export class ChangelogReplay {
     const topic = this.#store.changelogTopic
     const { topicId } = layout.topics.get(topic)!
     const reader = changelogs.open({ topic, topicId, partition: this.#partition, offset: copy.nextOffset })
-    // The reader is closed immediately, because the next task for this partition may open it before this function resumes.
+    // The reader is closed immediately, because the next task for this partition may open it before this function
+    // resumes.
     const close = (): void => reader.close()
     signal.addEventListener('abort', close)
     const pauseMsMax = Math.max(layout.changelogs.get(this.#store.name)!.tombstoneRetentionMs, INTERRUPTION_MS_MIN)

@@ -1,6 +1,6 @@
 /**
- * Commits the work of an instance's tasks in one Kafka transaction: outputs, changelog records and input offsets. The transaction begins
- * only when the work is complete, so a slow handler cannot make it time out.
+ * Commits the work of an instance's tasks in one Kafka transaction: outputs, changelog records and input offsets. The
+ * transaction begins only when the work is complete, so a slow handler cannot make it time out.
  */
 import { randomUuid } from '@ottla/base'
 import { blameOf, isRetriable } from '@ottla/client'
@@ -35,7 +35,10 @@ export class Committer {
   #producer: Producer
   #isDisposed = false
 
-  /** The transactional id is stored in the state directory, so that a restart aborts the transaction that a crash has left open. */
+  /**
+   * The transactional id is stored in the state directory, so that a restart aborts the transaction that a crash has
+   * left open.
+   */
   constructor(context: InstanceContext, state: LocalState) {
     this.#context = context
     this.#state = state
@@ -103,7 +106,10 @@ export function isRecoverable(error: unknown): boolean {
   return isRetriable(error) || blameOf(error) === 'transient'
 }
 
-/** If a record has made a commit fail, returns an error with the remedy. For a record that is too large, it names the key and input. */
+/**
+ * If a record has made a commit fail, returns an error with the remedy. For a record that is too large, it names the
+ * key and input.
+ */
 export function blameLargest(error: unknown, { tasks }: Commit): unknown {
   if (error instanceof ProtocolError && (error.error === 'INVALID_RECORD' || error.error === 'INVALID_TIMESTAMP'))
     return new ProtocolError(error.error, `${error.message}. ${FAILED_ADVICE}`, { cause: error })

@@ -1,4 +1,7 @@
-/** The context shared by the components of an instance: the client, the settings, events and counters, and the retry policy. */
+/**
+ * The context shared by the components of an instance: the client, the settings, events and counters, and the retry
+ * policy.
+ */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
 import type { TaskReport, Topology } from '../topology.ts'
 import { type Dropped, describeDropped, isMiss } from './dropped-records.ts'

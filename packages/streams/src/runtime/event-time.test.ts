@@ -177,7 +177,10 @@ test('the watermark of an idle input does not pass records blocked by an open tr
     assert.deepEqual(await fixture.output(), ['a=1', 'b=1'])
   }))
 
-/** Counts the records of `WORDS` and of a backlog by second. A slow handler keeps the task saturated while it reads the backlog. */
+/**
+ * Counts the records of `WORDS` and of a backlog by second. A slow handler keeps the task saturated while it reads the
+ * backlog.
+ */
 async function withSlowBacklog({ broker: { time }, client }: RuntimeFixture) {
   const other = new TypedTopic('other', { value: formats.text })
   await createTopics(client, [{ name: other.name, partitions: 2 }])

@@ -1,4 +1,7 @@
-/** Keys move between the partitions of two topics. An instance then loads both as global tables, while any partition's next batch may be late. */
+/**
+ * Keys move between the partitions of two topics. An instance then loads both as global tables, while any partition's
+ * next batch may be late.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

@@ -1,6 +1,7 @@
 /**
- * Loads the global tables of an instance from the beginning of their topics, and keeps them current. Their rows are cached in memory, and
- * overflow into the state directory. They are loaded again at each start, so no local copy can be outdated.
+ * Loads the global tables of an instance from the beginning of their topics, and keeps them current. Their rows are
+ * cached in memory, and overflow into the state directory. They are loaded again at each start, so no local copy can be
+ * outdated.
  */
 import { deferred } from '@ottla/base'
 import { nextTurn } from '@ottla/base/time'
@@ -112,14 +113,17 @@ export class GlobalTables {
   }
 }
 
-/** Whether the partition has records from before the start that were not read yet, and that may be older than all others. */
+/**
+ * Whether the partition has records from before the start that were not read yet, and that may be older than all
+ * others.
+ */
 function isAwaited({ reader, endOffset, left }: Followed): boolean {
   return left.length === 0 && reader.nextOffset < endOffset
 }
 
 /**
- * Takes the next records of all partitions, merged by timestamp. A new schema or a new partition count moves a key to another partition,
- * and its older record must not overwrite the newer one.
+ * Takes the next records of all partitions, merged by timestamp. A new schema or a new partition count moves a key to
+ * another partition, and its older record must not overwrite the newer one.
  */
 function inTimeOrder(partitions: readonly Followed[]): ConsumerRecord[] {
   const refill = (one: Followed): void => {

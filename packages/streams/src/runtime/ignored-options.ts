@@ -1,4 +1,7 @@
-/** Finds the options of an instance that have no effect. They are warnings and not errors, because earlier releases accepted them. */
+/**
+ * Finds the options of an instance that have no effect. They are warnings and not errors, because earlier releases
+ * accepted them.
+ */
 import { checkOptions } from '@ottla/client'
 import type { InstanceContext } from './context.ts'
 import { REQUIRED_CONFIGS } from './layout.ts'

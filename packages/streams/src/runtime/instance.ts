@@ -83,7 +83,8 @@ export class Instance implements RunningStreams {
     }
     const isJoined = await Promise.race([instance.#joined.promise.then(() => true), instance.#ended])
     if (isJoined !== true) throw signal.reason ?? instance.#stopping.signal.reason
-    // No rejection handler is attached to `closed`, so a failure that the application ignores is an unhandled rejection.
+    // No rejection handler is attached to `closed`, so a failure that the application ignores is an unhandled
+    // rejection.
     instance.#closed.resolve(instance.#ended)
     return instance
   }

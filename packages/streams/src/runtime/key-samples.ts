@@ -1,6 +1,7 @@
 /**
- * Detects that a key format has begun to produce other bytes, as a registry format does with a new schema, which moves keys away from their
- * state. The catalog keeps one key of each such state, with a digest of its bytes, and each start encodes that key again.
+ * Detects that a key format has begun to produce other bytes, as a registry format does with a new schema, which moves
+ * keys away from their state. The catalog keeps one key of each such state, with a digest of its bytes, and each start
+ * encodes that key again.
  */
 import { createHash } from 'node:crypto'
 import { SchemaRegistryError } from '@ottla/client/errors'

@@ -335,7 +335,8 @@ test('the advice to drain a repartition covers the results of windows that are s
           .repartition(name)
       })
     {
-      // The window closes after the input is processed. The only commit, at shutdown, leaves its result in the repartition topic.
+      // The window closes after the input is processed. The only commit, at shutdown, leaves its result in the
+      // repartition topic.
       await using _ = await moved('old').start({ ...fixture.options(), commitIntervalMs: 600_000 })
       await fixture.send(['a'])
       await fixture.broker.time.sleep(35_000)

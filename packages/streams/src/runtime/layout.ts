@@ -1,6 +1,7 @@
 /**
- * Prepares the topics of an application: finds its sources and sinks, creates and validates its internal topics, and registers them in the
- * catalog. It rejects a topology that would lose or misread state (state-checks.ts) before it creates any topic.
+ * Prepares the topics of an application: finds its sources and sinks, creates and validates its internal topics, and
+ * registers them in the catalog. It rejects a topology that would lose or misread state (state-checks.ts) before it
+ * creates any topic.
  */
 import { randomUuid } from '@ottla/base'
 import { type Client, Coordinator, isRetriable, listOffsets } from '@ottla/client'
@@ -22,13 +23,19 @@ import { StreamsError } from './errors.ts'
 import { checkSamples } from './key-samples.ts'
 import { checkPartitionCounts, checkStates, checkTakeover, resetAdvice } from './state-checks.ts'
 
-/** A topic is treated as missing after this time, in ms. The metadata of a new topic takes time to propagate to all brokers. */
+/**
+ * A topic is treated as missing after this time, in ms. The metadata of a new topic takes time to propagate to all
+ * brokers.
+ */
 const TOPIC_TIMEOUT_MS = 5_000
 
 /** Smaller segments than the default let compaction and DeleteRecords free disk space sooner. */
 const SEGMENT_BYTES = String(64 * 1024 * 1024)
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.bytes': SEGMENT_BYTES }
-/** The configs of a repartition topic: a record must be retained until it is processed, and must keep the producer's timestamp. */
+/**
+ * The configs of a repartition topic: a record must be retained until it is processed, and must keep the producer's
+ * timestamp.
+ */
 const REPARTITION = {
   'cleanup.policy': 'delete',
   'retention.ms': '-1',
@@ -69,14 +76,16 @@ export function queriesTopic(applicationId: string): string {
   return `${applicationId}-queries`
 }
 
-/** Idempotent, and safe for instances that start together. Rejects with StreamsError, or with the error of a request. */
+/**
+ * Idempotent, and safe for instances that start together. Rejects with StreamsError, or with the error of a request.
+ */
 export function prepareLayout(context: InstanceContext, signal: AbortSignal): Promise<Layout> {
   return new Preparation(context, signal).run()
 }
 
 /**
- * Rejects with StreamsError if the catalog or a changelog is no longer the topic that the layout has. A reset cannot know of an instance
- * that the group has expelled, so such an instance must not continue when it returns.
+ * Rejects with StreamsError if the catalog or a changelog is no longer the topic that the layout has. A reset cannot
+ * know of an instance that the group has expelled, so such an instance must not continue when it returns.
  */
 export async function checkNotReset(
   { client, topology }: InstanceContext,
@@ -247,7 +256,8 @@ class Preparation {
       .filter((topic) => this.#topics.has(topic))
       .flatMap((topic) => Array.from({ length: counts.get(topic)! }, (_, partition) => ({ topic, partition })))
     if ((await fetchOnce(coordinator, { partitions: null, identity: null, signal })).length > 0) return
-    // The markers of the first commit may not be written yet. An offset fetch with a member identity waits for these markers.
+    // The markers of the first commit may not be written yet. An offset fetch with a member identity waits for these
+    // markers.
     const identity = { memberId: '', epoch: -1, groupInstanceId: null }
     if ((await fetchOnce(coordinator, { partitions, identity, signal })).length > 0) return
     const text =
@@ -279,7 +289,8 @@ class Preparation {
   /** Adds the missing entries, and returns the catalog. */
   async #register(): Promise<Catalog> {
     const { client, topology } = this.#context
-    // An instance registers a changelog before it writes to it, so the end offsets must be listed before the catalog is read.
+    // An instance registers a changelog before it writes to it, so the end offsets must be listed before the catalog is
+    // read.
     const written = await this.#writtenChangelogs()
     const catalog = await readCatalog(client, this.#call)
     const entries = new Map<string, CatalogEntry>(

@@ -9,34 +9,44 @@ export interface StreamsStartOptions {
   /** The cluster: a `Kafka` object. Closing it stops the instance cleanly. */
   readonly kafka: { client(): Promise<Client> }
   /**
-   * The directory for the local copy of the state. Each instance of an application needs its own directory. Losing it is safe at any time.
+   * The directory for the local copy of the state. Each instance of an application needs its own directory. Losing it
+   * is safe at any time.
    */
   readonly stateDirectory: string
   /** The interval between commits, in ms. Output becomes visible at a commit. Default: 100. */
   readonly commitIntervalMs?: number
   /**
-   * The number of other instances that keep a standby replica of each task's state, so that they can take over without a restore. Default:
-   * 0.
+   * The number of other instances that keep a standby replica of each task's state, so that they can take over without
+   * a restore. Default: 0.
    */
   readonly standbys?: number
   /** The estimated memory for decoded state, in bytes. Other state is read from the disk. Default: 128 MiB. */
   readonly cacheBytesMax?: number
   /** The tasks of an unresponsive instance are reassigned after this time, in ms. Default: 10,000. */
   readonly sessionTimeoutMs?: number
-  /** The broker aborts a commit that takes longer, in ms. A crash during a commit delays readers this long. Default: 10,000. */
+  /**
+   * The broker aborts a commit that takes longer, in ms. A crash during a commit delays readers this long. Default:
+   * 10,000.
+   */
   readonly transactionTimeoutMs?: number
   /** How long a query waits for the instance that hosts the queried partition, in ms. Default: 30,000. */
   readonly queryTimeoutMs?: number
-  /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
+  /**
+   * What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest
+   * record.
+   */
   readonly onOutOfRange?: 'error' | 'beginning'
   /**
-   * Confirms a change of the topology that could lose data. The error that rejects the change describes its risks, and prints this hash.
-   * The hash confirms no other change, so it can stay in the configuration.
+   * Confirms a change of the topology that could lose data. The error that rejects the change describes its risks, and
+   * prints this hash. The hash confirms no other change, so it can stay in the configuration.
    *
    * Swapping two `forEach` handlers, or two sinks of one topic, across a repartition is not detected.
    */
   readonly confirmChange?: string
-  /** @deprecated Use `confirmChange`. Confirms all changes of the operators with these names, except that their state is stale. */
+  /**
+   * @deprecated Use `confirmChange`. Confirms all changes of the operators with these names, except that their state is
+   * stale.
+   */
   readonly retiredState?: readonly string[]
   /** @deprecated Use `confirmChange`. Confirms that the states with these names are reused even if they are stale. */
   readonly acceptStaleState?: readonly string[]
@@ -58,8 +68,8 @@ export interface StreamsStartOptions {
 
 export interface StreamsRunOptions extends StreamsStartOptions {
   /**
-   * Processes the records that exist at the start, and stops. `end` then closes all windows, for input that is complete. `caught-up` leaves
-   * them open for the next run. Default: runs until `signal` aborts.
+   * Processes the records that exist at the start, and stops. `end` then closes all windows, for input that is
+   * complete. `caught-up` leaves them open for the next run. Default: runs until `signal` aborts.
    */
   readonly until?: 'end' | 'caught-up'
   /** Whether a run with `until` shows its progress on standard error. Default: true if standard error is a terminal. */
@@ -69,8 +79,9 @@ export interface StreamsRunOptions extends StreamsStartOptions {
 /** A running instance of an application. */
 export interface RunningStreams extends AsyncDisposable {
   /**
-   * Resolves when the instance has stopped. Rejects if it has failed, with StreamsError or ProcessingError; the work since the last
-   * commit is rolled back then. If the application does not handle this promise, a failure ends the process.
+   * Resolves when the instance has stopped. Rejects if it has failed, with StreamsError or ProcessingError; the work
+   * since the last commit is rolled back then. If the application does not handle this promise, a failure ends the
+   * process.
    */
   readonly closed: Promise<void>
   /**
@@ -84,11 +95,14 @@ export interface RunningStreams extends AsyncDisposable {
   /**
    * Returns the current metrics in Prometheus's text format, for an HTTP endpoint of the application.
    *
-   * The names begin with `ottla_streams_`: `dropped_records_total`, `lag_records`, `watermark_timestamp_seconds`, `tasks`, `cache_bytes`,
-   * `missed_rows_total`, and the counters of `metrics`. Each has the label `application`.
+   * The names begin with `ottla_streams_`: `dropped_records_total`, `lag_records`, `watermark_timestamp_seconds`,
+   * `tasks`, `cache_bytes`, `missed_rows_total`, and the counters of `metrics`. Each has the label `application`.
    */
   prometheus(): string
-  /** Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent. Never rejects. */
+  /**
+   * Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent.
+   * Never rejects.
+   */
   close(): Promise<void>
 }
 
@@ -114,7 +128,9 @@ export type StreamsEventData =
   | { readonly type: 'unused-topic' | 'recreated-topic'; readonly topic: string }
   /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
   | { readonly type: 'waiting' }
-  /** The windows or timers of an operator have waited two minutes for a quiet partition. Reported at most once an hour. */
+  /**
+   * The windows or timers of an operator have waited two minutes for a quiet partition. Reported at most once an hour.
+   */
   | { readonly type: 'stalled'; readonly source: string }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | {
@@ -122,7 +138,9 @@ export type StreamsEventData =
       readonly source: string
     }
 
-/** An event that the application may want to log. To log all events: `({ level, message }) => console[level](message)`. */
+/**
+ * An event that the application may want to log. To log all events: `({ level, message }) => console[level](message)`.
+ */
 export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
 
 /** The codes of the process warnings of an instance. */
@@ -145,10 +163,11 @@ export interface StreamsMetrics {
   /** The estimated memory of decoded state. */
   readonly cacheBytes: number
   /**
-   * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`, `future` (the event time was
-   * ignored), `past-retention` (a result that its topic may delete at once), `unread-row` (a join's table had not read the row yet),
-   * `past-history` (it no longer had the row), `replaced-row` (it had replaced or deleted the row) and `late-row` (a change that arrived
-   * after its record). The counts include work that was rolled back.
+   * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`,
+   * `future` (the event time was ignored), `past-retention` (a result that its topic may delete at once), `unread-row`
+   * (a join's table had not read the row yet), `past-history` (it no longer had the row), `replaced-row` (it had
+   * replaced or deleted the row) and `late-row` (a change that arrived after its record). The counts include work that
+   * was rolled back.
    */
   readonly dropped: readonly { readonly type: string; readonly source: string; readonly count: number }[]
   readonly tasks: readonly TaskMetrics[]
@@ -159,7 +178,10 @@ export interface TaskMetrics {
   readonly status: 'restoring' | 'running' | 'standby'
   /** The event time in ms since the Unix epoch, or null if the task has none. */
   readonly watermarkMs: number | null
-  /** The input partitions of a running task, or the changelog partitions of any other task. `endOffset` is −1 until it is known. */
+  /**
+   * The input partitions of a running task, or the changelog partitions of any other task. `endOffset` is −1 until it
+   * is known.
+   */
   readonly partitions: readonly {
     readonly topic: string
     readonly partition: number

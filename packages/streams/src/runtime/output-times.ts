@@ -1,4 +1,7 @@
-/** Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones, and has limits. */
+/**
+ * Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones,
+ * and has limits.
+ */
 import { DAY_MS } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
@@ -6,7 +9,10 @@ import type { InstanceContext } from './context.ts'
 import { type Retention, retentionOf } from './retention.ts'
 import { refusalOf } from './topic-limits.ts'
 
-/** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
+/**
+ * By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows
+ * for clock skew.
+ */
 const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
 /** Kafka's default, which is assumed if the application may not describe a topic. */
 const DEFAULT_RETENTION_MS = 7 * DAY_MS
@@ -16,7 +22,9 @@ export class OutputTimes {
   /** Null for a sink that does not delete records by their timestamps. */
   readonly #retentions = new Map<string, Retention | null>()
   readonly #configs = new Map<string, ReadonlyMap<string, string | null>>()
-  /** The sinks that the application may not describe. They are not requested again, because the broker logs each denial. */
+  /**
+   * The sinks that the application may not describe. They are not requested again, because the broker logs each denial.
+   */
   readonly #denied = new Set<string>()
 
   constructor(context: InstanceContext) {
@@ -65,8 +73,9 @@ export class OutputTimes {
   }
 
   /**
-   * Replaces a timestamp that is too far in the future by the current time, and reports the records that are already past their topic's
-   * retention. A run with `until: 'end'` closes future windows, so it writes no future timestamp at all.
+   * Replaces a timestamp that is too far in the future by the current time, and reports the records that are already
+   * past their topic's retention. A run with `until: 'end'` closes future windows, so it writes no future timestamp at
+   * all.
    */
   check(outputs: ReadonlyMap<string, ProducerRecord[]>): void {
     const { client, topology } = this.#context

@@ -5,7 +5,8 @@ import { type FetchedBatch, Fetcher, type FetchOptions, PartitionPosition } from
 import { asError } from './errors.ts'
 
 /**
- * The maximum fetch wait, in ms. A partition that needs records is delayed this long if the in-flight fetch covers only idle partitions.
+ * The maximum fetch wait, in ms. A partition that needs records is delayed this long if the in-flight fetch covers only
+ * idle partitions.
  */
 const FETCH_WAIT_MS = 100
 
@@ -58,8 +59,8 @@ export class PartitionReaders {
   }
 
   /**
-   * Runs the fetch loop. While a reader is waiting, partitions that have no buffered batches are still fetched, even if batches from
-   * other partitions have filled the fetch buffer.
+   * Runs the fetch loop. While a reader is waiting, partitions that have no buffered batches are still fetched, even if
+   * batches from other partitions have filled the fetch buffer.
    */
   async #fetchContinuously(): Promise<void> {
     try {
@@ -95,7 +96,10 @@ export class PartitionReader {
   #offset: number
   #error: Error | null = null
   #confirmedMs = Number.NEGATIVE_INFINITY
-  /** The pending confirmation: its time, the number of fetch responses that it requires, and the high watermark at that point. */
+  /**
+   * The pending confirmation: its time, the number of fetch responses that it requires, and the high watermark at that
+   * point.
+   */
   #unconfirmed: { timeMs: number; responseCount: number; endOffset?: number } = {
     timeMs: Number.NEGATIVE_INFINITY,
     responseCount: 0,
@@ -124,9 +128,10 @@ export class PartitionReader {
   }
 
   /**
-   * Returns the `nowMs` of an earlier call, once a fetch that was sent after that call has completed. Then `isCaughtUp` covers all records
-   * up to that time. This takes two responses, because the first may belong to a fetch that was already in flight. An open transaction
-   * hides the records from its start onwards, so the confirmation also waits until the last stable offset has passed them.
+   * Returns the `nowMs` of an earlier call, once a fetch that was sent after that call has completed. Then `isCaughtUp`
+   * covers all records up to that time. This takes two responses, because the first may belong to a fetch that was
+   * already in flight. An open transaction hides the records from its start onwards, so the confirmation also waits
+   * until the last stable offset has passed them.
    */
   confirm(nowMs: number): number {
     const { responseCount, highWatermark, lastStableOffset } = this.position

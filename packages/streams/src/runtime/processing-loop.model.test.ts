@@ -1,6 +1,7 @@
 /**
- * The loop runs two scripted tasks against a scripted group. Handlers block the event loop, commits are slow and fail before or after they
- * take effect, the session expires, and the group rebalances. A task's whole state is the offset up to which it has processed its input.
+ * The loop runs two scripted tasks against a scripted group. Handlers block the event loop, commits are slow and fail
+ * before or after they take effect, the session expires, and the group rebalances. A task's whole state is the offset
+ * up to which it has processed its input.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * The loop of an instance: it processes the running tasks in slices, commits them together, and rolls them back if a commit fails. One
- * commit is in flight at a time, and processing continues meanwhile. A failed commit also discards the work that followed it.
+ * The loop of an instance: it processes the running tasks in slices, commits them together, and rolls them back if a
+ * commit fails. One commit is in flight at a time, and processing continues meanwhile. A failed commit also discards
+ * the work that followed it.
  */
 import { aborted, assert, type Deferred, deferred, type Notifier } from '@ottla/base'
 import { nextTurn, pause } from '@ottla/base/time'
@@ -19,36 +20,49 @@ import type { OutputTimes } from './output-times.ts'
 const SLICE_MS_MAX = 20
 /** A commit needs several turns of the event loop, so slices are shorter while one is in flight. */
 const COMMITTING_SLICE_MS_MAX = 4
-/** A slice that has lasted this long, in ms, ends in the middle of its round. Its handlers are slow, or the process has lost the CPU. */
+/**
+ * A slice that has lasted this long, in ms, ends in the middle of its round. Its handlers are slow, or the process has
+ * lost the CPU.
+ */
 const LONG_SLICE_MS = 100
 /**
- * Once a long slice and the commit in flight have together taken this fraction of the transaction timeout, processing waits for commits.
- * A container's CPU limit also causes long slices, but much shorter ones.
+ * Once a long slice and the commit in flight have together taken this fraction of the transaction timeout, processing
+ * waits for commits. A container's CPU limit also causes long slices, but much shorter ones.
  */
 const BLOCKED_SHARE = 0.1
 const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
-/** Uncommitted outputs and changes are buffered in memory. Reaching this size triggers a commit before the interval has elapsed. */
+/**
+ * Uncommitted outputs and changes are buffered in memory. Reaching this size triggers a commit before the interval has
+ * elapsed.
+ */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
 /**
- * Each failed commit halves the limit on pending bytes, down to this minimum, so that a slow or throttled cluster can complete a commit in
- * time.
+ * Each failed commit halves the limit on pending bytes, down to this minimum, so that a slow or throttled cluster can
+ * complete a commit in time.
  */
 const PENDING_BYTES_MIN = 64 * 1024
 /** Each successful commit raises the limit on pending bytes by this factor. */
 const PENDING_GROWTH = 1.05
 /** Without records, tasks run this often, in ms, to detect idle inputs. */
 const IDLE_WAIT_MS_MAX = 100
-/** A checkpoint that had to wait for asynchronous calls is committed at most this long after the previous commit began, in ms. */
+/**
+ * A checkpoint that had to wait for asynchronous calls is committed at most this long after the previous commit began,
+ * in ms.
+ */
 const DELAYED_COMMIT_MS_MAX = 100
-/** The interval at which local state is saved to disk, in ms. After a crash, the changes since then are read from the changelogs. */
+/**
+ * The interval at which local state is saved to disk, in ms. After a crash, the changes since then are read from the
+ * changelogs.
+ */
 const SAVE_INTERVAL_MS = 10_000
 /** An eviction shrinks the caches to this fraction of `cacheBytesMax`. */
 const EVICTED_SHARE = 0.7
 
 /**
- * A rebalance waits this long for asynchronous handlers, in ms, and then rolls their work back. An instance that missed the rebalance
- * timeout would be removed and would rejoin, so two instances with slow handlers would evict each other from the group indefinitely.
+ * A rebalance waits this long for asynchronous handlers, in ms, and then rolls their work back. An instance that missed
+ * the rebalance timeout would be removed and would rejoin, so two instances with slow handlers would evict each other
+ * from the group indefinitely.
  */
 const HAND_OVER_MS_MAX = 20_000
 
@@ -84,7 +98,10 @@ export class ProcessingLoop {
   #failure: { readonly error: unknown } | null = null
   #pendingBytesMax = PENDING_BYTES_MAX
   #savedMs: number
-  /** The task with which a round begins. It moves past a task that has blocked the event loop, so that the others can run. */
+  /**
+   * The task with which a round begins. It moves past a task that has blocked the event loop, so that the others can
+   * run.
+   */
   #firstTask = 0
 
   constructor(context: InstanceContext, host: LoopHost) {
@@ -318,8 +335,8 @@ export class ProcessingLoop {
   }
 
   /**
-   * The transaction may have been committed even though the commit call failed. The reopened tasks are correct in both cases, because they
-   * fetch the group's offsets and replay the changelogs from the offsets of their local state.
+   * The transaction may have been committed even though the commit call failed. The reopened tasks are correct in both
+   * cases, because they fetch the group's offsets and replay the changelogs from the offsets of their local state.
    */
   async #rollBack(error: Error): Promise<void> {
     const { client, counters } = this.#context

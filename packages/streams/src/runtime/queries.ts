@@ -1,6 +1,7 @@
 /**
- * Routes interactive queries to the instance that runs the partition's task. Requests and responses travel through an internal topic that
- * all instances read. So an instance opens no port, and the cluster's authentication, ACLs and TLS apply to queries.
+ * Routes interactive queries to the instance that runs the partition's task. Requests and responses travel through an
+ * internal topic that all instances read. So an instance opens no port, and the cluster's authentication, ACLs and TLS
+ * apply to queries.
  *
  * A request has the key `request`. A response has the id of the requesting instance as its key. The values are JSON.
  */

@@ -26,11 +26,17 @@ export interface ResetPlan {
   readonly topics: readonly string[]
   /** The group to delete, or null if its offsets are retained. */
   readonly group: string | null
-  /** Performs the reset. If it fails partway, running it again completes it, and the application cannot start with partial state. */
+  /**
+   * Performs the reset. If it fails partway, running it again completes it, and the application cannot start with
+   * partial state.
+   */
   execute(): Promise<void>
 }
 
-/** Changes nothing. Rejects with StreamsError if the application or the state does not exist, or if an instance is running. */
+/**
+ * Changes nothing. Rejects with StreamsError if the application or the state does not exist, or if an instance is
+ * running.
+ */
 export async function planReset(client: Client, options: ResetOptions): Promise<ResetPlan> {
   const { applicationId, state, signal } = options
   const ownTopic = catalogTopic(applicationId)
@@ -59,8 +65,8 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
 }
 
 /**
- * Some operators have several topics that must be reset together. For example, if a table aggregation reset its aggregates but not
- * its stored input rows, the next update would subtract an old row from an empty aggregate.
+ * Some operators have several topics that must be reset together. For example, if a table aggregation reset its
+ * aggregates but not its stored input rows, the next update would subtract an old row from an empty aggregate.
  */
 function topicsOfOperator(
   catalog: Catalog,
@@ -78,7 +84,8 @@ function topicsOfOperator(
 }
 
 /**
- * The group is deleted first, because that fails if it still has members. The catalog is deleted last, because it lists the other topics.
+ * The group is deleted first, because that fails if it still has members. The catalog is deleted last, because it lists
+ * the other topics.
  */
 async function resetAll(client: Client, topics: readonly string[], options: ResetOptions): Promise<void> {
   const { applicationId, signal, onDeleted } = options

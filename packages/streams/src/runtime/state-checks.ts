@@ -1,4 +1,6 @@
-/** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
+/**
+ * Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure.
+ */
 import { createHash } from 'node:crypto'
 import { isConfirmedByName, type NamedConfirmations } from '../legacy/deprecated-options.ts'
 import {
@@ -74,8 +76,9 @@ function hasChangedSides(before: StoreInputs | undefined, after: StoreInputs | u
 }
 
 /**
- * Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. Renames are
- * detected only among the given existing `topics`. The hash has a part for each risk, because a later check may find only some of them.
+ * Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the
+ * change. Renames are detected only among the given existing `topics`. The hash has a part for each risk, because a
+ * later check may find only some of them.
  */
 export function checkTakeover(
   topology: Topology,
@@ -129,8 +132,9 @@ function possibleRenames({ stores }: Topology, { catalog, topics }: Pick<Stored,
 }
 
 /**
- * Unprocessed records remain in a repartition topic after their input offsets are committed. They have had their effects before the topic,
- * and must still have those after it. So every change that may move an effect across the topic needs a confirmation.
+ * Unprocessed records remain in a repartition topic after their input offsets are committed. They have had their
+ * effects before the topic, and must still have those after it. So every change that may move an effect across the
+ * topic needs a confirmation.
  */
 function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
   const advice =
@@ -166,7 +170,10 @@ function removedCalls({ stores }: Topology, catalog: Catalog): Risk[] {
   })
 }
 
-/** Whether one side of a repartition topic loses an effect while the other side gains one, which may be the same effect with a new name. */
+/**
+ * Whether one side of a repartition topic loses an effect while the other side gains one, which may be the same effect
+ * with a new name.
+ */
 function mayMove(before: RepartitionReader, after: RepartitionReader): boolean {
   return (
     (exceeds(before.feeds, after.feeds) && exceeds(after.bypasses, before.bypasses)) ||
@@ -174,7 +181,9 @@ function mayMove(before: RepartitionReader, after: RepartitionReader): boolean {
   )
 }
 
-/** Whether all effects of a removed repartition topic are removed with it, and nothing is added that could replace them. */
+/**
+ * Whether all effects of a removed repartition topic are removed with it, and nothing is added that could replace them.
+ */
 function canDiscard({ feeds, bypasses }: RepartitionReader, { effects }: Topology): boolean {
   return !exceeds(effects, bypasses) && !feeds.some((effect) => effects.includes(effect))
 }
@@ -185,7 +194,9 @@ function exceeds(first: readonly string[], second: readonly string[]): boolean {
   return first.some((effect) => count(first, effect) > count(second, effect))
 }
 
-/** Keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
+/**
+ * Keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions.
+ */
 function changedPartitionings({ applicationId, stores }: Topology, catalog: Catalog): Risk[] {
   const advice =
     'A key could reach a task that does not have its state, unless every key keeps its type and bytes, and the producers use the murmur2 ' +
@@ -199,7 +210,10 @@ function changedPartitionings({ applicationId, stores }: Topology, catalog: Cata
   })
 }
 
-/** The stored watermark was reached by the records and event times of the stored inputs, so other records can be behind it. */
+/**
+ * The stored watermark was reached by the records and event times of the stored inputs, so other records can be behind
+ * it.
+ */
 function changedInputs({ applicationId, stores, storeInputs }: Topology, catalog: Catalog): Risk[] {
   const advice =
     'Records whose event time is behind the stored watermark would be late. Consume late() if they must not be dropped, or ' +
@@ -234,7 +248,10 @@ function staleStates({ applicationId, stores }: Topology, catalog: Catalog): Ris
   })
 }
 
-/** Returns the catalog entries whose status, partitioning, inputs or reader changes when this topology begins to process records. */
+/**
+ * Returns the catalog entries whose status, partitioning, inputs or reader changes when this topology begins to process
+ * records.
+ */
 export function statusChanges(topology: Topology, catalog: Catalog): Map<string, CatalogEntry> {
   const { stores, storeInputs, repartitionReaders } = topology
   const changes = new Map<string, CatalogEntry>()
@@ -286,7 +303,8 @@ function checkState(
   for (const field of ['kind', 'window', 'format'] satisfies (keyof StateDescriptor)[]) {
     if (entry.descriptor[field] === descriptor[field]) continue
     const change = `was stored with the ${field} "${entry.descriptor[field]}", but the topology has "${descriptor[field]}"`
-    // Resetting only the state keeps its repartition topic, whose unprocessed records another kind of operator could misread.
+    // Resetting only the state keeps its repartition topic, whose unprocessed records another kind of operator could
+    // misread.
     const advice = changeAdvice(applicationId, field === 'kind' ? undefined : name)
     throw new StreamsError('incompatible-state', `The state store "${name}" ${change}. ${advice}`)
   }

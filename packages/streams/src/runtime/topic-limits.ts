@@ -1,4 +1,7 @@
-/** Predicts whether the producer or the broker would reject a record, so that it can go to `failed()` instead of failing the commit. Pure. */
+/**
+ * Predicts whether the producer or the broker would reject a record, so that it can go to `failed()` instead of failing
+ * the commit. Pure.
+ */
 import { type ProducerOptions, type ProducerRecord, sizeOf } from '@ottla/client/producer'
 import { compress } from '@ottla/protocol/records'
 

@@ -1,4 +1,7 @@
-/** Background topic maintenance: purges repartition topics, records the first commit in the catalog, and detects changed topics. */
+/**
+ * Background topic maintenance: purges repartition topics, records the first commit in the catalog, and detects changed
+ * topics.
+ */
 import { pause } from '@ottla/base/time'
 import { isRetriable } from '@ottla/client'
 import { deleteRecords, describeTopics } from '@ottla/client/admin'
@@ -121,7 +124,8 @@ export class TopicMaintenance {
   async #purge(signal: AbortSignal): Promise<void> {
     if (this.#consumed.size === 0) return
     const { client, topology } = this.#context
-    // DeleteRecords has no topic id. If the topic was recreated, the offsets of the old topic would delete unprocessed records.
+    // DeleteRecords has no topic id. If the topic was recreated, the offsets of the old topic would delete unprocessed
+    // records.
     for (const { name, error, topicId } of await describeTopics(client, topology.repartitionTopics, { signal })) {
       if (error !== null) throw error
       for (const [key, one] of this.#consumed)

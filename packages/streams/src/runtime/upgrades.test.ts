@@ -1,6 +1,7 @@
 /**
- * Replaces each version of an application with each other version, while its repartition topics have unprocessed records. All versions
- * deliver each record once, so a change must be rejected, or must neither lose nor duplicate a record.
+ * Replaces each version of an application with each other version, while its repartition topics have unprocessed
+ * records. All versions deliver each record once, so a change must be rejected, or must neither lose nor duplicate a
+ * record.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -42,7 +43,10 @@ const RECEIVERS: Record<string, (rows: Rows, handled: string[]) => unknown> = {
   'a handler': (rows, handled) => rows.forEach((row, { key }) => void handled.push(`${key}=${row}`)),
 }
 
-/** Returns "." if the change is accepted and correct, "r" if it is rejected and can be undone, and "W" if the output is wrong. */
+/**
+ * Returns "." if the change is accepted and correct, "r" if it is rejected and can be undone, and "W" if the output is
+ * wrong.
+ */
 async function upgrade(from: string, to: string, receiver: string): Promise<string> {
   let outcome = '.'
   await RuntimeFixture.run(async (fixture) => {
@@ -63,7 +67,8 @@ async function upgrade(from: string, to: string, receiver: string): Promise<stri
         ROWS.name,
         KEYS.map((key) => ({ key: JSON.stringify(key), value })),
       )
-    // An instance that commits only when it stops moves each record across one repartition. Two of them fill two consecutive topics.
+    // An instance that commits only when it stops moves each record across one repartition. Two of them fill two
+    // consecutive topics.
     for (const value of ['1', '2']) {
       await using running = await appOf(from).start({ ...fixture.options(), commitIntervalMs: 60_000 })
       await send(value)

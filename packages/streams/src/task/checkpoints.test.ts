@@ -1,6 +1,7 @@
 /**
- * The model of checkpoints that overlap asynchronous calls (operators/barriers.ts). Calls finish in a random order, and barriers, commits
- * and crashes occur at random points. Each commit must contain exactly the effects of the input below its offsets.
+ * The model of checkpoints that overlap asynchronous calls (operators/barriers.ts). Calls finish in a random order, and
+ * barriers, commits and crashes occur at random points. Each commit must contain exactly the effects of the input below
+ * its offsets.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -141,7 +142,10 @@ async function timedOutput(cluster: MemoryCluster): Promise<string[]> {
   return lines.sort()
 }
 
-/** Interleaves processing, barriers, commits, crashes and the ends of calls until all input is committed, and then crashes. */
+/**
+ * Interleaves processing, barriers, commits, crashes and the ends of calls until all input is committed, and then
+ * crashes.
+ */
 async function disturb(
   cluster: MemoryCluster,
   { random, calls, length }: { random: Random; calls: (() => void)[]; length: number },

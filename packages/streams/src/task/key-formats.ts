@@ -1,8 +1,9 @@
 /**
  * Maps keys to bytes and partitions.
  *
- * Invariant: the partition of a key depends only on its content and on the key format. A format always encodes the canonical key. If an
- * operator relies on an input's existing partitioning, that input accepts only canonically encoded keys.
+ * Invariant: the partition of a key depends only on its content and on the key format. A format always encodes the
+ * canonical key. If an operator relies on an input's existing partitioning, that input accepts only canonically encoded
+ * keys.
  */
 import type { TopicFormats } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -21,12 +22,15 @@ export interface TopicKeyFormat {
   readonly format: TopicFormats<unknown, unknown, unknown, unknown>['value']
 }
 
-/** The format that serializes a key for partitioning. Null selects the default: a string as UTF-8, and other keys as JSON. */
+/**
+ * The format that serializes a key for partitioning. Null selects the default: a string as UTF-8, and other keys as
+ * JSON.
+ */
 export type KeyFormat = TopicKeyFormat | null
 
 /**
- * Whether equal keys are known to get the same bytes. An asynchronous format also receives the topic, and a registry format may choose a
- * different schema id for each topic.
+ * Whether equal keys are known to get the same bytes. An asynchronous format also receives the topic, and a registry
+ * format may choose a different schema id for each topic.
  */
 export function isSameKeyFormat(first: KeyFormat, second: KeyFormat): boolean {
   if (first === null || second === null) return first === second
@@ -52,8 +56,8 @@ export function partitionOfBytes(bytes: RecordBytes, count: number): number {
 }
 
 /**
- * Throws or rejects unless `bytes`, from which `key` was decoded, equal the format's encoding of the key. Otherwise an equal key could
- * be in another partition.
+ * Throws or rejects unless `bytes`, from which `key` was decoded, equal the format's encoding of the key. Otherwise an
+ * equal key could be in another partition.
  */
 export function checkKeyBytes(
   key: unknown,

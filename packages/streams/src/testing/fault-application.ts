@@ -1,6 +1,7 @@
 /**
- * The application of the fault tests, its input, and the output of an undisturbed run. It has a stateless path, a repartitioned count, and
- * final window results by an object key whose property order varies. The simulator and the test with real processes share it.
+ * The application of the fault tests, its input, and the output of an undisturbed run. It has a stateless path, a
+ * repartitioned count, and final window results by an object key whose property order varies. The simulator and the
+ * test with real processes share it.
  */
 import type { Random } from '@ottla/base'
 import { type Client, formats, TypedTopic } from '@ottla/client'
@@ -29,7 +30,10 @@ export interface Payment {
 /** The output values in order, grouped by topic and key. */
 export type Output = Map<string, string[]>
 
-/** The `isExtended` version has an additional state store, so its instances cannot run beside the others. Its output is the same. */
+/**
+ * The `isExtended` version has an additional state store, so its instances cannot run beside the others. Its output is
+ * the same.
+ */
 export function faultApplication({ isExtended = false, wait = async () => {} } = {}) {
   const app = new StreamsApp({ id: 'fault-test', idle: 'never' })
   const text = (name: string) => new TypedTopic(name, { value: formats.text })

@@ -1,7 +1,8 @@
 /**
- * Generates a random application and its input from a seed. Each operator is added twice: to the application, and to a model that computes
- * its results from whole arrays. Only compositions whose results the manual promises to be deterministic are generated, so aggregators are
- * commutative, and each grace period is exactly as long as the disorder of its input. Handlers modify whatever the manual lets them modify.
+ * Generates a random application and its input from a seed. Each operator is added twice: to the application, and to a
+ * model that computes its results from whole arrays. Only compositions whose results the manual promises to be
+ * deterministic are generated, so aggregators are commutative, and each grace period is exactly as long as the disorder
+ * of its input. Handlers modify whatever the manual lets them modify.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import { type Format, formats, TypedTopic } from '@ottla/client'
@@ -20,7 +21,10 @@ import {
 
 const KEY_COUNT = 6
 const DISORDER_MS = 6
-/** The rows of input tables are older than this time, and the records of streams are newer, so a stream joins the final rows. */
+/**
+ * The rows of input tables are older than this time, and the records of streams are newer, so a stream joins the final
+ * rows.
+ */
 const START_MS = 10_000
 /** A stream with more records than this feeds no further operator, because joins multiply their number. */
 const EVENTS_MAX = 200
@@ -50,7 +54,10 @@ export interface ModelTable {
   readonly table: Table<unknown, Value>
   readonly kind: KeyKind
   readonly rows: ReadonlyMap<number, number>
-  /** Whether the table is read directly from a topic, and is therefore complete before any stream record is joined with it. */
+  /**
+   * Whether the table is read directly from a topic, and is therefore complete before any stream record is joined with
+   * it.
+   */
   readonly isInput?: boolean
 }
 
@@ -101,7 +108,10 @@ export class RandomApplication {
   readonly #expected: string[] = []
   #nameCount = 0
 
-  /** With `idleMs`, the event time of each record equals its timestamp, which must be the wall-clock time at which it is appended. */
+  /**
+   * With `idleMs`, the event time of each record equals its timestamp, which must be the wall-clock time at which it is
+   * appended.
+   */
   constructor(seed: number, idleMs?: number) {
     this.app = new StreamsApp({ id: 'random', idle: idleMs ?? 'never' })
     this.#disorderMs = idleMs === undefined ? DISORDER_MS : 0

@@ -1,4 +1,6 @@
-/** A broker that runs in simulated time, with the topics `words` and `counts`, and an application that counts the words. */
+/**
+ * A broker that runs in simulated time, with the topics `words` and `counts`, and an application that counts the words.
+ */
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'

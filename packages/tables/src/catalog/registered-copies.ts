@@ -1,11 +1,15 @@
 /**
- * Finds the tables of a namespace that share the UUID of a table, and so its files. Another owner's broken table must not stop the sweeps,
- * so if a read keeps failing while the catalog serves the swept table, its last known result applies.
+ * Finds the tables of a namespace that share the UUID of a table, and so its files. Another owner's broken table must
+ * not stop the sweeps, so if a read keeps failing while the catalog serves the swept table, its last known result
+ * applies.
  */
 import { type Clock, retry, type Timers } from '@ottla/base/time'
 import type { TableMetadata } from '../format/metadata.ts'
 
-/** The sweeps of all tables share the UUIDs for this long. It is less than the hour for which a replaced snapshot keeps its files. */
+/**
+ * The sweeps of all tables share the UUIDs for this long. It is less than the hour for which a replaced snapshot keeps
+ * its files.
+ */
 const UUID_AGE_MS_MAX = 1_800_000
 const CONCURRENT_READS_MAX = 8
 const ATTEMPTS_MAX = 3

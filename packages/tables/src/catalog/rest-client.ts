@@ -1,4 +1,7 @@
-/** Sends authenticated requests to a REST catalog: with a fixed token, or with tokens for OAuth client credentials (RFC 6749, 4.4). */
+/**
+ * Sends authenticated requests to a REST catalog: with a fixed token, or with tokens for OAuth client credentials (RFC
+ * 6749, 4.4).
+ */
 import { errorMessageOf, printable, shortened } from '@ottla/base'
 import { type HttpClient, type IssuedToken, type OutgoingRequest, TokenCache } from '@ottla/base/http'
 import type { Clock } from '@ottla/base/time'
@@ -61,7 +64,9 @@ export class RestClient {
     }
   }
 
-  /** Sends a GET, or a POST if there is a body. Rejects with TableError unless the status is 2xx or one of `expected`. */
+  /**
+   * Sends a GET, or a POST if there is a body. Rejects with TableError unless the status is 2xx or one of `expected`.
+   */
   async send(
     path: string,
     { body, expected = [] }: { body?: unknown; expected?: readonly number[] } = {},

@@ -1,6 +1,6 @@
 /**
- * Reads and writes files by the URIs with which Iceberg names them. It translates between those and the URLs of Ottla's object stores, and
- * opens each store once.
+ * Reads and writes files by the URIs with which Iceberg names them. It translates between those and the URLs of Ottla's
+ * object stores, and opens each store once.
  *
  * | store                                  | URIs that are written                              | also read                        |
  * | -------------------------------------- | -------------------------------------------------- | -------------------------------- |
@@ -17,7 +17,10 @@ import { DirectoryObjectStore } from '@ottla/base/objects/directory'
 import { damagedFile } from '../format/avro-file.ts'
 import { TableError } from '../format/table-error.ts'
 
-/** Opens a store by a URL in the form of the setting `object.store`. It may list keys in the order of a tree of directories. */
+/**
+ * Opens a store by a URL in the form of the setting `object.store`. It may list keys in the order of a tree of
+ * directories.
+ */
 export type OpenStore = (url: string) => Promise<ObjectStore>
 
 /** The largest metadata file, manifest or manifest list. */
@@ -28,7 +31,10 @@ const AZURE_HOST = '.dfs.core.windows.net'
 const AZURE_ENDPOINT = /^https:\/\/[^./]+\.blob\.([^:/]+)/
 const AZURE_URI = /^(?:abfs|wasb)s?:\/\/([^@/]+)@([^./]+)[^/]*/
 
-/** Returns the URI of a warehouse, which is given as a path or as the URL of a store, and the options of that URL with their `?`. */
+/**
+ * Returns the URI of a warehouse, which is given as a path or as the URL of a store, and the options of that URL with
+ * their `?`.
+ */
 export function warehouseOf(text: string): { readonly uri: string; readonly options: string } {
   if (/^[a-z][a-z\d]+:\/\//i.test(text) && !text.startsWith('file:')) {
     const [, url, options] = /^([^?]*?)\/*(\?.*)?$/s.exec(text)!

@@ -6,8 +6,8 @@
  * | `vN.metadata.json`        | Version N. A commit creates it, atomically and only if it is absent                      |
  * | `version-hint.text`       | N, for readers. It is written after the commit, so a kill leaves it behind until `repair` |
  *
- * The highest version is the table. Old versions are deleted, so a writer that has stalled can create one of them again. Its
- * commit therefore counts only if its version is the highest afterwards.
+ * The highest version is the table. Old versions are deleted, so a writer that has stalled can create one of them
+ * again. Its commit therefore counts only if its version is the highest afterwards.
  */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { type Random, randomUuid } from '@ottla/base'
@@ -138,7 +138,10 @@ export class WarehouseCatalog implements Catalog {
     return stored(metadata, versions.at(-1)!)
   }
 
-  /** A commit in flight must not bring back a deleted table. A missing version alone is no proof, because anyone may delete old ones. */
+  /**
+   * A commit in flight must not bring back a deleted table. A missing version alone is no proof, because anyone may
+   * delete old ones.
+   */
   async #wasDropped({ file, metadata }: StoredVersion, versions: readonly VersionFile[]): Promise<boolean> {
     if (versions.some((one) => one.key === file.key)) return false
     const list = currentSnapshot(metadata)?.['manifest-list']
@@ -151,7 +154,9 @@ export class WarehouseCatalog implements Catalog {
     await this.#updateHint(name)
   }
 
-  /** The hint is read before the versions are listed, and is replaced only if it is unchanged. So it never goes back. */
+  /**
+   * The hint is read before the versions are listed, and is replaced only if it is unchanged. So it never goes back.
+   */
   async #updateHint(name: string): Promise<VersionFile[]> {
     const { store, key } = await this.#locate(name, 'version-hint.text')
     for (let attempt = 1; ; attempt++) {

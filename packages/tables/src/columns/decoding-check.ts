@@ -1,6 +1,7 @@
 /**
- * Distinguishes a wrong `--registry` or `--format` from bad records, so that the table stops and rejects no valid ones. The table remembers
- * one schema that it has used. A registry that has the same schema under that id is the right one, whatever records it cannot decode.
+ * Distinguishes a wrong `--registry` or `--format` from bad records, so that the table stops and rejects no valid ones.
+ * The table remembers one schema that it has used. A registry that has the same schema under that id is the right one,
+ * whatever records it cannot decode.
  */
 import { hash } from 'node:crypto'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -54,7 +55,10 @@ export function wrongSetting(facts: DecodingFacts): 'other schema' | 'no schema'
 
 export interface DecodingCheckOptions extends Omit<DecoderOptions, 'timers'> {
   readonly base: TableState
-  /** The findings that stop the table. Records that are read again lose nothing by a second rejection, but would by a wrong row. */
+  /**
+   * The findings that stop the table. Records that are read again lose nothing by a second rejection, but would by a
+   * wrong row.
+   */
   readonly stopsFor: 'any' | 'wrong rows' | 'nothing'
 }
 

@@ -1,9 +1,10 @@
 /**
  * Changes a table's schema so that it holds the values of a shape, with the types that `ottla sql` gives them.
  *
- * It makes only the changes that Iceberg allows: it adds optional columns, renames columns, and widens `int`, `float` and the precision of
- * a decimal. If a type changes in another way, the field gets a companion: a further column such as `total_double` beside `total`. A field
- * of plain JSON gets none for another JSON type, because a string among numbers is more likely a mistake than a new schema.
+ * It makes only the changes that Iceberg allows: it adds optional columns, renames columns, and widens `int`, `float`
+ * and the precision of a decimal. If a type changes in another way, the field gets a companion: a further column such
+ * as `total_double` beside `total`. A field of plain JSON gets none for another JSON type, because a string among
+ * numbers is more likely a mistake than a new schema.
  */
 import {
   COLUMNS_MAX,
@@ -27,7 +28,9 @@ import { fieldNamesOf, LAYOUT, type Source, type TableColumns, valueColumnsIn } 
 const TABLE_FIELDS_MAX = 10_000
 const COLUMNS_PER_FIELD_MAX = 4
 const FIELD_NAME_LENGTH_MAX = 255
-/** A JSON type with a smaller share of a new field's values is taken for a mistake, and does not make the column JSON. */
+/**
+ * A JSON type with a smaller share of a new field's values is taken for a mistake, and does not make the column JSON.
+ */
 const SHARE_MIN = 0.1
 /** The scale of a companion, and of a decimal whose schema has none, so that it also holds later values. */
 const WIDE_SCALE = DECIMAL_DIGITS_MAX - SUM_DIGITS
@@ -90,7 +93,10 @@ export interface Evolved {
 }
 
 export interface EvolveOptions {
-  /** The row shapes of the records of each schema, with the newest schema first. The id is NaN for plain JSON. They are consumed. */
+  /**
+   * The row shapes of the records of each schema, with the newest schema first. The id is NaN for plain JSON. They are
+   * consumed.
+   */
   readonly rows: readonly { readonly shape: Shape; readonly schemaId: number }[]
   readonly addsCompanions: boolean
 }
@@ -278,7 +284,8 @@ class Evolution {
         ? `decimal(${DECIMAL_DIGITS_MAX}, ${wide})`
         : `decimal(${type.precision}, ${type.scale})`
     }
-    // The first values have too many digits for any decimal. They get a companion, so that the later ones are still numbers.
+    // The first values have too many digits for any decimal. They get a companion, so that the later ones are still
+    // numbers.
     if (hasNoScale && !isCompanion) return `decimal(${DECIMAL_DIGITS_MAX}, ${WIDE_SCALE})`
     const isDouble = !isCompanion && (shape.kinds & (KIND.float | KIND.double)) !== 0
     const isText = type.caveat === 'rounded' ? !isDouble : type.caveat !== null && isCompanion
@@ -429,12 +436,17 @@ export function typeName(type: Type): string {
   return typeof type === 'string' ? type : type.type
 }
 
-/** Iceberg finds columns by dotted paths, and refuses a schema in which the column `a.b` is beside the field `b` of `a`. */
+/**
+ * Iceberg finds columns by dotted paths, and refuses a schema in which the column `a.b` is beside the field `b` of `a`.
+ */
 function columnName(field: string): string {
   return field.replace(/[.\p{Cc}]/gu, '_') || '_'
 }
 
-/** Most engines ignore the case of names, so a name that is taken gets a suffix. The reader for merging cannot assign `__proto__`. */
+/**
+ * Most engines ignore the case of names, so a name that is taken gets a suffix. The reader for merging cannot assign
+ * `__proto__`.
+ */
 export function freeName(
   field: string,
   { fields, reserved }: { fields: readonly Field[]; reserved: readonly string[] },

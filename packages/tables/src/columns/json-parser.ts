@@ -1,6 +1,6 @@
 /**
- * Parses JSON objects into values. `JSON.parse` would round numbers and drop duplicate names without notice. The syntax is that of
- * `ottla sql`.
+ * Parses JSON objects into values. `JSON.parse` would round numbers and drop duplicate names without notice. The syntax
+ * is that of `ottla sql`.
  */
 import { isAscii } from 'node:buffer'
 import { FormatError, WrittenNumber } from '@ottla/schemas'
@@ -36,7 +36,9 @@ const NAMES_MAX = 1_000
 const NAME_BYTES_MAX = 100
 
 export class JsonParser {
-  /** The names in the previous record. Most records have the same ones in the same order, so they need no new strings. */
+  /**
+   * The names in the previous record. Most records have the same ones in the same order, so they need no new strings.
+   */
   readonly #names: { readonly token: Buffer; readonly name: string }[] = []
   #nameCount = 0
   #bytes: Buffer = Buffer.alloc(0)

@@ -77,8 +77,9 @@ WHERE ${conditions.join(' AND ')};
 }
 
 /**
- * Keys are equal if their values are: the text of a decoded key, or the payload in Connect's envelope. Equal bytes are one key too, even
- * if only some of their rows were decoded. The prefix keeps undecoded bytes apart from a text that looks like them.
+ * Keys are equal if their values are: the text of a decoded key, or the payload in Connect's envelope. Equal bytes are
+ * one key too, even if only some of their rows were decoded. The prefix keeps undecoded bytes apart from a text that
+ * looks like them.
  */
 function identityOf(key: string, bytes: string): string {
   const payloadAt = `position('},"payload":' IN ${key})`
@@ -90,7 +91,10 @@ function identityOf(key: string, bytes: string): string {
       ) OVER (PARTITION BY ${bytes}, CASE WHEN ${bytes} IS NULL THEN ${key} END)`
 }
 
-/** Recognizes the envelope of Connect's JsonConverter, Debezium's change events, and the `__deleted` of its flattened ones. */
+/**
+ * Recognizes the envelope of Connect's JsonConverter, Debezium's change events, and the `__deleted` of its flattened
+ * ones.
+ */
 function contentOf({ schema, sources }: TableColumns) {
   const filled = (fields: readonly Field[], parent: readonly string[]): Column[] =>
     fields
@@ -119,7 +123,9 @@ function contentOf({ schema, sources }: TableColumns) {
   return { shown: after ?? row.filter((column) => column !== flag), deletions, isEnvelope: after !== null }
 }
 
-/** Neither DuckDB nor Spark's catalog of a warehouse stores views beside the tables. Only Spark has nested namespaces. */
+/**
+ * Neither DuckDB nor Spark's catalog of a warehouse stores views beside the tables. Only Spark has nested namespaces.
+ */
 function namesOf(
   { engine, table, location, namespace, catalog }: ViewOptions,
   quoted: (...names: readonly string[]) => string,

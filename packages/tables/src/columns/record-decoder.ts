@@ -21,7 +21,10 @@ import {
 import { JsonParser } from './json-parser.ts'
 import { Decimal, isList, Members, Time, VALUES, type Value } from './values.ts'
 
-/** `auto` is JSON or the registry's wire format. `json` asks no registry. `text` and `bytes` put the whole value into one column. */
+/**
+ * `auto` is JSON or the registry's wire format. `json` asks no registry. `text` and `bytes` put the whole value into
+ * one column.
+ */
 export type ValueFormat = 'auto' | 'json' | 'text' | 'bytes'
 
 export interface DecoderOptions {
@@ -80,8 +83,8 @@ export class RecordDecoder {
   }
 
   /**
-   * Throws if the value is invalid. If its schema must be loaded first, returns a promise that the caller awaits before retrying. That
-   * promise rejects if the registry cannot be asked.
+   * Throws if the value is invalid. If its schema must be loaded first, returns a promise that the caller awaits before
+   * retrying. That promise rejects if the registry cannot be asked.
    */
   value(record: ConsumerRecord): DecodedValue | Promise<void> {
     const { value, headers } = record
@@ -110,7 +113,10 @@ export class RecordDecoder {
     return { members: this.#parser.parse(json) ?? NO_MEMBERS, declaration, json, schema }
   }
 
-  /** For a value that could not be decoded: the schema that it names, if any, and whether the registry has failed to supply that. */
+  /**
+   * For a value that could not be decoded: the schema that it names, if any, and whether the registry has failed to
+   * supply that.
+   */
   schemaNamedBy(record: ConsumerRecord): { readonly schema: string; readonly isUnknown: boolean } | null {
     if (record.value === null || !hasSchemaId(record, 'value')) return null
     try {
@@ -148,7 +154,10 @@ export class RecordDecoder {
   }
 }
 
-/** Only an answer of the registry may reject a record, so every other failure, such as that of a token provider, counts as an outage. */
+/**
+ * Only an answer of the registry may reject a record, so every other failure, such as that of a token provider, counts
+ * as an outage.
+ */
 export function requiredRegistry(registry: RegistrySource): RegistrySource {
   const requestObject: RegistrySource['requestObject'] = (request) =>
     registry.requestObject(request).catch((cause: unknown) => {
@@ -159,7 +168,10 @@ export function requiredRegistry(registry: RegistrySource): RegistrySource {
   return { requestObject, isAssumed: false, advice: registry.advice }
 }
 
-/** Adds to a row, whose columns are declared, what depends on the value. Throws FormatError if a JSON value cannot be a row. */
+/**
+ * Adds to a row, whose columns are declared, what depends on the value. Throws FormatError if a JSON value cannot be a
+ * row.
+ */
 export function addTypes(row: Shape, { members, json }: DecodedValue): void {
   if (json === null) addLimits(row, members)
   else addJson(row, json)

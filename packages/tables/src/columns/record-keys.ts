@@ -1,6 +1,6 @@
 /**
- * Gives the keys of one commit their text, by which the view of the newest rows compares them. The table remembers the forms and the
- * schemas of its keys, so that a change of either is reported once.
+ * Gives the keys of one commit their text, by which the view of the newest rows compares them. The table remembers the
+ * forms and the schemas of its keys, so that a change of either is reported once.
  */
 import { hash } from 'node:crypto'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -35,7 +35,9 @@ export class RecordKeys {
   readonly #schemas: Set<string>
   readonly #decoders: SchemaDecoders<Value>
   readonly #parser = new JsonParser()
-  /** Whether the subject TOPIC-key exists. If not, a key that resembles the wire format is probably a binary integer. */
+  /**
+   * Whether the subject TOPIC-key exists. If not, a key that resembles the wire format is probably a binary integer.
+   */
   #hasSubject: boolean | null
   #isSpaced: KnownKeys['isSpaced']
   #hasWaited = false
@@ -82,8 +84,8 @@ export class RecordKeys {
   }
 
   /**
-   * Returns the text of a key that is not null, and whether that is what its bytes spell. If a schema must be loaded first, returns a
-   * promise that the caller awaits before retrying.
+   * Returns the text of a key that is not null, and whether that is what its bytes spell. If a schema must be loaded
+   * first, returns a promise that the caller awaits before retrying.
    */
   textOf(record: ConsumerRecord): { readonly text: string; readonly isOwnText: boolean } | Promise<void> {
     const key = record.key!

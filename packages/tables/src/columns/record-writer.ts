@@ -1,4 +1,7 @@
-/** Writes the records of one commit: each as a row of the table, whose schema it evolves, or else as a row of the rejected records. */
+/**
+ * Writes the records of one commit: each as a row of the table, whose schema it evolves, or else as a row of the
+ * rejected records.
+ */
 import { errorMessageOf, getOrInsert, shortened } from '@ottla/base'
 import { DAY_MS } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -101,8 +104,8 @@ export class RecordWriter {
   }
 
   /**
-   * The types of new columns come from all these records. After a rejection, the writer must be discarded. If numbers have outgrown a
-   * column that may be retyped, it writes no further records, and returns them with that column.
+   * The types of new columns come from all these records. After a rejection, the writer must be discarded. If numbers
+   * have outgrown a column that may be retyped, it writes no further records, and returns them with that column.
    */
   async write(records: readonly ConsumerRecord[]): Promise<Interruption | null> {
     for (let start = 0; start < records.length; ) {
@@ -143,7 +146,10 @@ export class RecordWriter {
     }
   }
 
-  /** A field never returns to a former type. Otherwise two numbers that no one type holds would retype it in turn, forever. */
+  /**
+   * A field never returns to a former type. Otherwise two numbers that no one type holds would retype it in turn,
+   * forever.
+   */
   #mayRewrite({ id, type }: Outgrown): boolean {
     const formerTypes = this.#builder.columns.sources.get(id)?.lineage?.formerTypes ?? []
     // Catalogs differ in the spaces within `decimal(9, 2)`.

@@ -1,6 +1,7 @@
 /**
- * Gives a field a type to which Iceberg cannot promote its column. A new column takes the name, and a rewrite of the data files copies the
- * values into it (sync/column-rewrite.ts). The former column stays as `NAME_old` and gets no further values, so no value is ever lost.
+ * Gives a field a type to which Iceberg cannot promote its column. A new column takes the name, and a rewrite of the
+ * data files copies the values into it (sync/column-rewrite.ts). The former column stays as `NAME_old` and gets no
+ * further values, so no value is ever lost.
  */
 import { decimalOf, type Field, type PrimitiveType, type StructType, type Type } from '../format/schema.ts'
 import { displacedBy } from '../legacy/displaced-columns.ts'
@@ -21,13 +22,19 @@ export interface ColumnCopy {
   readonly to: Field
   /** Whether the columns are in a list or a map, and so have no statistics. */
   readonly isRepeated: boolean
-  /** Whether the former columns stay. Text holds every value, so it replaces them, which also rids a table of the type `time`. */
+  /**
+   * Whether the former columns stay. Text holds every value, so it replaces them, which also rids a table of the type
+   * `time`.
+   */
   readonly keepsFormer: boolean
 }
 
 const NO_LAYOUT = { schema: { type: 'struct', fields: [] }, timeColumn: [] } as const
 
-/** Replaces a primitive column and its companions. `source` has what the new column's source adds to that of the former one. */
+/**
+ * Replaces a primitive column and its companions. `source` has what the new column's source adds to that of the former
+ * one.
+ */
 export function retyped(
   before: TableColumns,
   { id, type, source }: { id: number; type: PrimitiveType; source?: Source },
@@ -67,8 +74,9 @@ export function retyped(
 }
 
 /**
- * A rollback takes back the rewritten files, but not the schema. This gives each retyped field the columns that it has in `restored`, the
- * schema of the restored snapshot, because only those have its values. Returns `now` if it has them already.
+ * A rollback takes back the rewritten files, but not the schema. This gives each retyped field the columns that it has
+ * in `restored`, the schema of the restored snapshot, because only those have its values. Returns `now` if it has them
+ * already.
  */
 export function columnsAfterRollback(now: TableColumns, restored: StructType): TableColumns {
   let { schema } = now
@@ -97,7 +105,10 @@ export function columnsAfterRollback(now: TableColumns, restored: StructType): T
   return schema === now.schema ? now : { ...now, schema, sources }
 }
 
-/** The columns that a retyped field has in a schema. The newest comes first, and is followed by the companions that it had. */
+/**
+ * The columns that a retyped field has in a schema. The newest comes first, and is followed by the companions that it
+ * had.
+ */
 function lineageIn({ schema, sources }: TableColumns, first: number): Field[] {
   return [...sources]
     .flatMap(([id, { lineage }]) => (lineage?.first === first ? (placeOf(schema, id)?.column ?? []) : []))
@@ -130,7 +141,10 @@ export function companionsOf(
   return siblings.filter((one) => one !== column && sources.get(one.id)?.fields?.[0] === name)
 }
 
-/** Fills the new column from the stored values of the former ones. `onLoss` is called for each value that it cannot hold. */
+/**
+ * Fills the new column from the stored values of the former ones. `onLoss` is called for each value that it cannot
+ * hold.
+ */
 export function derivedColumn({ columns, copy }: Required<Retyped>, onLoss: () => void): DerivedColumn {
   const { from, to } = copy
   const { sources } = columns

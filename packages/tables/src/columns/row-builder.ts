@@ -1,8 +1,8 @@
 /**
  * Fits values to the columns of a table.
  *
- * Invariant: a row has every value of its record exactly, or there is no row. A field may have several columns (evolution.ts). Its value is
- * stored in each that can hold it, and at least one of them must hold it exactly.
+ * Invariant: a row has every value of its record exactly, or there is no row. A field may have several columns
+ * (evolution.ts). Its value is stored in each that can hold it, and at least one of them must hold it exactly.
  */
 import { isUtf8 } from 'node:buffer'
 import { getOrInsert, shortened } from '@ottla/base'
@@ -47,7 +47,10 @@ export class RowBuilder {
   valueCount = 0
   readonly #recordTargets: readonly (Target | null)[]
   readonly #fill: (members: Members, cells: Cells) => boolean
-  /** Whether the record has an Avro or Protobuf schema. Then a string column takes other scalars as text, as for a union. */
+  /**
+   * Whether the record has an Avro or Protobuf schema. Then a string column takes other scalars as text, as for a
+   * union.
+   */
   #isTyped = false
   /** Whether a time of the current field has lost its nanoseconds. */
   #isTruncated = false
@@ -208,8 +211,8 @@ export class RowBuilder {
 }
 
 /**
- * The values that are copied from a column of times or decimals have lost their number of digits. So the text that replaces such a column
- * gives all values the digits of that column, and more only if they need them.
+ * The values that are copied from a column of times or decimals have lost their number of digits. So the text that
+ * replaces such a column gives all values the digits of that column, and more only if they need them.
  */
 function asStoredIn(former: Type, value: Present): Present {
   if (value instanceof Time) return value.isExact ? storedTime(value.stored!, value.of) : value

@@ -4,27 +4,40 @@ import { TableError } from '../format/table-error.ts'
 import type { Layout, TableState } from '../table/topic-table.ts'
 
 /**
- * The table property that maps field ids to their `Source`, as JSON. It changes in the same commit as the schema. Columns are found by it,
- * so another engine may rename them.
+ * The table property that maps field ids to their `Source`, as JSON. It changes in the same commit as the schema.
+ * Columns are found by it, so another engine may rename them.
  */
 export const SOURCES_PROPERTY = 'ottla.columns'
 
-/** The table property that lets the sync give a column of numbers a type that holds further ones. Tables of 0.5.0 lack it. */
+/**
+ * The table property that lets the sync give a column of numbers a type that holds further ones. Tables of 0.5.0 lack
+ * it.
+ */
 export const RETYPE_PROPERTY = 'ottla.retype.enabled'
 
 export interface Source {
-  /** The names and aliases of the record's field. The current name is the first. Empty if another column has replaced this one. */
+  /**
+   * The names and aliases of the record's field. The current name is the first. Empty if another column has replaced
+   * this one.
+   */
   fields?: string[]
   /** The id of the schema in the registry that has given the current name. */
   namedBy?: number
   /**
-   * What a string holds instead of a field's text. `json`: any value, as JSON. The others stand in for a type that no record has shown
-   * yet. `no-items`: the item of a list that was always empty. `no-members`: an object that was always empty, as JSON.
+   * What a string holds instead of a field's text. `json`: any value, as JSON. The others stand in for a type that no
+   * record has shown yet. `no-items`: the item of a list that was always empty. `no-members`: an object that was always
+   * empty, as JSON.
    */
   holds?: 'json' | 'no-items' | 'no-members'
-  /** Whether a user has chosen the type. It then never changes by itself, and also takes numbers and times that are written as strings. */
+  /**
+   * Whether a user has chosen the type. It then never changes by itself, and also takes numbers and times that are
+   * written as strings.
+   */
   isStated?: boolean
-  /** Links the columns that a retyped field has had: the id of its first one, and the types that it had before this column. */
+  /**
+   * Links the columns that a retyped field has had: the id of its first one, and the types that it had before this
+   * column.
+   */
   lineage?: { readonly first: number; readonly formerTypes: readonly Type[] }
   /** Whether the column lacks values that did not fit its stated type, and that its former columns still have. */
   isPartial?: boolean
@@ -48,7 +61,10 @@ export function tableColumnsOf({ schema, lastColumnId, properties }: TableState)
   }
 }
 
-/** The names of the field that fills a column. A column without a source was added by another engine, and takes the field of its name. */
+/**
+ * The names of the field that fills a column. A column without a source was added by another engine, and takes the
+ * field of its name.
+ */
 export function fieldNamesOf({ id, name }: Field, sources: TableColumns['sources']): readonly string[] {
   return sources.get(id)?.fields ?? [name]
 }
@@ -63,7 +79,10 @@ export function sourcesText({ sources }: TableColumns): string {
   return JSON.stringify(Object.fromEntries(sources))
 }
 
-/** `_partition`, as in `ottla sql`, is the name of a metadata column of Iceberg. Spark cannot read a table that has such a column. */
+/**
+ * `_partition`, as in `ottla sql`, is the name of a metadata column of Iceberg. Spark cannot read a table that has such
+ * a column.
+ */
 const POSITION = { _timestamp: 'timestamptz', _kafka_partition: 'int', _offset: 'long' } as const
 
 export const LAYOUT: Layout = {
@@ -96,8 +115,8 @@ function optional(id: number, name: string, type: Field['type']): Field {
 }
 
 /**
- * Finds the columns of a layout in a table, in the layout's order. A renamed one has its first id, because catalogs number the top-level
- * fields in order. The index is −1 for one that was dropped.
+ * Finds the columns of a layout in a table, in the layout's order. A renamed one has its first id, because catalogs
+ * number the top-level fields in order. The index is −1 for one that was dropped.
  */
 export function recordColumnsIn({ fields }: StructType, layout: Layout): number[] {
   return layout.schema.fields.map(({ id, name }) => {

@@ -59,7 +59,9 @@ const MICROS_PER_UNIT = { 0: 1_000_000n, 3: 1_000n, 6: 1n } as const
 
 export class Time {
   readonly of: StoredTime['of']
-  /** Iceberg's form: days for a date, otherwise microseconds. Null if Iceberg has none, as for `infinity` and 24:00:00. */
+  /**
+   * Iceberg's form: days for a date, otherwise microseconds. Null if Iceberg has none, as for `infinity` and 24:00:00.
+   */
   readonly stored: bigint | null
   /** Whether `stored` is the whole value. If not, it lacks the nanoseconds. */
   readonly isExact: boolean
@@ -106,7 +108,10 @@ function wellFormed(text: string): string {
   return text
 }
 
-/** Parses the times that Debezium writes as text. Iceberg has no type for intervals and for times with a zone, so they stay text. */
+/**
+ * Parses the times that Debezium writes as text. Iceberg has no type for intervals and for times with a zone, so they
+ * stay text.
+ */
 function temporalOf(text: string, of: Temporal): Value {
   if (of === 'microseconds') return `${text} microseconds`
   if (of === 'interval' || of === 'zoned-clock') return text

@@ -8,7 +8,8 @@
  * | 16     | the sync marker                                                              |
  * | blocks | each: the number of values, a length, the compressed values, the sync marker |
  *
- * A file is written once, completely, before anything names it. Writers differ in the names of fields, so fields are read by `field-id`.
+ * A file is written once, completely, before anything names it. Writers differ in the names of fields, so fields are
+ * read by `field-id`.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import { errorMessageOf } from '@ottla/base'
@@ -69,8 +70,8 @@ export class AvroFileWriter {
 }
 
 /**
- * Yields the values of a file, with the names that `schema` gives to their field ids. A field that the file lacks is undefined. Logical
- * types are ignored, and a long is a bigint only if it is no safe integer. Throws TableError.
+ * Yields the values of a file, with the names that `schema` gives to their field ids. A field that the file lacks is
+ * undefined. Logical types are ignored, and a long is a bigint only if it is no safe integer. Throws TableError.
  */
 export function* avroValues<Value>(
   bytes: Buffer,

@@ -1,6 +1,6 @@
 /**
- * Serializes the bounds of columns and partitions (the specification's appendix D). A wrong bound makes queries lose rows without an error,
- * so a bound that cannot be stated is left out.
+ * Serializes the bounds of columns and partitions (the specification's appendix D). A wrong bound makes queries lose
+ * rows without an error, so a bound that cannot be stated is left out.
  */
 import type { Bound } from './data-file.ts'
 import { decimalOf, type PrimitiveType } from './schema.ts'

@@ -4,7 +4,10 @@ import type { PrimitiveType } from './schema.ts'
 export interface DataFile {
   /** The full URI. */
   readonly path: string
-  /** The partition: the UTC day of the time column in all rows, counted from 1970-01-01. Null if that column is null in all rows. */
+  /**
+   * The partition: the UTC day of the time column in all rows, counted from 1970-01-01. Null if that column is null in
+   * all rows.
+   */
   readonly day: number | null
   readonly rows: number
   readonly bytes: number
@@ -25,7 +28,10 @@ export interface ColumnStatistics {
   readonly nans?: number
   /** The compressed size of the column. */
   readonly bytes?: number
-  /** The least and the greatest value that is neither null nor NaN. Long strings and binaries are truncated in the manifest. */
+  /**
+   * The least and the greatest value that is neither null nor NaN. Long strings and binaries are truncated in the
+   * manifest.
+   */
   readonly lower?: Bound
   readonly upper?: Bound
 }

@@ -1,6 +1,6 @@
 /**
- * Manifests, which list files, and manifest lists, which list the manifests of a snapshot. Fields have the specification's names and ids.
- * Any manifest can be read. Only data manifests of the spec by day can be written.
+ * Manifests, which list files, and manifest lists, which list the manifests of a snapshot. Fields have the
+ * specification's names and ids. Any manifest can be read. Only data manifests of the spec by day can be written.
  */
 import { AvroFileWriter, type AvroRecord, avroValues, damagedFile, writtenName } from './avro-file.ts'
 import { boundBytes } from './bounds.ts'
@@ -100,13 +100,19 @@ const entrySchema = (dayName: string): AvroRecord =>
 const ENTRY = entrySchema('day')
 const DATA_FILE_FIELDS = dataFileFields('day')
 
-/** The name of the partition field in the spec, with the characters that Avro forbids escaped as in Iceberg's Java library. */
+/**
+ * The name of the partition field in the spec, with the characters that Avro forbids escaped as in Iceberg's Java
+ * library.
+ */
 function dayNameIn({ fields }: PartitionSpec): string {
   const escaped = (character: string): string => `_x${character.charCodeAt(0).toString(16).toUpperCase()}`
   return fields[0]!.name.replace(/\W/g, escaped).replace(/^\d/, '_$&')
 }
 
-/** Iceberg's Rust library finds the partition field by its name, and reads NULL if that is not the spec's. Throws TableError. */
+/**
+ * Iceberg's Rust library finds the partition field by its name, and reads NULL if that is not the spec's. Throws
+ * TableError.
+ */
 export function namesDayAsSpec(bytes: Buffer, { spec, path }: { spec: PartitionSpec; path: string }): boolean {
   return writtenName(bytes, { id: DAY_FIELD_ID, path }) === dayNameIn(spec)
 }

@@ -1,6 +1,6 @@
 /**
- * The table metadata of format version 2, and its changes. The types name only the fields that Ottla uses. All others are kept as they are,
- * because other engines write the same tables.
+ * The table metadata of format version 2, and its changes. The types name only the fields that Ottla uses. All others
+ * are kept as they are, because other engines write the same tables.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { errorMessageOf } from '@ottla/base'
@@ -110,7 +110,9 @@ export function printJson(value: unknown): string {
   }
 }
 
-/** Checks the metadata that `read` returns, and fills in its optional fields. Throws TableError, also if `read` throws. */
+/**
+ * Checks the metadata that `read` returns, and fills in its optional fields. Throws TableError, also if `read` throws.
+ */
 export function metadataFrom(read: () => unknown, path: string): TableMetadata {
   try {
     const json = read() as TableMetadata
@@ -136,8 +138,8 @@ export function currentSchema(metadata: TableMetadata): Schema {
 }
 
 /**
- * The current schema with other fields. A schema that the table has had before keeps its id, as when a column gets its old name back,
- * because catalogs do not add a schema twice.
+ * The current schema with other fields. A schema that the table has had before keeps its id, as when a column gets its
+ * old name back, because catalogs do not add a schema twice.
  */
 export function schemaWith(metadata: TableMetadata, fields: readonly Field[]): Schema {
   const id = Math.max(...metadata.schemas.map((one) => one['schema-id'])) + 1
@@ -181,7 +183,10 @@ export function* ancestry(metadata: TableMetadata, head: Snapshot | null): Gener
   }
 }
 
-/** The spec with which Ottla has created the table. Files may use it also after another engine has changed the default spec. */
+/**
+ * The spec with which Ottla has created the table. Files may use it also after another engine has changed the default
+ * spec.
+ */
 export function daySpec(metadata: TableMetadata): PartitionSpec {
   const spec = metadata['partition-specs'].find(({ fields }) => {
     return fields.length === 1 && fields[0]!['field-id'] === DAY_FIELD_ID && fields[0]!.transform === 'day'

@@ -1,6 +1,6 @@
 /**
- * Finds the columns that 0.6.0 displaced. When most values of a field had another JSON type, it renamed the column to `NAME_old` and
- * started an empty one. Only that name links the two.
+ * Finds the columns that 0.6.0 displaced. When most values of a field had another JSON type, it renamed the column to
+ * `NAME_old` and started an empty one. Only that name links the two.
  */
 import type { Field } from '../format/schema.ts'
 
@@ -10,7 +10,9 @@ interface Origin {
   readonly lineage?: { readonly first: number }
 }
 
-/** The displaced columns of a field, with those that it had before them. The stand-in of an empty field has no values. */
+/**
+ * The displaced columns of a field, with those that it had before them. The stand-in of an empty field has no values.
+ */
 export function displacedBy(
   column: Field,
   { siblings, sources }: { siblings: readonly Field[]; sources: ReadonlyMap<number, Origin> },

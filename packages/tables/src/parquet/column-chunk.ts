@@ -1,6 +1,7 @@
 /**
- * Passes one leaf of a row group to the library, which encodes its pages and computes its statistics. The library's own way from rows to
- * leaves would take a third of the CPU time of a sync, and allows only one encoding for all leaves of a column.
+ * Passes one leaf of a row group to the library, which encodes its pages and computes its statistics. The library's own
+ * way from rows to leaves would take a third of the CPU time of a sync, and allows only one encoding for all leaves of
+ * a column.
  */
 import { assert } from '@ottla/base'
 import { compress } from '@ottla/protocol/records'

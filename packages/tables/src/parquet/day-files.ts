@@ -7,7 +7,10 @@ import type { DataFiles } from '../table/topic-table.ts'
 import type { Row } from './column-chunk.ts'
 import { ParquetFile } from './parquet-file.ts'
 
-/** A row group ends at either limit: of its records' bytes, or of its values, including nulls, the items of lists and the objects around them. */
+/**
+ * A row group ends at either limit: of its records' bytes, or of its values, including nulls, the items of lists and
+ * the objects around them.
+ */
 export const ROW_GROUP_BYTES_MAX = 12 * 2 ** 20
 export const ROW_GROUP_VALUES_MAX = 1_000_000
 /** The size at which a file is stored. */

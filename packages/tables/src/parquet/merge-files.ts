@@ -97,7 +97,10 @@ export async function* rowGroupsOf(
   }
 }
 
-/** Returns the function that reads a field from a stored row, which is an array, or from a struct. Null if the file lacks the field. */
+/**
+ * Returns the function that reads a field from a stored row, which is an array, or from a struct. Null if the file
+ * lacks the field.
+ */
 function readerOf(
   { id, type }: Field,
   parent: { children: readonly SchemaTree[]; isRow: boolean; derived: DerivedColumn | undefined },

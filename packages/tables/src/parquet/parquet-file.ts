@@ -93,7 +93,8 @@ export class ParquetFile {
         ...(lower !== undefined && upper !== undefined && { lower, upper }),
       })
     }
-    // Readers that ignore the count of NaNs would skip the row group for `x != 1`. Parquet's Java writer also omits these bounds.
+    // Readers that ignore the count of NaNs would skip the row group for `x != 1`. Parquet's Java writer also omits
+    // these bounds.
     if ((found.nan_count ?? 0n) > 0n) chunk.statistics = { null_count: found.null_count! }
   }
 }

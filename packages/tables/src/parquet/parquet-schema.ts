@@ -44,7 +44,10 @@ const ELEMENTS: Readonly<Record<string, Omit<SchemaElement, 'name'>>> = {
   binary: { type: 'BYTE_ARRAY' },
 }
 
-/** Parquet has no empty group, but another engine can drop the last field of a struct. Such a column is left out of a file. */
+/**
+ * Parquet has no empty group, but another engine can drop the last field of a struct. Such a column is left out of a
+ * file.
+ */
 function isStorable(type: Type): boolean {
   if (typeof type === 'string') return true
   if (type.type === 'struct') return type.fields.some((field) => isStorable(field.type))

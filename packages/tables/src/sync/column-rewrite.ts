@@ -1,4 +1,7 @@
-/** Commits a change of a table's columns, together with copies of the data files in which a new column has the values of its former ones. */
+/**
+ * Commits a change of a table's columns, together with copies of the data files in which a new column has the values of
+ * its former ones.
+ */
 import { columnsAfterRollback, derivedColumn, type Retyped } from '../columns/retyping.ts'
 import { SOURCES_PROPERTY, sourcesText, tableColumnsOf } from '../columns/table-columns.ts'
 import type { DataFile } from '../format/data-file.ts'
@@ -8,7 +11,9 @@ import { mayHaveColumns } from '../parquet/partial-reads.ts'
 import { packed } from '../table/merge-plan.ts'
 import type { RestoreColumns, StoredFile, TopicTable } from '../table/topic-table.ts'
 
-/** The size of the files that are copied for a change that no user has asked for. The table gets no records meanwhile. */
+/**
+ * The size of the files that are copied for a change that no user has asked for. The table gets no records meanwhile.
+ */
 export const RETYPE_BYTES_MAX = 256 * 2 ** 20
 
 export type RewriteOutcome =

@@ -1,6 +1,7 @@
 /**
- * Detects that a partition has lost records that the table has, even if new records have taken their offsets since. Offsets alone cannot
- * tell, and the table would skip the new records. Like Kafka's consumer, it asks where the epoch of the last batch ends (KIP-320).
+ * Detects that a partition has lost records that the table has, even if new records have taken their offsets since.
+ * Offsets alone cannot tell, and the table would skip the new records. Like Kafka's consumer, it asks where the epoch
+ * of the last batch ends (KIP-320).
  */
 import { getOrInsert } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'

@@ -25,7 +25,9 @@ export interface OffsetRange {
 }
 
 export type ReadPlan =
-  /** `ranges` has every partition. `lost` has the offsets before them that were deleted before they reached the table. */
+  /**
+   * `ranges` has every partition. `lost` has the offsets before them that were deleted before they reached the table.
+   */
   | { readonly is: 'readable'; readonly ranges: readonly OffsetRange[]; readonly lost: readonly OffsetRange[] }
   | { readonly is: 'recreated' }
   /** The table has offsets that the topic lacks. `end` is null if it lacks the partition. */

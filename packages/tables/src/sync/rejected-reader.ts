@@ -1,6 +1,7 @@
 /**
- * Reads rejected records back from their table, because the topic may no longer have them. A rollback of either table can leave a record in
- * both, or twice among the rejected ones, so each position is yielded only once, and only if the topic's table lacks it.
+ * Reads rejected records back from their table, because the topic may no longer have them. A rollback of either table
+ * can leave a record in both, or twice among the rejected ones, so each position is yielded only once, and only if the
+ * topic's table lacks it.
  */
 import { getOrInsert } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'

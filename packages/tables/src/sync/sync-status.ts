@@ -8,7 +8,10 @@ import { extentOf } from './topic-extent.ts'
 import { unreadWarningOf } from './unread-tombstones.ts'
 
 export interface SyncStatus extends Omit<TableStatus, 'properties'> {
-  /** The stable offsets that the table lacks, including those of markers and aborted records. Null if it cannot follow the topic. */
+  /**
+   * The stable offsets that the table lacks, including those of markers and aborted records. Null if it cannot follow
+   * the topic.
+   */
   readonly lag: number | null
   /** Why the view of the newest rows may be wrong. */
   readonly warning?: string

@@ -1,4 +1,7 @@
-/** Six tables are synced together while each fails in its own way, and topics come and go. topic-sync.model.test.ts has the copying itself. */
+/**
+ * Six tables are synced together while each fails in its own way, and topics come and go. topic-sync.model.test.ts has
+ * the copying itself.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

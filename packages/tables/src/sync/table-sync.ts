@@ -1,6 +1,6 @@
 /**
- * Schedules the commit cycles of all tables, and finds the topics that match a pattern. A cycle (topic-sync.ts) appends the new records of
- * one topic to its table. A table that fails is retried, and the others continue.
+ * Schedules the commit cycles of all tables, and finds the topics that match a pattern. A cycle (topic-sync.ts) appends
+ * the new records of one topic to its table. A table that fails is retried, and the others continue.
  */
 import { asError, errorMessageOf, Semaphore } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
@@ -45,8 +45,9 @@ export class TableSync {
   }
 
   /**
-   * Resolves when the signal has aborted, when each table has caught up or has used up its retries, or when all tables are stopped and no
-   * pattern can add one. `progress` has the failures. Rejects, before it writes anything, if a named topic is missing.
+   * Resolves when the signal has aborted, when each table has caught up or has used up its retries, or when all tables
+   * are stopped and no pattern can add one. `progress` has the failures. Rejects, before it writes anything, if a named
+   * topic is missing.
    */
   async run(): Promise<void> {
     const { client, signal, endsCaughtUp, commitIntervalMs, logger } = this.#options
@@ -116,7 +117,10 @@ export class TableSync {
     progress.failure = null
   }
 
-  /** Records a failure, and returns whether to retry. Even a stopped table is retried, so that it resumes when the cause is corrected. */
+  /**
+   * Records a failure, and returns whether to retry. Even a stopped table is retried, so that it resumes when the cause
+   * is corrected.
+   */
   #handleFailure(progress: SyncProgress, error: Error, failures: number): boolean {
     const { logger, endsCaughtUp } = this.#options
     const { named, pattern } = this.#selection

@@ -9,7 +9,10 @@ export interface TopicSource {
   readonly signal: AbortSignal
 }
 
-/** How long a run that ends waits for open transactions. The markers of a transaction are written after its commit has returned. */
+/**
+ * How long a run that ends waits for open transactions. The markers of a transaction are written after its commit has
+ * returned.
+ */
 const TRANSACTION_WAIT_MS_MAX = 3_000
 const POLL_MS = 100
 
@@ -37,7 +40,10 @@ export async function extentOf({ client, topic, signal }: TopicSource): Promise<
   }
 }
 
-/** Returns the end of each partition for a run that ends, and the number of offsets before now that open transactions hold back. */
+/**
+ * Returns the end of each partition for a run that ends, and the number of offsets before now that open transactions
+ * hold back.
+ */
 export async function finalOffsetsOf(source: TopicSource): Promise<{ ends: Map<number, number>; heldBack: number }> {
   const { clock, timers } = source.client.ports
   const deadlineMs = clock.monotonicMs() + TRANSACTION_WAIT_MS_MAX
@@ -59,7 +65,9 @@ interface CompactionSettings {
   readonly deleteRetentionMs: number
 }
 
-/** Returns null without the permission DescribeConfigs. It takes no signal, because a stopping process still commits. */
+/**
+ * Returns null without the permission DescribeConfigs. It takes no signal, because a stopping process still commits.
+ */
 export async function compactionOf({ client, topic }: Omit<TopicSource, 'signal'>): Promise<CompactionSettings | null> {
   const names = ['cleanup.policy', 'delete.retention.ms']
   const { error, entries } = (await describeConfigs(client, [{ type: 'topic', name: topic }], { names }))[0]!

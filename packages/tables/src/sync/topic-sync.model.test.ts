@@ -1,6 +1,6 @@
 /**
- * Two processes sync the same two partitions into one table. They restart, overtake each other, and meet a store that fails before or after
- * it has written. Some records are not JSON, and a column may outgrow its type.
+ * Two processes sync the same two partitions into one table. They restart, overtake each other, and meet a store that
+ * fails before or after it has written. Some records are not JSON, and a column may outgrow its type.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** A sync catches up, falls behind, idles and restarts. It must report a gap exactly if the table was last known complete too long ago. */
+/**
+ * A sync catches up, falls behind, idles and restarts. It must report a gap exactly if the table was last known
+ * complete too long ago.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

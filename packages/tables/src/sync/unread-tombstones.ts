@@ -1,8 +1,10 @@
 /**
- * Detects that compaction may have removed a tombstone before the table got it, so that the view of the newest rows keeps a deleted key.
+ * Detects that compaction may have removed a tombstone before the table got it, so that the view of the newest rows
+ * keeps a deleted key.
  *
- * A tombstone stays for `delete.retention.ms` after it was appended. So one can be lost only if offsets are missing from what is read, and
- * the table was last complete longer ago than that. A client cannot see what the missing offsets held.
+ * A tombstone stays for `delete.retention.ms` after it was appended. So one can be lost only if offsets are missing
+ * from what is read, and the table was last complete longer ago than that. A client cannot see what the missing offsets
+ * held.
  */
 import type { Logger } from '@ottla/base/logging'
 import { DAY_MS, formatIsoTime } from '@ottla/base/time'
@@ -23,7 +25,10 @@ interface Reading {
   /** With a lag of 0, the table now has all that was stable at this time. */
   readonly asOfMs: number
   readonly lag: number
-  /** When this process last found the table complete. Idle cycles commit nothing, so the table knows only an earlier time. */
+  /**
+   * When this process last found the table complete. Idle cycles commit nothing, so the table knows only an earlier
+   * time.
+   */
   readonly caughtUpMs: number
   readonly hasGaps: boolean
 }

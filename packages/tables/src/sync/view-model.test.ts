@@ -1,6 +1,7 @@
 /**
- * Plays a database against the view of its table. The database's changes go to a compacted topic as Debezium writes them, and DuckDB runs
- * the view. After each sync, each row of the view equals the database's, unless the sync has reported why that row may differ.
+ * Plays a database against the view of its table. The database's changes go to a compacted topic as Debezium writes
+ * them, and DuckDB runs the view. After each sync, each row of the view equals the database's, unless the sync has
+ * reported why that row may differ.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -127,7 +127,10 @@ export class Compaction {
     return plannedManifests(await this.#rewritable(metadata), touched)
   }
 
-  /** While the files were merged, another writer may have replaced an input, deleted rows from it, or moved it to another manifest. */
+  /**
+   * While the files were merged, another writer may have replaced an input, deleted rows from it, or moved it to
+   * another manifest.
+   */
   async #stillValid(merges: readonly Merge[], base: TableMetadata): Promise<Merge[]> {
     const current = new Map((await this.#mergeable(base)).map((file) => [file.path, file]))
     return merges

@@ -8,7 +8,9 @@ import { expiredIn, isCleaningDue, SNAPSHOTS_MAX } from './expiry.ts'
 const NOW_MS = 100 * DAY_MS
 const AGE = 'history.expire.max-snapshot-age-ms'
 
-/** A chain of snapshots with these ages in days. Their ids count from 1, and by default the last is the head of `main`. */
+/**
+ * A chain of snapshots with these ages in days. Their ids count from 1, and by default the last is the head of `main`.
+ */
 function tableOf(
   ages: readonly number[],
   { refs = {}, properties = {} }: { refs?: Record<string, SnapshotRef>; properties?: Properties },

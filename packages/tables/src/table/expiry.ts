@@ -1,4 +1,6 @@
-/** Decides which snapshots and references expire, by the specification's retention policy, and when a table is cleaned. */
+/**
+ * Decides which snapshots and references expire, by the specification's retention policy, and when a table is cleaned.
+ */
 import { DAY_MS } from '@ottla/base/time'
 import {
   ancestry,
@@ -15,12 +17,21 @@ const AGE = 'history.expire.max-snapshot-age-ms'
 
 /** Iceberg's default. */
 const AGE_MS = 5 * DAY_MS
-/** The defaults of the branch `main`, if nothing sets its age. Each commit writes all snapshots again, and Ottla commits often. */
+/**
+ * The defaults of the branch `main`, if nothing sets its age. Each commit writes all snapshots again, and Ottla commits
+ * often.
+ */
 const MAIN_AGE_MS = DAY_MS
 export const SNAPSHOTS_MAX = 2_000
-/** A snapshot stays this long after it was replaced, for the queries that still read it. An idle table's head may be of any age. */
+/**
+ * A snapshot stays this long after it was replaced, for the queries that still read it. An idle table's head may be of
+ * any age.
+ */
 const QUERY_MS = 3_600_000
-/** A table is cleaned this many times within the age of its snapshots, so it has up to a quarter more of them than it must keep. */
+/**
+ * A table is cleaned this many times within the age of its snapshots, so it has up to a quarter more of them than it
+ * must keep.
+ */
 const CLEANINGS = 4
 const INTERVAL_MS = { least: 60_000, most: DAY_MS / CLEANINGS }
 

@@ -1,9 +1,9 @@
 /**
- * The names of the files that Ottla writes into a table: `ottla-TABLE-[r]SEQUENCE-RANDOM.parquet` or `.avro`. A name shows, without a
- * clock, whether the file can still be committed.
+ * The names of the files that Ottla writes into a table: `ottla-TABLE-[r]SEQUENCE-RANDOM.parquet` or `.avro`. A name
+ * shows, without a clock, whether the file can still be committed.
  *
- * TABLE is the start of the table's UUID, and SEQUENCE is its last sequence number as the writer knew it. A file of rejected records is
- * committed by the topic's table, so it has that table's number, marked with `r`.
+ * TABLE is the start of the table's UUID, and SEQUENCE is its last sequence number as the writer knew it. A file of
+ * rejected records is committed by the topic's table, so it has that table's number, marked with `r`.
  */
 import type { Random } from '@ottla/base'
 import type { TableMetadata } from '../format/metadata.ts'

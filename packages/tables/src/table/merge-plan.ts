@@ -1,6 +1,7 @@
 /**
- * Chooses the data files and manifests to merge. Both are merged in tiers: only with others of the same order of magnitude, and only when
- * there are enough of those. So a row is copied a few times, and not once for each commit that follows it.
+ * Chooses the data files and manifests to merge. Both are merged in tiers: only with others of the same order of
+ * magnitude, and only when there are enough of those. So a row is copied a few times, and not once for each commit that
+ * follows it.
  */
 import { liveFiles, type ManifestFile } from '../format/manifests.ts'
 
@@ -81,8 +82,9 @@ export function plannedManifests(manifests: readonly ManifestFile[], touched: Re
 }
 
 /**
- * Whether a delete file of this manifest may remove rows from the file. A merge would bring those rows back, because deletes apply neither
- * to other paths nor to later sequence numbers. A manifest's sequence number is at least that of each of its files.
+ * Whether a delete file of this manifest may remove rows from the file. A merge would bring those rows back, because
+ * deletes apply neither to other paths nor to later sequence numbers. A manifest's sequence number is at least that of
+ * each of its files.
  */
 export function mayDeleteFrom(
   deletes: ManifestFile,

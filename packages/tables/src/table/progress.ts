@@ -1,8 +1,9 @@
 /**
  * How far a table has come in its topic. The README lists the properties.
  *
- * A rollback takes back snapshots, but not properties. So each of Ottla's snapshots is marked with the progress that it stands for: its
- * summary has a digest, and the header of its manifest list has the offsets, which would make the table's metadata large.
+ * A rollback takes back snapshots, but not properties. So each of Ottla's snapshots is marked with the progress that it
+ * stands for: its summary has a digest, and the header of its manifest list has the offsets, which would make the
+ * table's metadata large.
  */
 import { hash } from 'node:crypto'
 import { ENGINE } from '../format/manifests.ts'
@@ -47,8 +48,9 @@ export function checkpointIn(properties: Properties): number {
 }
 
 /**
- * The highest sequence number at which another engine may have changed rows, or 0. A `replace` changes none. A snapshot that has expired
- * may have been anything, unless the checkpoint is later: each commit records this number, so that it outlasts the snapshots.
+ * The highest sequence number at which another engine may have changed rows, or 0. A `replace` changes none. A snapshot
+ * that has expired may have been anything, unless the checkpoint is later: each commit records this number, so that it
+ * outlasts the snapshots.
  */
 export function lastForeignChange(
   metadata: Pick<TableMetadata, 'snapshots' | 'properties' | 'last-sequence-number'>,
@@ -87,8 +89,9 @@ function invalid(name: string): TableError {
 }
 
 /**
- * The check that makes commits exactly-once: files that begin at the offsets of `base` may be added only to a table that is still there.
- * The sequence number distinguishes a table that has not moved from one that was rolled back to the same offsets.
+ * The check that makes commits exactly-once: files that begin at the offsets of `base` may be added only to a table
+ * that is still there. The sequence number distinguishes a table that has not moved from one that was rolled back to
+ * the same offsets.
  */
 export function isAtSameOffsets(base: Properties, current: Properties): boolean {
   return hasSameProgress(base, current) && checkpointIn(base) === checkpointIn(current)
@@ -118,7 +121,10 @@ export function marked(draft: Draft, properties = draft.base.properties): Draft 
   return { ...draft, summary: { [DIGEST]: digestOf(properties) }, header }
 }
 
-/** Whether a snapshot is marked with the progress in these properties. Null if it has no mark. 0.5.0 put the offsets into the summary. */
+/**
+ * Whether a snapshot is marked with the progress in these properties. Null if it has no mark. 0.5.0 put the offsets
+ * into the summary.
+ */
 export function hasMarkOf({ summary = {} }: Snapshot, properties: Properties): boolean | null {
   if (DIGEST in summary) return summary[DIGEST] === digestOf(properties)
   return OFFSETS in summary ? hasSameProgress(summary, properties) : null

@@ -1,6 +1,7 @@
 /**
- * The table of a topic's rejected records. Two tables cannot be committed atomically, so the topic's table decides for both: its commit
- * names a batch of rejected files, and any writer then delivers that batch to this table. The README has the invariant.
+ * The table of a topic's rejected records. Two tables cannot be committed atomically, so the topic's table decides for
+ * both: its commit names a batch of rejected files, and any writer then delivers that batch to this table. The README
+ * has the invariant.
  */
 import type { DataFile } from '../format/data-file.ts'
 import { listedFile, type ManifestSource } from '../format/manifests.ts'
@@ -32,7 +33,9 @@ interface Batch {
   readonly manifest: string
   readonly files: number
   readonly rows: number
-  /** If the commit has read all rejected records again: the sequence number of the version whose place this batch takes. */
+  /**
+   * If the commit has read all rejected records again: the sequence number of the version whose place this batch takes.
+   */
   readonly replaces?: number
 }
 
@@ -45,8 +48,9 @@ export function isRejectedFrom(rejected: TableMetadata, source: TableMetadata): 
 }
 
 /**
- * The batch that `source` has committed, and that `rejected` still lacks. The batch of a dropped table is gone with it. A replacing batch
- * would undo a deletion since its commit, and is then left out: the table has its records already, and the next retry removes the others.
+ * The batch that `source` has committed, and that `rejected` still lacks. The batch of a dropped table is gone with it.
+ * A replacing batch would undo a deletion since its commit, and is then left out: the table has its records already,
+ * and the next retry removes the others.
  */
 export function undelivered(source: TableMetadata, rejected: TableMetadata): Batch | null {
   const batch = jsonProperty<Batch>(source.properties, BATCH)
@@ -109,7 +113,8 @@ export class RejectedTable {
     // A reset of the catalog's branch can bring back an earlier batch, and take back its delivery.
     this.#delivered = undefined
     if (text === undefined) return
-    // A catalog may report a table as missing to one who may not see it. Only a new table proves that the old one is gone.
+    // A catalog may report a table as missing to one who may not see it. Only a new table proves that the old one is
+    // gone.
     const table = await this.findOrCreate()
     await table.commit(async (base) => {
       const batch = undelivered(source, base)
@@ -125,8 +130,8 @@ export class RejectedTable {
   }
 
   /**
-   * Returns the properties with which the next snapshot of `source` commits these files, or null if it may not. They replace the previous
-   * batch, so that one is delivered first.
+   * Returns the properties with which the next snapshot of `source` commits these files, or null if it may not. They
+   * replace the previous batch, so that one is delivered first.
    */
   async prepare(
     source: TableMetadata,

@@ -1,6 +1,7 @@
 /**
- * Finds evidence that a table was rolled back, and the remedies that neither duplicate rows nor undo a deletion. Missing history is no
- * evidence, because expiry is routine and some catalogs show only the current snapshot. The README says what that hides.
+ * Finds evidence that a table was rolled back, and the remedies that neither duplicate rows nor undo a deletion.
+ * Missing history is no evidence, because expiry is routine and some catalogs show only the current snapshot. The
+ * README says what that hides.
  */
 import { ancestry, currentSnapshot, type Snapshot, type TableMetadata } from '../format/metadata.ts'
 import type { Schema } from '../format/schema.ts'
@@ -29,8 +30,9 @@ export interface Rollback {
 }
 
 /**
- * Follows the parents of the current snapshot. Returns the first that shows a rollback, because it is older than the last commit of
- * offsets or is marked with other offsets. Returns 'empty' if a table with such a commit has no current snapshot.
+ * Follows the parents of the current snapshot. Returns the first that shows a rollback, because it is older than the
+ * last commit of offsets or is marked with other offsets. Returns 'empty' if a table with such a commit has no current
+ * snapshot.
  */
 export function evidenceOfRollback(metadata: TableMetadata): Snapshot | 'empty' | null {
   const checkpoint = checkpointIn(metadata.properties)
@@ -102,7 +104,10 @@ function mayHaveDeletedAfter(restored: Snapshot, metadata: TableMetadata): boole
   return lastForeignChange(metadata) >= firstRemoved
 }
 
-/** The snapshot that was current before the rollback, if no commit has followed that, so that restoring it takes nothing back. */
+/**
+ * The snapshot that was current before the rollback, if no commit has followed that, so that restoring it takes nothing
+ * back.
+ */
 function snapshotBeforeRollback(metadata: TableMetadata): Snapshot | null {
   const id = metadata['snapshot-log']?.at(-2)?.['snapshot-id']
   const previous = metadata.snapshots.find((one) => one['snapshot-id'] === id)

@@ -1,4 +1,7 @@
-/** Two writers add columns to the version that each has last seen, while another engine adds and drops columns. commit-model.test.ts has the faults. */
+/**
+ * Two writers add columns to the version that each has last seen, while another engine adds and drops columns.
+ * commit-model.test.ts has the faults.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'

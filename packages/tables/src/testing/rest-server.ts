@@ -1,4 +1,7 @@
-/** A REST catalog in memory, as an `HttpClient`. It checks requirements and applies updates by Iceberg's OpenAPI document. */
+/**
+ * A REST catalog in memory, as an `HttpClient`. It checks requirements and applies updates by Iceberg's OpenAPI
+ * document.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpClient, OutgoingRequest } from '@ottla/base/http'
 import type { Clock } from '@ottla/base/time'

@@ -3,7 +3,10 @@ import assert from 'node:assert/strict'
 import { DAY_MS } from '@ottla/base/time'
 import { Lake, mergeFiles, range } from './lake.ts'
 
-/** Asserts that the counts level off, and returns their peaks on each day, as sampled each hour. `perDay` is a multiple of 24. */
+/**
+ * Asserts that the counts level off, and returns their peaks on each day, as sampled each hour. `perDay` is a multiple
+ * of 24.
+ */
 export async function simulateWeek(perDay: number): Promise<Record<string, number>[]> {
   const lake = new Lake()
   const table = await lake.open()

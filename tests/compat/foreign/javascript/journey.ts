@@ -1,4 +1,7 @@
-/** Shared by the JavaScript test programs: the records to produce, the records that groups must consume, and the result line. */
+/**
+ * Shared by the JavaScript test programs: the records to produce, the records that groups must consume, and the result
+ * line.
+ */
 import assert from 'node:assert/strict'
 import { deferred } from '@ottla/base'
 import { CODECS, type CodecName } from '../../../support/round-trip-clients.ts'

@@ -1,4 +1,7 @@
-/** Produce (0) with producer ids: sequences, epochs and duplicates. The ids are arbitrary, because brokers accept any producer id. */
+/**
+ * Produce (0) with producer ids: sequences, epochs and duplicates. The ids are arbitrary, because brokers accept any
+ * producer id.
+ */
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch } from '../batches.ts'
 import { newProducer, read, write } from '../requests-of-clients.ts'

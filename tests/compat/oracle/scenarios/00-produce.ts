@@ -1,4 +1,7 @@
-/** Produce (0) at the request level. 00-produce-batches.ts covers batch contents, and 00-produce-idempotence.ts covers producer ids. */
+/**
+ * Produce (0) at the request level. 00-produce-batches.ts covers batch contents, and 00-produce-idempotence.ts covers
+ * producer ids.
+ */
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch } from '../batches.ts'
 import { read, write } from '../requests-of-clients.ts'

@@ -17,7 +17,10 @@ import {
 } from '../requests-of-groups.ts'
 import { awaitResponse, type Scenario, type ScenarioText, type Step, type StepOptions, scenario } from '../scenario.ts'
 
-/** The versions in which a member without an id must request one and rejoin (KIP-394), instead of being admitted immediately. */
+/**
+ * The versions in which a member without an id must request one and rejoin (KIP-394), instead of being admitted
+ * immediately.
+ */
 const REQUIRES_MEMBER_ID: VersionRange = [4, 9]
 const TAKEN_IN: VersionRange = [0, 3]
 /** The versions with static membership (KIP-345). */

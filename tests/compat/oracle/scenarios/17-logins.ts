@@ -1,6 +1,6 @@
 /**
- * SaslHandshake (17) and SaslAuthenticate (36): successful and failed authentication with each mechanism, each on its own connection. A
- * subsequent request shows whether the broker accepted the client.
+ * SaslHandshake (17) and SaslAuthenticate (36): successful and failed authentication with each mechanism, each on its
+ * own connection. A subsequent request shows whether the broker accepted the client.
  */
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
@@ -28,8 +28,8 @@ export const logIn = (on: string, user = 'ann'): readonly RequestStep[] => [
 const plain = (on: string, text: string): readonly RequestStep[] => [handshake(on), say(on, text), served(on)]
 
 /**
- * Tokens from an identity provider whose public key is in provider-keys.json. The private key was discarded: to change a token, regenerate
- * the key and all tokens (the broker's identity-provider.ts). The valid token expires in 2100.
+ * Tokens from an identity provider whose public key is in provider-keys.json. The private key was discarded: to change
+ * a token, regenerate the key and all tokens (the broker's identity-provider.ts). The valid token expires in 2100.
  */
 const TOKENS = {
   good: 'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImlhdCI6MTcwMDAwMDAwMCwiZXhwIjo0MTAyNDQ0ODAwfQ.gEAfcHUpu9KBVIXGE6S1Oe2j9Vp58Ij4bmXAloX9t-jiQdy4CZIC-qpUuXk5alsOsalelzW0k07EOae4IW4pdw',

@@ -1,4 +1,7 @@
-/** Delegation tokens: CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40), DescribeDelegationToken (41). */
+/**
+ * Delegation tokens: CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40),
+ * DescribeDelegationToken (41).
+ */
 
 import {
   ACL_OPERATIONS,

@@ -1,6 +1,6 @@
 /**
- * AlterPartitionReassignments (45) and ListPartitionReassignments (46) on a single broker, where every reassignment is either a no-op or
- * invalid.
+ * AlterPartitionReassignments (45) and ListPartitionReassignments (46) on a single broker, where every reassignment is
+ * either a no-op or invalid.
  */
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'

@@ -1,4 +1,7 @@
-/** DescribeClientQuotas (48), AlterClientQuotas (49), and the controller mutation quota. Each scenario removes its quotas. */
+/**
+ * DescribeClientQuotas (48), AlterClientQuotas (49), and the controller mutation quota. Each scenario removes its
+ * quotas.
+ */
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'

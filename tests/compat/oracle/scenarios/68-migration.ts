@@ -28,7 +28,10 @@ const NEWEST = { version: 9 }
 const ONCE = [1, 1] as const
 
 const CONSUMER: JoinText = { protocols: [['range', subscription()]] }
-/** Subscribes to a separate topic, because the assignment of a shared topic would depend on randomly generated member ids. */
+/**
+ * Subscribes to a separate topic, because the assignment of a shared topic would depend on randomly generated member
+ * ids.
+ */
 const OTHER_TOPIC = { subscribedTopicNames: ['@b'] }
 const look = (): RequestStep => describedNext('@g', { version: 1, on: 'look' })
 

@@ -1,4 +1,7 @@
-/** Share groups (KIP-932): heartbeats and descriptions (76, 77), offsets (90 to 92), and the share coordinator (83 to 87). */
+/**
+ * Share groups (KIP-932): heartbeats and descriptions (76, 77), offsets (90 to 92), and the share coordinator (83 to
+ * 87).
+ */
 
 import type { AnyApi, RequestInputOf } from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'

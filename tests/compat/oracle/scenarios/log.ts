@@ -1,6 +1,7 @@
 /**
- * The log as clients see it (section 16 of rules.md): segment rolling, observed through the space that DeleteRecords frees; producer
- * expiry; which records are committed; and the stability of the leader epoch while the leader does not change.
+ * The log as clients see it (section 16 of rules.md): segment rolling, observed through the space that DeleteRecords
+ * frees; producer expiry; which records are committed; and the stability of the leader epoch while the leader does not
+ * change.
  */
 
 import { ZERO_UUID } from '@ottla/protocol'
@@ -31,7 +32,9 @@ const before = (offset: number, index = 0): RequestStep =>
 const sizes = (indexes: readonly number[] = [0]): RequestStep =>
   call(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [...indexes] }] })
 
-/** Polls until partition 0 is at most this large, because segments are deleted shortly after the DeleteRecords response. */
+/**
+ * Polls until partition 0 is at most this large, because segments are deleted shortly after the DeleteRecords response.
+ */
 const sizesBelow = (bytes: number, indexes: readonly number[] = [0]): RequestStep => ({
   ...sizes(indexes),
   options: {

@@ -1,6 +1,6 @@
 /**
- * Malformed requests for every version of every API. Unknown tags and trailing bytes are ignored; truncated or garbage requests close the
- * connection.
+ * Malformed requests for every version of every API. Unknown tags and trailing bytes are ignored; truncated or garbage
+ * requests close the connection.
  */
 
 import type { AnyApi, RequestInputOf, VersionRange } from '@ottla/protocol'
@@ -60,7 +60,10 @@ import { ACL, ALL_ACLS } from './29-acls.ts'
 
 const SIZE_BYTES = 4
 const CLIENT_ID = 'oracle'
-/** The length of the size prefix and request header (API key, version, correlation id, client id), without tagged fields. */
+/**
+ * The length of the size prefix and request header (API key, version, correlation id, client id), without tagged
+ * fields.
+ */
 const HEADER_BYTES = SIZE_BYTES + 2 + 2 + 4 + 2 + CLIENT_ID.length
 /** A tagged field section with one unknown tag (100) and a two-byte value. */
 const UNKNOWN_TAG = Buffer.from([1, 100, 2, 7, 7])

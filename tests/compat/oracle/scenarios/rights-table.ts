@@ -1,7 +1,7 @@
 /**
- * The ACL test table: the permissions that are denied together, and the request that a client without these permissions sends. rights.ts
- * turns each row into a scenario. Requests with two topics or groups show whether the denial applies to the whole request or to a part, and
- * whether that part is hidden.
+ * The ACL test table: the permissions that are denied together, and the request that a client without these permissions
+ * sends. rights.ts turns each row into a scenario. Requests with two topics or groups show whether the denial applies
+ * to the whole request or to a part, and whether that part is hidden.
  */
 import { type AclOperationName, type AclResourceType, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'

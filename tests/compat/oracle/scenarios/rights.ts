@@ -1,6 +1,7 @@
 /**
- * How each API responds to a client that lacks a permission. Each row of rights-table.ts is a scenario for all versions of the API. The
- * client connects from an address for which the permissions are denied; all other operations are allowed.
+ * How each API responds to a client that lacks a permission. Each row of rights-table.ts is a scenario for all versions
+ * of the API. The client connects from an address for which the permissions are denied; all other operations are
+ * allowed.
  */
 import { ACL_OPERATIONS, ACL_PATTERN_TYPES, ACL_PERMISSIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
@@ -10,7 +11,10 @@ import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 import { ALL_ACLS } from './29-acls.ts'
 import { type Right, type Row, TABLE } from './rights-table.ts'
 
-/** Creates ACLs that allow all operations on the resource, but deny the given operations to the test client's source address. */
+/**
+ * Creates ACLs that allow all operations on the resource, but deny the given operations to the test client's source
+ * address.
+ */
 function denied(permissions: readonly Right[]): RequestStep {
   const creations = permissions.flatMap(([operation, type, resourceName]) => {
     const resource = {

@@ -5,7 +5,9 @@ import type { Side } from '../side.ts'
 const topics = actionsOf('kafka-topics')
 const offsets = actionsOf('kafka-get-offsets')
 const GUEST = { as: 'guest' }
-/** Kafka's tool prints the directories in the order of their hash codes, and the brokers place new replicas differently. */
+/**
+ * Kafka's tool prints the directories in the order of their hash codes, and the brokers place new replicas differently.
+ */
 function replicasIn(output: string): string {
   const { brokers } = JSON.parse(/^\{.*/m.exec(output)![0]) as {
     brokers: { broker: number; logDirs: { logDir: string; error: unknown; partitions: object[] }[] }[]

@@ -1,9 +1,11 @@
 /**
- * Keeps OpenSSL from trying the wrong one of several trusted CAs with one name, as during a renewal. It would do so for a certificate without
- * an authority key identifier, and Node may then close the connection before `TrustStore` can admit the peer.
+ * Keeps OpenSSL from trying the wrong one of several trusted CAs with one name, as during a renewal. It would do so for
+ * a certificate without an authority key identifier, and Node may then close the connection before `TrustStore` can
+ * admit the peer.
  *
- * Such a CA is replaced by a placeholder with the same name and a key that cannot sign. A server still announces the name, by which Java's
- * clients choose their certificate. CAs with a key usage stay: they follow RFC 5280, which also demands key identifiers.
+ * Such a CA is replaced by a placeholder with the same name and a key that cannot sign. A server still announces the
+ * name, by which Java's clients choose their certificate. CAs with a key usage stay: they follow RFC 5280, which also
+ * demands key identifiers.
  */
 import { X509Certificate } from 'node:crypto'
 import { hasKeyUsage } from './certificate-rules.ts'
@@ -18,7 +20,10 @@ export function certificateBlocks(pem: string): string[] {
   return pem.match(/-----BEGIN [^-]*CERTIFICATE-----[^-]+-----END [^-]+-----/g) ?? []
 }
 
-/** Takes and returns PEM text. It runs for each outgoing connection, so it fully parses only the certificates that share a name. */
+/**
+ * Takes and returns PEM text. It runs for each outgoing connection, so it fully parses only the certificates that share
+ * a name.
+ */
 export function withoutAmbiguousIssuers(trusted: string): string {
   const groups = [...Map.groupBy(certificateBlocks(trusted), subjectOf).values()]
   const replaced = groups.map((blocks) => {

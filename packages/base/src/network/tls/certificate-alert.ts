@@ -1,9 +1,11 @@
 /**
- * Encodes the fatal alert with which a server rejects a client's certificate. Clients treat an alert as an authentication error, but retry
- * after a plain close. Node lets OpenSSL accept any certificate, and has no call that sends an alert, so this file builds the record.
+ * Encodes the fatal alert with which a server rejects a client's certificate. Clients treat an alert as an
+ * authentication error, but retry after a plain close. Node lets OpenSSL accept any certificate, and has no call that
+ * sends an alert, so this file builds the record.
  *
- * Invariant: the alert is the first record after the server's hello flight, and the last one of the connection. In TLS 1.2 it precedes the
- * server's ChangeCipherSpec, so it is not encrypted. In TLS 1.3 it is record 0 under the server's first application traffic secret.
+ * Invariant: the alert is the first record after the server's hello flight, and the last one of the connection. In TLS
+ * 1.2 it precedes the server's ChangeCipherSpec, so it is not encrypted. In TLS 1.3 it is record 0 under the server's
+ * first application traffic secret.
  */
 import { type CipherGCMTypes, createCipheriv, createHmac } from 'node:crypto'
 import type { Server, TLSSocket } from 'node:tls'
@@ -53,7 +55,10 @@ export class CertificateAlerts {
     this.#secrets.delete(socket)
   }
 
-  /** `reason` is OpenSSL's verification error, or null for a missing certificate. Returns null if the runtime does not expose the secret. */
+  /**
+   * `reason` is OpenSSL's verification error, or null for a missing certificate. Returns null if the runtime does not
+   * expose the secret.
+   */
   record(socket: TLSSocket, reason: string | null): Buffer | null {
     if (socket.getProtocol() === 'TLSv1.2') {
       const alert = Buffer.of(FATAL, reason === null ? ALERTS.handshakeFailure : alertFor(reason))

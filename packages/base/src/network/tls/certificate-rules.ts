@@ -1,11 +1,16 @@
-/** The rules of RFC 5280 and of TLS that apply to a single certificate. `X509Certificate` does not expose the fields that they need. */
+/**
+ * The rules of RFC 5280 and of TLS that apply to a single certificate. `X509Certificate` does not expose the fields
+ * that they need.
+ */
 import type { X509Certificate } from 'node:crypto'
 import { derValues, objectIdentifier } from './der.ts'
 
 export type Role = 'client' | 'server'
 
 export interface CertificateRules {
-  /** Whether the certificate is valid now, has a strong key, and has no extension whose restrictions are not checked. */
+  /**
+   * Whether the certificate is valid now, has a strong key, and has no extension whose restrictions are not checked.
+   */
   readonly isUsable: boolean
   readonly hasStrongSignature: boolean
   /** The number of intermediate CAs that may follow a CA. */
@@ -38,7 +43,10 @@ const STRONG_CURVES = /^(prime256v1|secp(256k|384r|521r)1|brainpoolP(256|384|512
 const STRONG_SIGNATURES =
   /^(1\.2\.840\.113549\.1\.1\.1[123]|1\.2\.840\.10045\.4\.3\.[234]|2\.16\.840\.1\.101\.3\.4\.3\.[234]|1\.3\.101\.11[23])$/
 const RSA_PSS = '1.2.840.113549.1.1.10'
-/** The encoded prefix of the identifiers of SHA-2 and SHA-3. RSA-PSS names its hash in its parameters, and defaults to SHA-1. */
+/**
+ * The encoded prefix of the identifiers of SHA-2 and SHA-3. RSA-PSS names its hash in its parameters, and defaults to
+ * SHA-1.
+ */
 const NIST_HASH = Buffer.from('06096086480165030402', 'hex')
 
 export function certificateRules(certificate: X509Certificate): CertificateRules {

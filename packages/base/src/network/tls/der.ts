@@ -1,4 +1,7 @@
-/** Reads DER, the binary encoding of certificates and keystores (X.690). Supports only definite lengths and low tag numbers. */
+/**
+ * Reads DER, the binary encoding of certificates and keystores (X.690). Supports only definite lengths and low tag
+ * numbers.
+ */
 
 export interface DerValue {
   /** The first byte: class, form and number. 0x30 for a sequence, 0x04 for an octet string, 0xa0 for [0]. */

@@ -25,8 +25,8 @@ const ALERTS: readonly (readonly [RegExp, string])[] = [
 ]
 
 /**
- * Returns the message and the code of the error. `error` is null if the only failure is a rejected peer certificate. ECONNRESET means that
- * the peer disconnected, possibly for a reason unrelated to TLS.
+ * Returns the message and the code of the error. `error` is null if the only failure is a rejected peer certificate.
+ * ECONNRESET means that the peer disconnected, possibly for a reason unrelated to TLS.
  */
 export function handshakeProblem(error: Error | null, certificateError?: Error | string): [text: string, code: string] {
   if (certificateError) {

@@ -58,7 +58,9 @@ function record(content: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([22, 3, 1, 0, content.length]), content])
 }
 
-/** Feeds the bytes to a ClientHello one at a time, and returns the number of bytes after which the message is complete. */
+/**
+ * Feeds the bytes to a ClientHello one at a time, and returns the number of bytes after which the message is complete.
+ */
 function neededOf(sent: Buffer): number {
   const hello = new ClientHello()
   return (

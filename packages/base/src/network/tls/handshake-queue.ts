@@ -1,9 +1,10 @@
 /**
- * Starts the TLS handshakes of accepted connections when the scheduler has time for them. The server side of a handshake takes up to
- * a few milliseconds, depending on the key, and all clients of a broker may reconnect at the same moment.
+ * Starts the TLS handshakes of accepted connections when the scheduler has time for them. The server side of a
+ * handshake takes up to a few milliseconds, depending on the key, and all clients of a broker may reconnect at the same
+ * moment.
  *
- * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first, and then all complete
- * their ClientHello at once.
+ * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first,
+ * and then all complete their ClientHello at once.
  */
 import type { Socket } from 'node:net'
 import { realTime } from '../../time/clock.ts'
@@ -71,8 +72,8 @@ function readHello(socket: Socket, complete: (hello: Buffer) => void): void {
 }
 
 /**
- * Buffers the first message of a TLS client and detects when it is complete. Only then does the server start its part of the handshake,
- * which takes a few milliseconds.
+ * Buffers the first message of a TLS client and detects when it is complete. Only then does the server start its part
+ * of the handshake, which takes a few milliseconds.
  */
 export class ClientHello {
   #bytes = Buffer.alloc(0)
@@ -90,7 +91,10 @@ export class ClientHello {
     this.#bytes = Buffer.concat([this.#bytes, bytes])
   }
 
-  /** Whether the server has enough bytes to respond. Also true for non-TLS data, to which the server responds with an error. */
+  /**
+   * Whether the server has enough bytes to respond. Also true for non-TLS data, to which the server responds with an
+   * error.
+   */
   isComplete(): boolean {
     for (;;) {
       const begin = this.#next + RECORD_HEADER_BYTES

@@ -3,7 +3,10 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { clientTls, serverTls, TlsSettingsError } from './kafka-tls.ts'
 
-/** Made by keytool: a key for CN=app with the password `key-secret`, and the trusted certificate CN=ca. It is used nowhere else. */
+/**
+ * Made by keytool: a key for CN=app with the password `key-secret`, and the trusted certificate CN=ca. It is used
+ * nowhere else.
+ */
 const FILE = Buffer.from(
   `/u3+7QAAAAIAAAACAAAAAgACY2EAAAGiu3wnTwAFWC41MDkAAAE0MIIBMDCB46ADAgECAhQ9QVQ8joFXh/kSgn1bAH9d+/yJhDAFBgMrZXAwDTELMAkG
   A1UEAwwCY2EwIBcNMjYxMjI4MDcxMDAzWhgPMjEyNjEyMDQwNzEwMDNaMA0xCzAJBgNVBAMMAmNhMCowBQYDK2VwAyEAPlPjfNu7s4Ht38pY9rlGnMqO

@@ -21,7 +21,10 @@ export interface JksContent {
 
 export interface JksKey {
   readonly chain: readonly X509Certificate[]
-  /** Returns the key as unencrypted PEM, or null if the password is wrong. A key's password may differ from that of the file. */
+  /**
+   * Returns the key as unencrypted PEM, or null if the password is wrong. A key's password may differ from that of the
+   * file.
+   */
   decrypt(password: string): string | null
 }
 
@@ -83,7 +86,9 @@ function protectedKey(info: Buffer): Buffer {
   return data!.content
 }
 
-/** The bytes are a salt, the PKCS#8 key XORed with a chain of SHA-1 digests, and a digest of the password and the key. */
+/**
+ * The bytes are a salt, the PKCS#8 key XORed with a chain of SHA-1 digests, and a digest of the password and the key.
+ */
 function decryptedKey(bytes: Buffer, password: Buffer): string | null {
   const key = Buffer.from(bytes.subarray(DIGEST_BYTES, -DIGEST_BYTES))
   let pad = bytes.subarray(0, DIGEST_BYTES)

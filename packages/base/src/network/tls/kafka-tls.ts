@@ -1,6 +1,6 @@
 /**
- * Builds TLS settings from Kafka's `ssl.*` settings, which brokers and clients share: keystores and truststores as PEM (a file or inline
- * text), PKCS#12 or JKS, protocol versions and cipher suites.
+ * Builds TLS settings from Kafka's `ssl.*` settings, which brokers and clients share: keystores and truststores as PEM
+ * (a file or inline text), PKCS#12 or JKS, protocol versions and cipher suites.
  *
  * Reads the files. Error messages never contain a password, a key or file contents.
  */
@@ -26,7 +26,10 @@ export class TlsSettingsError extends Error {
 }
 
 const VERSIONS: readonly string[] = ['TLSv1.2', 'TLSv1.3'] satisfies TlsVersion[]
-/** Obsolete protocol versions that Java recognizes but no longer supports. Older Kafka configurations often still list them. */
+/**
+ * Obsolete protocol versions that Java recognizes but no longer supports. Older Kafka configurations often still list
+ * them.
+ */
 const OLD_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2Hello']
 /** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always provides. */
 const NO_CIPHER = 'TLS_EMPTY_RENEGOTIATION_INFO_SCSV'
@@ -79,8 +82,8 @@ export function peerConnectionProblem(
 }
 
 /**
- * Rejects an incomplete or empty truststore configuration. Otherwise every public CA would be trusted, which is not what an operator who
- * has partially configured a truststore intends.
+ * Rejects an incomplete or empty truststore configuration. Otherwise every public CA would be trusted, which is not
+ * what an operator who has partially configured a truststore intends.
  */
 function rejectIncompleteTruststore(sources: TlsSources): void {
   const why = 'so client certificates from any public CA would be accepted'
@@ -102,8 +105,8 @@ function tlsSettings(sources: TlsSources): TlsSettings {
 }
 
 /**
- * If both stores are invalid, the error reports both, because a Kafka deployment's keystore and truststore are often in the same
- * unsupported format.
+ * If both stores are invalid, the error reports both, because a Kafka deployment's keystore and truststore are often in
+ * the same unsupported format.
  */
 function bothStores(sources: TlsSources): [TlsIdentity | null, string | null] {
   const problems: TlsSettingsError[] = []
@@ -148,8 +151,8 @@ function versions(sources: TlsSources): { versionMin: TlsVersion; versionMax: Tl
 }
 
 /**
- * Returns only the TLS versions for which a cipher suite is listed, as Java does. For any other version OpenSSL would fall back to its
- * default ciphers, so clients could negotiate ciphers that the operator has excluded.
+ * Returns only the TLS versions for which a cipher suite is listed, as Java does. For any other version OpenSSL would
+ * fall back to its default ciphers, so clients could negotiate ciphers that the operator has excluded.
  */
 function versionsWith(ciphers: readonly string[] | null, sources: TlsSources): ReturnType<typeof versions> {
   const enabled = versions(sources)
@@ -173,7 +176,8 @@ function ciphersOf(sources: TlsSources): string[] | null {
 }
 
 /**
- * Converts a TLS 1.2 cipher suite name from Java to OpenSSL format: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is ECDHE-RSA-AES128-GCM-SHA256.
+ * Converts a TLS 1.2 cipher suite name from Java to OpenSSL format: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is
+ * ECDHE-RSA-AES128-GCM-SHA256.
  */
 function openSslCipher(name: string): string {
   return name

@@ -1,7 +1,8 @@
 /**
- * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's `pfx` option is not used, because it would also
- * trust the CA certificates in the key's own chain. `node-forge` and `pkijs` are not used either: this file parses only the
- * operator's own files, Node does all the cryptography, and each library is many times the size of this file and `der.ts`.
+ * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's `pfx` option is not used,
+ * because it would also trust the CA certificates in the key's own chain. `node-forge` and `pkijs` are not used either:
+ * this file parses only the operator's own files, Node does all the cryptography, and each library is many times the
+ * size of this file and `der.ts`.
  *
  * The checksum of the file is not verified. A wrong password is detected when the content is decrypted.
  */
@@ -14,8 +15,8 @@ export interface Pkcs12Content {
   readonly keys: readonly string[]
   readonly certificates: readonly X509Certificate[]
   /**
-   * The certificates to trust if the file is a truststore. As in Java, these include a key's own certificate but not the CAs in its chain,
-   * because trusting a public CA from that chain would let any client authenticate.
+   * The certificates to trust if the file is a truststore. As in Java, these include a key's own certificate but not
+   * the CAs in its chain, because trusting a public CA from that chain would let any client authenticate.
    */
   readonly trusted: readonly X509Certificate[]
 }
@@ -48,7 +49,10 @@ const HASHES: Readonly<Record<string, string>> = {
   '1.2.840.113549.2.11': 'sha512',
 }
 
-/** The limit on key derivation iterations. Real files use a few thousand, and a much higher count would only block the process. */
+/**
+ * The limit on key derivation iterations. Real files use a few thousand, and a much higher count would only block the
+ * process.
+ */
 const ITERATIONS_MAX = 10_000_000
 
 const OLD_CIPHER =

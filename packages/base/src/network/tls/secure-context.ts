@@ -9,7 +9,8 @@ export function contextOptions(settings: TlsSettings): SecureContextOptions {
   const ca = trusted !== null && CAN_OVERRIDE_VERIFICATION ? withoutAmbiguousIssuers(trusted) : trusted
   return {
     ...(identity === null ? {} : { key: identity.key, cert: identity.chain }),
-    // As in Java, any trusted certificate is a trust anchor, even if it is not self-signed. Node's servers ignore this option.
+    // As in Java, any trusted certificate is a trust anchor, even if it is not self-signed. Node's servers ignore this
+    // option.
     ...(ca === null ? {} : { ca, allowPartialTrustChain: true }),
     ...(ciphers === null ? {} : { ciphers }),
     minVersion: versionMin,
@@ -18,8 +19,8 @@ export function contextOptions(settings: TlsSettings): SecureContextOptions {
 }
 
 /**
- * Returns the reason why OpenSSL rejects the settings, such as a short key, or null if it accepts them. Without this check, the first
- * connection would fail instead.
+ * Returns the reason why OpenSSL rejects the settings, such as a short key, or null if it accepts them. Without this
+ * check, the first connection would fail instead.
  */
 export function secureContextProblem(settings: TlsSettings): string | null {
   try {

@@ -22,7 +22,10 @@ export interface Handshake {
   readonly signal?: AbortSignal
 }
 
-/** Performs the TLS handshake. On failure, closes the socket and rejects with HandshakeError, NetworkError or the abort reason. */
+/**
+ * Performs the TLS handshake. On failure, closes the socket and rejects with HandshakeError, NetworkError or the abort
+ * reason.
+ */
 export async function securedSocket(socket: Socket, handshake: Handshake): Promise<TLSSocket> {
   const { host, port, tls, timeoutMs, leftMs, time, signal } = handshake
   const what = `Cannot connect to ${host}:${port} with TLS`
@@ -67,7 +70,8 @@ export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
     host,
     // SNI allows host names only, not IP addresses (RFC 6066).
     ...(isIP(host) === 0 ? { servername: host } : {}),
-    // Set explicitly, because the default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may have been set for another application.
+    // Set explicitly, because the default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may have been set for another
+    // application.
     rejectUnauthorized: true,
     ...(tls.checksHostName ? {} : { checkServerIdentity: () => undefined }),
     ...tls.nodeOptions,

@@ -1,6 +1,7 @@
 /**
- * The server side of TLS. Owns the handshakes of one listener. A connection is passed to its owner as soon as it is accepted, so that all
- * limits apply to it, and delivers data once the handshake and any client authentication have succeeded.
+ * The server side of TLS. Owns the handshakes of one listener. A connection is passed to its owner as soon as it is
+ * accepted, so that all limits apply to it, and delivers data once the handshake and any client authentication have
+ * succeeded.
  *
  * Reloaded certificates apply to new connections only.
  */
@@ -46,13 +47,13 @@ export class TlsAcceptor {
   }
 
   /**
-   * The caller must set the handlers of the returned connection in the same event loop turn, and then call `start`. If the owner has
-   * already paused the connection, the expensive handshake is deferred until the owner resumes it.
+   * The caller must set the handlers of the returned connection in the same event loop turn, and then call `start`. If
+   * the owner has already paused the connection, the expensive handshake is deferred until the owner resumes it.
    */
   accept(socket: Socket): TlsConnection {
     socket.on('error', () => {})
-    // The TLS socket inherits this option. With a half-open socket, a disconnect during the handshake would be detected only by the
-    // timeout.
+    // The TLS socket inherits this option. With a half-open socket, a disconnect during the handshake would be detected
+    // only by the timeout.
     socket.allowHalfOpen = false
     const connection = new TlsConnection(socket, () =>
       this.#handshakes.add(socket, {
@@ -96,7 +97,8 @@ export class TlsAcceptor {
     }
     const reason = hasCertificate ? String(socket.authorizationError) : null
     this.#sendAlert(socket, reason)
-    // Closing a socket with unread bytes resets the connection, and the client could miss the alert. So its requests are discarded.
+    // Closing a socket with unread bytes resets the connection, and the client could miss the alert. So its requests
+    // are discarded.
     const linger = realTime.setTimeout(() => socket.destroy(), LINGER_MS_MAX)
     socket.on('error', () => {}).resume()
     socket.once('close', () => {
@@ -106,7 +108,8 @@ export class TlsAcceptor {
   }
 
   #fail(socket: TLSSocket, error: Error): void {
-    // Node mistakes a bad signature for a failure of OpenSSL, which has sent no alert, if the client's Finished message has not arrived yet.
+    // Node mistakes a bad signature for a failure of OpenSSL, which has sent no alert, if the client's Finished message
+    // has not arrived yet.
     const reason = verificationErrorOf(socket)
     const isUntrusted = reason === 'CERT_SIGNATURE_FAILURE'
     if (isUntrusted) this.#sendAlert(socket, reason)
@@ -151,7 +154,9 @@ interface EarlyWrite {
   readonly written: (() => void) | undefined
 }
 
-/** A TLS connection. It is created before the handshake, and delegates to the TLS socket once the handshake completes. */
+/**
+ * A TLS connection. It is created before the handshake, and delegates to the TLS socket once the handshake completes.
+ */
 class TlsConnection implements Connection {
   readonly remoteAddress: string
   readonly remotePort: number
@@ -198,7 +203,10 @@ class TlsConnection implements Connection {
     begin?.()
   }
 
-  /** Reports a close that occurs before the handshake starts. Once it has started, the outcome of the handshake is reported instead. */
+  /**
+   * Reports a close that occurs before the handshake starts. Once it has started, the outcome of the handshake is
+   * reported instead.
+   */
   #closedEarly(): void {
     if (this.#begin === null) return
     this.#isClosed = true

@@ -1,4 +1,7 @@
-/** The settings of both ends of a TLS connection. All certificates and keys are PEM strings, which the caller has read and validated. */
+/**
+ * The settings of both ends of a TLS connection. All certificates and keys are PEM strings, which the caller has read
+ * and validated.
+ */
 
 export interface TlsIdentity {
   /** The private key, not encrypted. */
@@ -20,7 +23,10 @@ export interface TlsSettings {
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3'
 
 export interface ServerTls extends TlsSettings {
-  /** Whether clients need a certificate. An untrusted certificate closes the connection even if certificates are optional. */
+  /**
+   * Whether clients need a certificate. An untrusted certificate closes the connection even if certificates are
+   * optional.
+   */
   readonly clientCertificate: 'none' | 'requested' | 'required'
 }
 

@@ -266,7 +266,8 @@ test('the handshake of a paused connection starts when the server resumes it', a
     return connection
   })
   const connection = await accepted.promise
-  // Wait for a second client to fail, which gives the paused handshake enough time to complete if it had wrongly started.
+  // Wait for a second client to fail, which gives the paused handshake enough time to complete if it had wrongly
+  // started.
   await assert.rejects(network.connect({ ...address, timeoutMs: 200, tls: testClientTls(server) }))
   assert.equal(isSecured, false)
   connection.resume()

@@ -1,9 +1,11 @@
 /**
- * Applies Java's rules to the peers that OpenSSL rejects. OpenSSL tries only the first trusted certificate with the issuer's name, and on a
- * server it needs a self-signed root. Java trusts a peer whose own certificate is in the truststore, or whose chain leads to any CA in it.
+ * Applies Java's rules to the peers that OpenSSL rejects. OpenSSL tries only the first trusted certificate with the
+ * issuer's name, and on a server it needs a self-signed root. Java trusts a peer whose own certificate is in the
+ * truststore, or whose chain leads to any CA in it.
  *
- * Invariant: a peer is admitted only if OpenSSL or `admits` has verified its whole path. `admits` does not rely on OpenSSL's error, which
- * names only one of the problems. It rejects what it cannot check, such as name constraints, and, unlike Java, any expired certificate.
+ * Invariant: a peer is admitted only if OpenSSL or `admits` has verified its whole path. `admits` does not rely on
+ * OpenSSL's error, which names only one of the problems. It rejects what it cannot check, such as name constraints,
+ * and, unlike Java, any expired certificate.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -38,7 +40,10 @@ export class TrustStore {
     this.#pem = pem
   }
 
-  /** Must be called before the socket's handshake ends. `role` is that of the peer. The check of the host name is unaffected. */
+  /**
+   * Must be called before the socket's handshake ends. `role` is that of the peer. The check of the host name is
+   * unaffected.
+   */
   watch(socket: TLSSocket, role: Role): void {
     if (this.#watched.has(socket)) return
     this.#watched.add(socket)
@@ -95,7 +100,8 @@ export class TrustStore {
 }
 
 /**
- * Applies the current truststore to the clients of a server. `keylog` is the only event that exposes a server's socket during its handshake.
+ * Applies the current truststore to the clients of a server. `keylog` is the only event that exposes a server's socket
+ * during its handshake.
  */
 export function watchClients(server: Server, current: () => TrustStore | null): void {
   server.on('keylog', (_secrets, socket) => current()?.watch(socket, 'client'))

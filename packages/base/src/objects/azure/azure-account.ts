@@ -1,4 +1,7 @@
-/** Determines the endpoint and the kind of credential of an Azure storage account, from `object.store` and the environment. */
+/**
+ * Determines the endpoint and the kind of credential of an Azure storage account, from `object.store` and the
+ * environment.
+ */
 import { ObjectEnvironmentError } from '../object-store.ts'
 
 export interface AzureAccount {

@@ -1,4 +1,7 @@
-/** Authorizes requests to Azure Blob Storage: with the account's key, a shared access signature (SAS), or a token of Microsoft Entra ID. */
+/**
+ * Authorizes requests to Azure Blob Storage: with the account's key, a shared access signature (SAS), or a token of
+ * Microsoft Entra ID.
+ */
 import { createHmac } from 'node:crypto'
 import type * as azureIdentity from '@azure/identity'
 import { LazyModule } from '../../lazy-module.ts'
@@ -64,7 +67,8 @@ function entraTokens(idleTimeoutMs: number): AccessTokens {
   const user = 'Azure Blob Storage without a key or a SAS'
   const { DefaultAzureCredential } = loadOptionalPeer(library, { name: '@azure/identity', user })
   const createCredential = () => {
-    // Only the operator sets AZURE_AUTHORITY_HOST. Validating it would need the public cloud, which a private cloud cannot reach.
+    // Only the operator sets AZURE_AUTHORITY_HOST. Validating it would need the public cloud, which a private cloud
+    // cannot reach.
     const credential = new DefaultAzureCredential({ disableInstanceDiscovery: true })
     return async () => `Bearer ${(await credential.getToken(SCOPE)).token}`
   }

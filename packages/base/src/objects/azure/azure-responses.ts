@@ -14,7 +14,10 @@ const FAILURES: ReadonlyMap<string, Diagnosis['failure']> = new Map([
   ['ServerBusy', 'throttled'],
 ])
 
-/** The message of AuthenticationFailed always blames the signature. Its detail has the cause, but can also repeat the request. */
+/**
+ * The message of AuthenticationFailed always blames the signature. Its detail has the cause, but can also repeat the
+ * request.
+ */
 const AUTHENTICATION_CAUSES: readonly (Diagnosis & { readonly detail: RegExp })[] = [
   { detail: /^Request date header too old/, failure: 'unavailable', reason: "this machine's clock is behind" },
   {
@@ -38,13 +41,17 @@ export function diagnose({ status, headers, text }: Reply): Diagnosis {
   return { failure, reason: [code, message?.trim()].filter(Boolean).join(': ') }
 }
 
-/** Throws unless the document is a complete listing, so that no other page is taken for an empty one. Directories are omitted. */
+/**
+ * Throws unless the document is a complete listing, so that no other page is taken for an empty one. Directories are
+ * omitted.
+ */
 export function parseListing(xml: string): Page & { readonly hasDirectories: boolean } {
   if (!xml.trimEnd().endsWith('</EnumerationResults>')) throw malformed('a listing')
   const blobs = xml.match(/<Blob>.*?<\/Blob>/gs) ?? []
   const files = blobs.filter((blob) => textOf(blob, 'ResourceType') !== 'directory')
   const entries = files.map((blob) => {
-    // A name with a character that XML forbids is percent-encoded. It is no valid key in either form, so it is not decoded.
+    // A name with a character that XML forbids is percent-encoded. It is no valid key in either form, so it is not
+    // decoded.
     const key = textOf(blob, 'Name') ?? ''
     const size = Number(textOf(blob, 'Content-Length'))
     return checkedEntry({ key, size, modifiedMs: Date.parse(textOf(blob, 'Last-Modified') ?? '') })

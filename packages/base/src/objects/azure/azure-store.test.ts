@@ -175,7 +175,10 @@ for (const [detail, failure, reason] of [
   })
 }
 
-/** Starts a stand-in for Entra ID, which the process trusts until the test ends. It issues a token for the secret `hidden-right`. */
+/**
+ * Starts a stand-in for Entra ID, which the process trusts until the test ends. It issues a token for the secret
+ * `hidden-right`.
+ */
 async function authority(t: TestContext): Promise<Record<string, string>> {
   const [identity, trusted] = [selfSigned('authority'), getCACertificates()]
   setDefaultCACertificates([identity.chain])

@@ -1,4 +1,7 @@
-/** An ObjectStore in a container of Azure Blob Storage, through its REST API. Objects are block blobs, and a version is an ETag. */
+/**
+ * An ObjectStore in a container of Azure Blob Storage, through its REST API. Objects are block blobs, and a version is
+ * an ETag.
+ */
 import { systemTimers } from '../../time/node-timers.ts'
 import type { Timers } from '../../time/timers.ts'
 import {
@@ -24,7 +27,10 @@ import { azureAuthorization } from './azure-authorization.ts'
 import { diagnose, parseListing } from './azure-responses.ts'
 
 export interface AzureLocation extends RestLocation, AccountOptions {
-  /** Accepts an account with a hierarchical namespace. Its listings are in the order of a tree, in which `/` precedes every character. */
+  /**
+   * Accepts an account with a hierarchical namespace. Its listings are in the order of a tree, in which `/` precedes
+   * every character.
+   */
   readonly acceptsDirectories?: boolean | undefined
 }
 
@@ -57,7 +63,10 @@ class AzureApi implements BucketApi {
   readonly #client: RestClient
   readonly #container: string
   readonly #acceptsDirectories: boolean
-  /** Whether a listing has shown one. A tree lists a directory before its files, so this is known before their order matters. */
+  /**
+   * Whether a listing has shown one. A tree lists a directory before its files, so this is known before their order
+   * matters.
+   */
   #hasDirectories = false
 
   constructor(client: RestClient, { bucket: container, acceptsDirectories = false }: AzureLocation) {
@@ -81,7 +90,8 @@ class AzureApi implements BucketApi {
       // The built-in data roles do not allow this request.
       if (!failedWith(error, 'denied')) throw error
     }
-    // Only a hierarchical namespace has a blob named `/`, its root directory. That is undocumented, so the probe also checks the listing.
+    // Only a hierarchical namespace has a blob named `/`, its root directory. That is undocumented, so the probe also
+    // checks the listing.
     try {
       await this.#client.send({ method: 'HEAD', path: `${this.#container}/%2F`, signal })
       return true

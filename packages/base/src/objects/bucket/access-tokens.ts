@@ -1,6 +1,6 @@
 /**
- * Gets OAuth access tokens from a cloud's own library. The libraries are large, so they are optional peer dependencies, and are loaded when
- * a store that needs them is opened.
+ * Gets OAuth access tokens from a cloud's own library. The libraries are large, so they are optional peer dependencies,
+ * and are loaded when a store that needs them is opened.
  */
 
 import { deferred } from '../../deferred.ts'
@@ -13,7 +13,10 @@ import { withTimeout } from '../../time/with-timeout.ts'
 import { RequestError } from './bucket-api.ts'
 import type { Attempt } from './rest-client.ts'
 
-/** Both libraries renew a token several minutes before it expires, so one that they have returned is valid for longer than this. */
+/**
+ * Both libraries renew a token several minutes before it expires, so one that they have returned is valid for longer
+ * than this.
+ */
 const REUSE_MS = 60_000
 /** The libraries try several sources in turn, so they get the time of several requests. */
 const REQUESTS_MAX = 3
@@ -23,7 +26,10 @@ const REASON_LENGTH_MAX = 2_000
 export type Credential = () => Promise<string>
 
 export interface AccessTokensOptions {
-  /** Called again after a failure, so that a corrected key file is read, and a request that hangs in the library is abandoned. */
+  /**
+   * Called again after a failure, so that a corrected key file is read, and a request that hangs in the library is
+   * abandoned.
+   */
   readonly createCredential: () => Credential
   /** Whether an error of the library lasts until an operator changes something. */
   readonly isRefusal: (error: unknown) => boolean
@@ -49,8 +55,8 @@ export class AccessTokens {
   }
 
   /**
-   * A library caches a token for up to an hour, even if it was revoked or the clock is behind. So the credential is replaced too, but at
-   * most once per REUSE_MS, because the service may reject every token.
+   * A library caches a token for up to an hour, even if it was revoked or the clock is behind. So the credential is
+   * replaced too, but at most once per REUSE_MS, because the service may reject every token.
    */
   #discard(header: string): boolean {
     if (header !== this.#current?.header) return true
@@ -62,7 +68,9 @@ export class AccessTokens {
     return true
   }
 
-  /** Resolves with the value of the Authorization header. Concurrent calls share one renewal. Rejects with RequestError. */
+  /**
+   * Resolves with the value of the Authorization header. Concurrent calls share one renewal. Rejects with RequestError.
+   */
   async header(signal: AbortSignal): Promise<string> {
     if (this.#current !== null && systemClock.monotonicMs() < this.#current.untilMs) return this.#current.header
     signal.throwIfAborted()
@@ -101,7 +109,10 @@ export class AccessTokens {
   }
 }
 
-/** A syntax error of JSON.parse quotes its input, such as a token response. An error for a missing file quotes a key that was given as its path. */
+/**
+ * A syntax error of JSON.parse quotes its input, such as a token response. An error for a missing file quotes a key
+ * that was given as its path.
+ */
 function reasonOf(error: unknown): string {
   const message = errorMessageOf(error)
     .replace(/(Unexpected token .*|".*) is not valid JSON/s, 'it is not JSON')

@@ -1,6 +1,7 @@
 /**
- * The requests that a storage service must offer, so that BucketStore can make an ObjectStore of it. S3, Google Cloud Storage and Azure
- * Blob Storage each implement them. Keys include the store's prefix. Each method retries its requests, and rejects with RequestError.
+ * The requests that a storage service must offer, so that BucketStore can make an ObjectStore of it. S3, Google Cloud
+ * Storage and Azure Blob Storage each implement them. Keys include the store's prefix. Each method retries its
+ * requests, and rejects with RequestError.
  */
 import type { ObjectEntry, ObjectFailure, PutOptions } from '../object-store.ts'
 
@@ -50,14 +51,17 @@ export interface UploadRequest {
   readonly signal: AbortSignal
   /** Must be called for each failed attempt that may have stored the object. */
   readonly onUnknownOutcome: () => void
-  /** Calls `send` for each part, in order, and resolves with the results. If a part fails, rejects after the others in flight have ended. */
+  /**
+   * Calls `send` for each part, in order, and resolves with the results. If a part fails, rejects after the others in
+   * flight have ended.
+   */
   sendParts<T extends SentPart>(
     send: (part: Part) => Promise<T>,
     options?: { readonly isSerial: boolean },
   ): Promise<T[]>
   /**
-   * Must wrap the request of each part, and the one that completes the upload. Once a part is stored, it repeats them through an outage.
-   * `isFinal` marks the errors that are transient for a new upload, but not for this one.
+   * Must wrap the request of each part, and the one that completes the upload. Once a part is stored, it repeats them
+   * through an outage. `isFinal` marks the errors that are transient for a new upload, but not for this one.
    */
   persist<T>(
     request: () => Promise<T>,
@@ -136,21 +140,28 @@ export function failedWith(error: unknown, ...failures: readonly RequestFailure[
   return error instanceof RequestError && failures.includes(error.failure)
 }
 
-/** The maximum number of attempts for a request, for an upload that meets conflicts, and for a download that is interrupted. */
+/**
+ * The maximum number of attempts for a request, for an upload that meets conflicts, and for a download that is
+ * interrupted.
+ */
 export const ATTEMPTS_MAX = 5
 /** How long the disposal of a store waits for aborted multipart uploads to clean up their parts. */
 export const END_MS_MAX = 3_000
 export const CONNECTIONS_MAX = 64
 
 /**
- * Whether a service that responded with this status has certainly not applied the request, for example because it throttled it with 429. A
- * timeout or a server error leaves that open. So does `503 Slow Down`, which MinIO also returns for a write that has reached too few disks.
+ * Whether a service that responded with this status has certainly not applied the request, for example because it
+ * throttled it with 429. A timeout or a server error leaves that open. So does `503 Slow Down`, which MinIO also
+ * returns for a write that has reached too few disks.
  */
 export function isRejection(status: number): boolean {
   return status >= 400 && status < 500 && status !== 408
 }
 
-/** Classifies a response whose error code says nothing more. A 404 is not `absent`, because a proxy or a missing bucket can cause it. */
+/**
+ * Classifies a response whose error code says nothing more. A 404 is not `absent`, because a proxy or a missing bucket
+ * can cause it.
+ */
 export function failureOfStatus(status: number): 'denied' | 'unavailable' {
   return status >= 300 && status < 500 && status !== 408 && status !== 429 ? 'denied' : 'unavailable'
 }

@@ -1,4 +1,7 @@
-/** An ObjectStore in a bucket of a storage service. It contains everything that does not depend on the service (bucket-api.ts). */
+/**
+ * An ObjectStore in a bucket of a storage service. It contains everything that does not depend on the service
+ * (bucket-api.ts).
+ */
 import { assert } from '../../assert.ts'
 import { randomUuid, systemRandom } from '../../random.ts'
 import { errorMessageOf } from '../../thrown.ts'
@@ -26,7 +29,10 @@ import { PartBuffers } from './part-buffers.ts'
 import { type MatchFormat, Probe } from './probe.ts'
 import { Upload } from './upload.ts'
 
-/** The key prefix of probe objects, which cannot collide with a valid key. Earlier releases left a probe object named `~conditions`. */
+/**
+ * The key prefix of probe objects, which cannot collide with a valid key. Earlier releases left a probe object named
+ * `~conditions`.
+ */
 const PROBE_PREFIX = '~'
 
 export interface BucketStoreOptions {
@@ -60,7 +66,9 @@ export class BucketStore implements ObjectStore {
     await this.list(PROBE_PREFIX, { after: PROBE_PREFIX })
   }
 
-  /** Ensures that the bucket has passed the write probe before an upload. A failed probe is retried on the next upload. */
+  /**
+   * Ensures that the bucket has passed the write probe before an upload. A failed probe is retried on the next upload.
+   */
   #writesProbed(): Promise<MatchFormat> {
     const key = this.#prefix + this.#probeKey
     const options = { key, buffers: this.#buffers, timers: this.#timers, signal: this.#ending.signal }
@@ -74,7 +82,8 @@ export class BucketStore implements ObjectStore {
   async put(key: string, source: ObjectSource, options: PutOptions = {}): Promise<string> {
     assertKey(key)
     const { signal: callers, onlyIfAbsent = false, ifMatch, isUrgent = false } = options
-    // A request would drop an empty version, and Google's has room for only one condition. Either would disable the fencing.
+    // A request would drop an empty version, and Google's has room for only one condition. Either would disable the
+    // fencing.
     assert(ifMatch === undefined || (ifMatch !== '' && !onlyIfAbsent), `The condition for "${key}" cannot be sent`)
     return await this.#attempt(`store object "${key}"`, callers, async (signal) => {
       const format = await this.#writesProbed()

@@ -1,4 +1,7 @@
-/** Reads a range of one object. If the connection closes during the response, requests the remaining bytes of the same object version. */
+/**
+ * Reads a range of one object. If the connection closes during the response, requests the remaining bytes of the same
+ * object version.
+ */
 import { freeBuffer } from '../../free-buffer.ts'
 import { systemRandom } from '../../random.ts'
 import { retry } from '../../time/retry.ts'
@@ -79,7 +82,10 @@ export class Download {
   }
 }
 
-/** Returns the total size of the object. Content-Range may be missing, because a store may ignore Range for an empty object. */
+/**
+ * Returns the total size of the object. Content-Range may be missing, because a store may ignore Range for an empty
+ * object.
+ */
 function sizeOf({ contentRange, contentLength }: RangeResponse, position: number): number {
   const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(contentRange ?? '') ?? []
   if (contentRange === undefined && contentLength === 0) return 0

@@ -1,7 +1,10 @@
 /** Runs the requests of one call concurrently, such as the parts of an upload. */
 import { setMaxListeners } from 'node:events'
 
-/** Resolves with the results in item order. The first failure aborts the other actions, and is thrown after they have ended. */
+/**
+ * Resolves with the results in item order. The first failure aborts the other actions, and is thrown after they have
+ * ended.
+ */
 export async function mapUntilFailure<Item, Result>(
   items: readonly Item[],
   act: (item: Item, signal: AbortSignal) => Promise<Result>,

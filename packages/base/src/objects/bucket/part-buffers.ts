@@ -1,4 +1,7 @@
-/** The part buffers that all uploads share. Buffers are acquired per part, in FIFO order, so no upload waits for another to finish. */
+/**
+ * The part buffers that all uploads share. Buffers are acquired per part, in FIFO order, so no upload waits for another
+ * to finish.
+ */
 import { allocateForReads } from '../../read-memory.ts'
 import { Semaphore } from '../../semaphore.ts'
 
@@ -11,7 +14,10 @@ export class PartBuffers {
   #free: Buffer[] = []
   #uploads = 0
 
-  /** Runs an upload. The buffers stay pooled while any upload is in progress, and are released when the last one finishes. */
+  /**
+   * Runs an upload. The buffers stay pooled while any upload is in progress, and are released when the last one
+   * finishes.
+   */
   async during<T>(upload: () => Promise<T>): Promise<T> {
     this.#uploads++
     try {
@@ -21,7 +27,10 @@ export class PartBuffers {
     }
   }
 
-  /** Calls `send` with a pooled buffer. After a failure or a retry the buffer is discarded, because a request may still be reading it. */
+  /**
+   * Calls `send` with a pooled buffer. After a failure or a retry the buffer is discarded, because a request may still
+   * be reading it.
+   */
   async lend<T extends { readonly wasRetried: boolean }>(send: (buffer: Buffer) => Promise<T>): Promise<T> {
     await this.#permits.acquire()
     try {

@@ -1,6 +1,7 @@
 /**
- * Tests a bucket before the first upload, using the same code path and headers as real uploads. Some stores silently ignore the conditions
- * with which brokers fence each other, Ceph rejects a matching ETag in quotes, and a bucket policy may deny requests that lack a header.
+ * Tests a bucket before the first upload, using the same code path and headers as real uploads. Some stores silently
+ * ignore the conditions with which brokers fence each other, Ceph rejects a matching ETag in quotes, and a bucket
+ * policy may deny requests that lack a header.
  */
 import type { Timers } from '../../time/timers.ts'
 import { bytesSource, hasFailed, ObjectStoreError } from '../object-store.ts'
@@ -38,7 +39,9 @@ export class Probe {
     this.#options = options
   }
 
-  /** Rejects with `denied` and the reason if brokers cannot write to the bucket safely, or with the error of a request. */
+  /**
+   * Rejects with `denied` and the reason if brokers cannot write to the bucket safely, or with the error of a request.
+   */
   async run(): Promise<MatchFormat> {
     const { advice, checksOrder } = this.#api.probeRules
     try {

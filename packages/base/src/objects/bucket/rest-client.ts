@@ -1,6 +1,6 @@
 /**
- * The HTTP client for Google's and Azure's REST APIs: a connection pool, an idle timeout, and retries. For S3, the AWS SDK does this. It
- * follows no redirects, and its errors never quote a URL, because a query can contain a credential.
+ * The HTTP client for Google's and Azure's REST APIs: a connection pool, an idle timeout, and retries. For S3, the AWS
+ * SDK does this. It follows no redirects, and its errors never quote a URL, because a query can contain a credential.
  */
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request as sendRequest } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
@@ -62,7 +62,10 @@ export interface Attempt {
   readonly url: URL
   /** With names in lower case. */
   readonly headers: Record<string, string>
-  /** Set by `authorize` if it uses a token. Called when the service rejects the token, and returns whether a retry would have a new one. */
+  /**
+   * Set by `authorize` if it uses a token. Called when the service rejects the token, and returns whether a retry would
+   * have a new one.
+   */
   discardToken?: () => boolean
 }
 
@@ -92,7 +95,9 @@ export interface Reply {
 /** The meaning of an error response. */
 export interface Diagnosis {
   readonly failure: RequestFailure | 'throttled'
-  /** The service's error code and message. Empty if the response has none, for example because it comes from a proxy. */
+  /**
+   * The service's error code and message. Empty if the response has none, for example because it comes from a proxy.
+   */
   readonly reason: string
 }
 

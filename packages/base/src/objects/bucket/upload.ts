@@ -1,8 +1,9 @@
 /**
  * Stores one object in a bucket: with a single request if it is small or urgent, otherwise in parts.
  *
- * A retried request can fail because the first attempt succeeded: its precondition is no longer met, or the upload is already complete. So
- * each object has an ID in its metadata, which is checked after a failure to determine whether this upload stored the object.
+ * A retried request can fail because the first attempt succeeded: its precondition is no longer met, or the upload is
+ * already complete. So each object has an ID in its metadata, which is checked after a failure to determine whether
+ * this upload stored the object.
  */
 import { randomUuid, systemRandom } from '../../random.ts'
 import { allocateForReads } from '../../read-memory.ts'
@@ -122,8 +123,8 @@ export class Upload {
   }
 
   /**
-   * Returns the object's version if this upload stored it. Returns null if another upload stored it, if there is no object, or if the
-   * outcome is unknown.
+   * Returns the object's version if this upload stored it. Returns null if another upload stored it, if there is no
+   * object, or if the outcome is unknown.
    */
   async #storedVersion(): Promise<string | null> {
     try {
@@ -135,8 +136,8 @@ export class Upload {
   }
 
   /**
-   * Translates the error of a failed precondition. After a lost response the outcome is unknown, because that attempt may have stored the
-   * object and another client may have replaced it since.
+   * Translates the error of a failed precondition. After a lost response the outcome is unknown, because that attempt
+   * may have stored the object and another client may have replaced it since.
    */
   #translateConditionError(error: unknown): unknown {
     const { key, condition } = this.#options

@@ -1,4 +1,7 @@
-/** Tests the sources of Google's credentials with the real library. Every service that it calls is a small server on 127.0.0.1. */
+/**
+ * Tests the sources of Google's credentials with the real library. Every service that it calls is a small server on
+ * 127.0.0.1.
+ */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, verify } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -90,7 +93,8 @@ test('a malformed key file is denied without quoting it, and the corrected file 
   })
 
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 })
-  // Outside Google's own universe, the library signs the token itself. Otherwise it would call a fixed address of Google.
+  // Outside Google's own universe, the library signs the token itself. Otherwise it would call a fixed address of
+  // Google.
   const account = { type: 'service_account', client_email: 'broker@example.test', universe_domain: 'example.test' }
   file('key.json', { ...account, private_key: privateKey.export({ type: 'pkcs8', format: 'pem' }) })
   const [, signed, signature] = /^Bearer (.+)\.(.+)$/.exec(await authorization())!

@@ -27,7 +27,8 @@ export function googleAccess(location: RestLocation): Pick<RestClientOptions, 'e
   const { GoogleAuth } = loadOptionalPeer(library, { name: 'google-auth-library', user: 'Google Cloud Storage' })
   const createCredential = () => {
     const clientOptions = { transporterOptions: { timeout: idleTimeoutMs } }
-    // No request needs a project. Without one, the library would search for it by running gcloud and calling other services.
+    // No request needs a project. Without one, the library would search for it by running gcloud and calling other
+    // services.
     const auth = new GoogleAuth({ scopes: [SCOPE], projectId: 'unused', clientOptions })
     let loaded: Promise<void> | undefined
     return async () => {
@@ -41,7 +42,10 @@ export function googleAccess(location: RestLocation): Pick<RestClientOptions, 'e
   return { endpoint: endpoint ?? PUBLIC_ENDPOINT, authorize: (attempt, signal) => tokens.authorize(attempt, signal) }
 }
 
-/** The library would accept only plain UTF-8, and its errors quote the variable, which is often set to the key itself by mistake. */
+/**
+ * The library would accept only plain UTF-8, and its errors quote the variable, which is often set to the key itself by
+ * mistake.
+ */
 async function loadKeyFile(auth: googleAuth.GoogleAuth): Promise<void> {
   const path = process.env[KEY_FILE]
   if (!path) return

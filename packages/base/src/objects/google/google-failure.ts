@@ -22,7 +22,10 @@ interface ErrorBody {
   readonly error?: { readonly message?: string; readonly errors?: readonly { readonly reason?: string }[] }
 }
 
-/** The error of a download is a line of text. Other pages are not quoted, because a proxy may repeat the URL of an upload session. */
+/**
+ * The error of a download is a line of text. Other pages are not quoted, because a proxy may repeat the URL of an
+ * upload session.
+ */
 function reasonOf({ text }: Reply): string {
   try {
     const { message, errors } = (JSON.parse(text) as ErrorBody).error ?? {}

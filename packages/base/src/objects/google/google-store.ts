@@ -1,4 +1,6 @@
-/** An ObjectStore in a bucket of Google Cloud Storage, through its JSON API. The version of an object is its generation. */
+/**
+ * An ObjectStore in a bucket of Google Cloud Storage, through its JSON API. The version of an object is its generation.
+ */
 import { systemTimers } from '../../time/node-timers.ts'
 import type { Timers } from '../../time/timers.ts'
 import {
@@ -104,8 +106,8 @@ class GoogleApi implements BucketApi {
   }
 
   /**
-   * Sends a request for an object. A missing object and a missing bucket differ only in a message that may change. So after a
-   * 404 in other words, the object is absent only if a listing lacks it.
+   * Sends a request for an object. A missing object and a missing bucket differ only in a message that may change. So
+   * after a 404 in other words, the object is absent only if a listing lacks it.
    */
   async #onObject<T>(key: string, signal: AbortSignal, send: (path: string) => Promise<T>): Promise<T> {
     try {

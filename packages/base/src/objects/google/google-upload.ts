@@ -1,4 +1,7 @@
-/** The requests that store an object in Cloud Storage: a multipart request with the metadata and the content, or a resumable upload. */
+/**
+ * The requests that store an object in Cloud Storage: a multipart request with the metadata and the content, or a
+ * resumable upload.
+ */
 import { type Part, RequestError, requiredVersion, type SentPart, type UploadRequest } from '../bucket/bucket-api.ts'
 import { createMd5, md5Of, updateInSlices } from '../bucket/content-hash.ts'
 import { malformed, type Reply, ResponseError, type RestClient, type RestRequest } from '../bucket/rest-client.ts'
@@ -56,7 +59,10 @@ export class GoogleUpload {
     return generationOf(sent.at(-1)!.reply)
   }
 
-  /** Returns the path and query of the session. Its host is ignored, so that requests go only to the configured endpoint. */
+  /**
+   * Returns the path and query of the session. Its host is ignored, so that requests go only to the configured
+   * endpoint.
+   */
   async #begin(): Promise<string> {
     const { size, signal } = this.#upload
     const { headers } = await this.#client.send({
@@ -72,7 +78,10 @@ export class GoogleUpload {
     return url.pathname + url.search
   }
 
-  /** A retry resends the same bytes, because the service ignores those that it has. It may also persist only the start of a request. */
+  /**
+   * A retry resends the same bytes, because the service ignores those that it has. It may also persist only the start
+   * of a request.
+   */
   async #sendPart(
     { position, content, signal }: Part,
     { session, isLast, hash }: { session: string; isLast: boolean; hash: string | undefined },
@@ -122,7 +131,10 @@ export interface ObjectResource {
   readonly metadata?: Readonly<Record<string, string>>
 }
 
-/** Parses a response. Any other document, such as `{}` from a proxy, is an error, so that it is never taken for an empty listing. */
+/**
+ * Parses a response. Any other document, such as `{}` from a proxy, is an error, so that it is never taken for an empty
+ * listing.
+ */
 export function resourceOf<T>({ text }: Reply, kind: string): T {
   try {
     const parsed = JSON.parse(text) as T & { readonly kind?: string }

@@ -1,6 +1,6 @@
 /**
- * The AWS SDK client, configured for a bucket in S3 or a compatible store. It signs and retries requests, and uses the default AWS
- * credential chain: environment, files, web identity, and the container or instance role.
+ * The AWS SDK client, configured for a bucket in S3 or a compatible store. It signs and retries requests, and uses the
+ * default AWS credential chain: environment, files, web identity, and the container or instance role.
  */
 import type { S3Client } from '@aws-sdk/client-s3'
 import { ATTEMPTS_MAX, CONNECTIONS_MAX } from '../bucket/bucket-api.ts'
@@ -42,7 +42,8 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
     maxAttempts: ATTEMPTS_MAX,
     // The backoff starts at 50 ms (500 ms after `503 Slow Down`) and is capped at 20 s.
     retryMode: 'standard',
-    // Checksums are unnecessary because the signature covers the content, and several S3-compatible stores reject the newer checksums.
+    // Checksums are unnecessary because the signature covers the content, and several S3-compatible stores reject the
+    // newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     // Disable `Expect: 100-continue`, because it would require a new connection for each large request.
@@ -52,8 +53,9 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
       httpAgent: connections,
       httpsAgent: { ...connections, rejectUnauthorized: true, ...(authorities === null ? {} : { ca: authorities }) },
     },
-    // The credential chain creates its clients with `clientConfig`. Without it, a request to AWS SSO has no timeout, and all other requests
-    // wait for it. With private CAs it is omitted, so that the client of the store's STS inherits the handler above.
+    // The credential chain creates its clients with `clientConfig`. Without it, a request to AWS SSO has no timeout,
+    // and all other requests wait for it. With private CAs it is omitted, so that the client of the store's STS
+    // inherits the handler above.
     ...(authorities === null ? { clientConfig: { requestHandler: timeouts } } : {}),
   })
   client.middlewareStack.add(
@@ -71,7 +73,10 @@ interface HttpRequest {
   readonly body: string | Uint8Array
 }
 
-/** Switches DeleteObjects to an MD5 checksum, which AWS accepts and older S3-compatible stores require. Does nothing in FIPS mode. */
+/**
+ * Switches DeleteObjects to an MD5 checksum, which AWS accepts and older S3-compatible stores require. Does nothing in
+ * FIPS mode.
+ */
 function useMd5({ headers, body }: HttpRequest): void {
   const md5 = createMd5()
   if (md5 === null) return

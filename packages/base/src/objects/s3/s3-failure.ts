@@ -11,8 +11,9 @@ interface S3Error {
 
 const UPLOAD_GONE = ['NoSuchUpload', 'InvalidPart']
 /**
- * Errors that are transient, although their HTTP status suggests a configuration problem. They may also come from STS, or from KMS with the
- * prefix `KMS.`, and the SDK adds `Exception` to some. A test checks that they include all that the SDK retries.
+ * Errors that are transient, although their HTTP status suggests a configuration problem. They may also come from STS,
+ * or from KMS with the prefix `KMS.`, and the SDK adds `Exception` to some. A test checks that they include all that
+ * the SDK retries.
  */
 const TRANSIENT_ERRORS = new Set([
   ...UPLOAD_GONE,

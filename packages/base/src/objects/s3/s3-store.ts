@@ -1,4 +1,6 @@
-/** An ObjectStore in a bucket of S3 or a compatible store. The AWS SDK is loaded when the first such store is opened. */
+/**
+ * An ObjectStore in a bucket of S3 or a compatible store. The AWS SDK is loaded when the first such store is opened.
+ */
 import { systemTimers } from '../../time/node-timers.ts'
 import {
   type BucketApi,

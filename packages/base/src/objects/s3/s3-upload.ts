@@ -82,7 +82,9 @@ function conditionsOf({ condition }: UploadRequest): Pick<PutObjectCommandInput,
   }
 }
 
-/** Observes each attempt of the command that stores the object, because the SDK reports only the error of the last one. */
+/**
+ * Observes each attempt of the command that stores the object, because the SDK reports only the error of the last one.
+ */
 function watchAttempts(command: PutObjectCommand | CompleteMultipartUploadCommand, upload: UploadRequest): void {
   // The cast is safe, because the middleware uses neither the input nor the output.
   const { middlewareStack } = command as PutObjectCommand

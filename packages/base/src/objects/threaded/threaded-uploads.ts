@@ -1,12 +1,15 @@
 /**
- * Uploads large files from a thread, which opens the same store a second time (serve-uploads.ts). The hashes, encryption and buffers of
- * an upload then cost the event loop neither time nor garbage collections. All other calls go to the store itself.
+ * Uploads large files from a thread, which opens the same store a second time (serve-uploads.ts). The hashes,
+ * encryption and buffers of an upload then cost the event loop neither time nor garbage collections. All other calls go
+ * to the store itself.
  *
- * Invariant: the thread reads only the source's own file. The caller may close its descriptor as soon as it has aborted the upload, and
- * the number may then be reused. So each upload has a descriptor of its own, which is closed when the thread has responded or exited.
+ * Invariant: the thread reads only the source's own file. The caller may close its descriptor as soon as it has aborted
+ * the upload, and the number may then be reused. So each upload has a descriptor of its own, which is closed when the
+ * thread has responded or exited.
  *
- * The thread starts with the first such upload. The event loop repeats an upload that fails there, because a thread lacks what an
- * application has set for its own thread, such as the default CAs. If the thread itself fails, the event loop also performs all later ones.
+ * The thread starts with the first such upload. The event loop repeats an upload that fails there, because a thread
+ * lacks what an application has set for its own thread, such as the default CAs. If the thread itself fails, the event
+ * loop also performs all later ones.
  */
 import { type Deferred, deferred } from '../../deferred.ts'
 import type { DiskFile } from '../../disk/disk.ts'
@@ -23,7 +26,10 @@ import type { UploadOutcome, UploadRequest, UploadResponse, UploadStart } from '
 
 export { serveUploads } from './serve-uploads.ts'
 
-/** The content after the file is copied to the thread in one piece. A source with more of it is uploaded by the event loop. */
+/**
+ * The content after the file is copied to the thread in one piece. A source with more of it is uploaded by the event
+ * loop.
+ */
 export const REST_BYTES_MAX = 16 * 1024 * 1024
 
 export interface ThreadedUploadsOptions {
@@ -59,7 +65,8 @@ export class ThreadedUploads implements ObjectStore {
 
   async put(key: string, source: ObjectSource, options: PutOptions = {}): Promise<string> {
     const { start, size } = source
-    // An upload of one part does not justify the thread's memory. The repetition of a conditional one could meet its own first attempt.
+    // An upload of one part does not justify the thread's memory. The repetition of a conditional one could meet its
+    // own first attempt.
     const isLarge = start !== undefined && start.bytes > PART_BYTES && size - start.bytes <= REST_BYTES_MAX
     const isConditional = options.onlyIfAbsent === true || options.ifMatch !== undefined
     if (!isLarge || isConditional) return await this.#store.put(key, source, options)
@@ -77,7 +84,10 @@ export class ThreadedUploads implements ObjectStore {
     return version
   }
 
-  /** The caller will delete its file, so the object must be in the store that it reads, even if a library has sent the thread elsewhere. */
+  /**
+   * The caller will delete its file, so the object must be in the store that it reads, even if a library has sent the
+   * thread elsewhere.
+   */
   async #find(
     key: string,
     { size, signal }: { size: number; signal: AbortSignal | undefined },
@@ -167,7 +177,10 @@ export class ThreadedUploads implements ObjectStore {
   }
 }
 
-/** Returns a new descriptor of the file, or null if there is none: the file is closed or renamed, or descriptors have run out. */
+/**
+ * Returns a new descriptor of the file, or null if there is none: the file is closed or renamed, or descriptors have
+ * run out.
+ */
 function reopen({ path, descriptor = null }: DiskFile): number | null {
   if (descriptor === null) return null
   let own: number | null = null

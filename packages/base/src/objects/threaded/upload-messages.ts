@@ -4,7 +4,10 @@ export interface UploadStart {
   readonly kind: 'start'
   readonly id: number
   readonly key: string
-  /** The object has the first `fileBytes` of this file, and then `rest`. The descriptor stays open until the thread has responded. */
+  /**
+   * The object has the first `fileBytes` of this file, and then `rest`. The descriptor stays open until the thread has
+   * responded.
+   */
   readonly descriptor: number
   readonly fileBytes: number
   readonly rest: Uint8Array

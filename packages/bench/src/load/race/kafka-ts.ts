@@ -1,4 +1,7 @@
-/** The adapter for kafka-ts, which delivers batches of records with string values, and produces only without compression. */
+/**
+ * The adapter for kafka-ts, which delivers batches of records with string values, and produces only without
+ * compression.
+ */
 import type { RacingClient } from './racing-client.ts'
 
 interface KafkaTs {

@@ -1,4 +1,6 @@
-/** The adapter for kafkajs, and for Confluent's client, which has the same interface but nests its options in an object. */
+/**
+ * The adapter for kafkajs, and for Confluent's client, which has the same interface but nests its options in an object.
+ */
 import type { RaceTarget, RacingClient } from './racing-client.ts'
 
 interface KafkaJs {

@@ -1,4 +1,7 @@
-/** The interface of a client in the comparison. Each adapter follows the client's own documentation, with default settings. */
+/**
+ * The interface of a client in the comparison. Each adapter follows the client's own documentation, with default
+ * settings.
+ */
 
 export type RaceCodec = 'none' | 'lz4'
 
@@ -13,7 +16,10 @@ export interface RaceTarget {
 }
 
 export interface RacingClient {
-  /** Returns a function that sends records with these values, and resolves when all of them are acknowledged with acks=all. */
+  /**
+   * Returns a function that sends records with these values, and resolves when all of them are acknowledged with
+   * acks=all.
+   */
   producer(target: RaceTarget, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
   /** Joins a new group, and calls the function with the value of each record, from the beginning of the topic. */
   consume(target: RaceTarget, onValue: (value: Buffer | string | null) => void): Promise<unknown>

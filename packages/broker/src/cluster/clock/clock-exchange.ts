@@ -1,9 +1,10 @@
 /**
- * Carries the questions for the time between this broker and the others (DescribeClock), and detects from them that the others cannot reach
- * this broker. A broker that answers also asks, so if another broker answers and none has ever asked, the advertised address is unusable.
- * Earlier releases do neither. The result only informs the operator.
+ * Carries the questions for the time between this broker and the others (DescribeClock), and detects from them that the
+ * others cannot reach this broker. A broker that answers also asks, so if another broker answers and none has ever
+ * asked, the advertised address is unusable. Earlier releases do neither. The result only informs the operator.
  *
- * The brokers of a host share its clock and its firewall, so they do not ask each other, unless the whole cluster is on that host.
+ * The brokers of a host share its clock and its firewall, so they do not ask each other, unless the whole cluster is on
+ * that host.
  */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
@@ -77,7 +78,10 @@ export class ClockExchange {
     return timeMs
   }
 
-  /** Called when another broker asks. It may just have started, so each new process is asked in return, without waiting for a round. */
+  /**
+   * Called when another broker asks. It may just have started, so each new process is asked in return, without waiting
+   * for a round.
+   */
   reached(): void {
     const { image, logger } = this.#options
     if (this.#isLogged && !this.#isReached)

@@ -1,9 +1,11 @@
 /**
- * The clock of a broker's components (README.md). This file collects the inputs of deletion-time.ts, stores its result, and logs a doubt.
+ * The clock of a broker's components (README.md). This file collects the inputs of deletion-time.ts, stores its result,
+ * and logs a doubt.
  *
- * `.ottla_clock` in each log directory is JSON: {"timeMs":N} with a recent trusted time, or {"jumpMs":N,"lastedMs":N,"timeMs":N}, which adds
- * the time according to a jump, and the running time for which that has lasted. It is replaced atomically. If a write fails or is lost, the
- * next start finds an earlier time, which can only delay deletion. A start continues from these values, as if the machine had been suspended.
+ * `.ottla_clock` in each log directory is JSON: {"timeMs":N} with a recent trusted time, or
+ * {"jumpMs":N,"lastedMs":N,"timeMs":N}, which adds the time according to a jump, and the running time for which that
+ * has lasted. It is replaced atomically. If a write fails or is lost, the next start finds an earlier time, which can
+ * only delay deletion. A start continues from these values, as if the machine had been suspended.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
@@ -51,9 +53,14 @@ export class DeletionClock implements Clock, AsyncDisposable {
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
-  /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
+  /**
+   * The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by
+   * being left alone.
+   */
   readonly #peerOffsetsMs = new Map<Peer['domain'], number>()
-  /** An earlier reading of the machine's clock needs a new decision. The comparison spares most timestamps that work. */
+  /**
+   * An earlier reading of the machine's clock needs a new decision. The comparison spares most timestamps that work.
+   */
   #decidesBelowMs = Number.POSITIVE_INFINITY
   #doubt: keyof typeof WARNINGS | null = null
   #savedAtMs = Number.NEGATIVE_INFINITY
@@ -85,7 +92,10 @@ export class DeletionClock implements Clock, AsyncDisposable {
     return isUnchecked ? 0 : this.#decide().deletionMs
   }
 
-  /** The time that this broker vouches for. It is not the deletion time, or brokers that restart together would wait for each other. */
+  /**
+   * The time that this broker vouches for. It is not the deletion time, or brokers that restart together would wait for
+   * each other.
+   */
   ownMs(): number {
     return Math.round(this.#decide().own.offsetMs + this.monotonicMs())
   }
@@ -98,7 +108,10 @@ export class DeletionClock implements Clock, AsyncDisposable {
     this.#timer = this.#options.timers.after(ROUND_INTERVAL_MS, () => this.start())
   }
 
-  /** Vouches for the machine's clock on an operator's word, and forgets the brokers that are down. The others can still contradict it. */
+  /**
+   * Vouches for the machine's clock on an operator's word, and forgets the brokers that are down. The others can still
+   * contradict it.
+   */
   async trust(): Promise<{ readonly timeMs: number; readonly isTrusted: boolean }> {
     this.#own = this.#machineTime()
     await this.#ask(this.#options.peers().filter(({ isLive }) => isLive))
@@ -135,7 +148,8 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const { deletionMs, stampMs, own } = this.#decide()
     const { jump } = own
     const nowMs = this.monotonicMs()
-    // The next run vouches for the stored time, so a later time is never taken from a single other broker, which may be the wrong one.
+    // The next run vouches for the stored time, so a later time is never taken from a single other broker, which may be
+    // the wrong one.
     const timeMs = !this.isCorrected ? deletionMs : this.#peerOffsetsMs.size > 1 ? stampMs : this.ownMs()
     const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
     const bytes = Buffer.from(JSON.stringify({ ...wait, timeMs }))
@@ -173,7 +187,10 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 }
 
-/** Returns null if the directory has no stored time. A file that cannot be read yields the time 0, which confirms no clock. */
+/**
+ * Returns null if the directory has no stored time. A file that cannot be read yields the time 0, which confirms no
+ * clock.
+ */
 function storedIn(
   disk: DeletionClockOptions['disk'],
   { path, nowMs }: { path: string; nowMs: number },

@@ -1,10 +1,16 @@
-/** Decides which times deletion by age and timestamps use, from this broker's two clocks and the times of the other brokers. Pure. */
+/**
+ * Decides which times deletion by age and timestamps use, from this broker's two clocks and the times of the other
+ * brokers. Pure.
+ */
 import { CLOCK_ERROR_MS_MAX } from '@ottla/base/time'
 
 /** A broker vouches for a jump once the jump has lasted for this much running time. */
 const JUMP_WAIT_MS = 3_600_000
 
-/** What a broker concludes from its own clocks. An offset is a wall-clock time minus the monotonic time, so it is constant until a jump. */
+/**
+ * What a broker concludes from its own clocks. An offset is a wall-clock time minus the monotonic time, so it is
+ * constant until a jump.
+ */
 export interface OwnTime {
   /** The offset that the broker vouches for. */
   readonly offsetMs: number
@@ -41,7 +47,10 @@ export function decideTimes(before: OwnTime, { wallMs, monotonicMs, peerOffsetsM
   return { deletionMs: wallMs, stampMs: wallMs, own: { offsetMs, jump: null } }
 }
 
-/** A further jump forward, such as the next night off, does not restart the wait. It gains nothing from it either, and waits afterwards. */
+/**
+ * A further jump forward, such as the next night off, does not restart the wait. It gains nothing from it either, and
+ * waits afterwards.
+ */
 function ownTime(before: OwnTime, now: { readonly offsetMs: number; readonly monotonicMs: number }): OwnTime {
   const { offsetMs, monotonicMs } = now
   if (Math.abs(offsetMs - before.offsetMs) <= CLOCK_ERROR_MS_MAX) return { offsetMs, jump: null }

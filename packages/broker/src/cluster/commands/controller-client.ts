@@ -1,6 +1,6 @@
 /**
- * The interface through which the other parts of a broker request changes from the controller, with the types of commands and outcomes.
- * `Controller` executes commands; `ForwardingClient` sends them to it.
+ * The interface through which the other parts of a broker request changes from the controller, with the types of
+ * commands and outcomes. `Controller` executes commands; `ForwardingClient` sends them to it.
  *
  * Every implementation guarantees:
  * - Outcomes are in the order of the commands.
@@ -44,7 +44,9 @@ export interface AlterToken {
   readonly requester: string
   /** `expire` can also extend the token's expiry time. With a negative period, it removes the token. */
   readonly action: 'renew' | 'expire'
-  /** The time from now until the token expires. If it is not positive, `renew` uses the maximum that the settings allow. */
+  /**
+   * The time from now until the token expires. If it is not positive, `renew` uses the maximum that the settings allow.
+   */
   readonly periodMs: number
 }
 
@@ -77,12 +79,14 @@ export interface ControllerClient {
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>>
   alterReassignments(command: AlterReassignments): Promise<Outcome<AlteredReassignment[]>>
   /**
-   * Lists ongoing reassignments of the `requested` partitions, or of all partitions if it is null. The result reflects all changes that
-   * completed before the call.
+   * Lists ongoing reassignments of the `requested` partitions, or of all partitions if it is null. The result reflects
+   * all changes that completed before the call.
    */
   listReassignments(requested: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>>
   unregisterBroker(brokerId: number): Promise<Outcome<null>>
-  /** Reports failed logs of the calling broker, so that the controller elects other replicas. The call is safe to retry. */
+  /**
+   * Reports failed logs of the calling broker, so that the controller elects other replicas. The call is safe to retry.
+   */
   reportFailedLogs(failed: FailedLogs): Promise<Outcome<null>>
 }
 
@@ -159,9 +163,14 @@ export type AlteredResourceType = 'topic' | 'broker' | 'group' | 'client-metrics
 
 export interface AlterConfig {
   readonly type: AlteredResourceType
-  /** The resource name. For a broker resource, this is the broker id, or an empty string for the cluster-wide default. */
+  /**
+   * The resource name. For a broker resource, this is the broker id, or an empty string for the cluster-wide default.
+   */
   readonly name: string
-  /** Whether the changes replace the whole configuration. True for AlterConfigs, which removes the values that it does not list. */
+  /**
+   * Whether the changes replace the whole configuration. True for AlterConfigs, which removes the values that it does
+   * not list.
+   */
   readonly complete: boolean
   readonly changes: readonly ConfigChange[]
 }
@@ -182,8 +191,8 @@ export interface FeatureUpdate {
 
 export interface ElectLeaders {
   /**
-   * An `unclean` election chooses a leader that lacks acknowledged records if no other replica can lead, regardless of the topic's
-   * settings.
+   * An `unclean` election chooses a leader that lacks acknowledged records if no other replica can lead, regardless of
+   * the topic's settings.
    */
   readonly election: 'preferred' | 'unclean'
   /** The partitions to elect leaders for, or null for all partitions. */
@@ -215,7 +224,10 @@ export interface RegisterBroker {
   readonly generations: ReadonlyMap<Uuid, number>
   /** Whether the broker is standalone, that is, has no external metadata store. Absent means false. */
   readonly isAlone?: boolean
-  /** Whether the log directory with this id contains the partition's log. Called only if the broker has lost data. Default: false. */
+  /**
+   * Whether the log directory with this id contains the partition's log. Called only if the broker has lost data.
+   * Default: false.
+   */
   readonly hasLog?: (directory: Uuid, partition: { readonly topicName: string; readonly index: number }) => boolean
   /** The broker epoch of the previous process if it shut down cleanly, otherwise null. */
   readonly stoppedEpoch: number | null

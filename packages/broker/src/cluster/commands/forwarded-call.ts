@@ -1,13 +1,15 @@
 /**
- * The format in which brokers send commands to the controller: JSON in the data field of an Envelope request (API key 58), which only
- * brokers of the same cluster exchange. This module performs no I/O. Ottla defines its own commands, because Kafka's requests lack some of
- * the fields that the controller needs. A controller of an earlier version responds to an unknown method with UNSUPPORTED_VERSION.
+ * The format in which brokers send commands to the controller: JSON in the data field of an Envelope request (API key
+ * 58), which only brokers of the same cluster exchange. This module performs no I/O. Ottla defines its own commands,
+ * because Kafka's requests lack some of the fields that the controller needs. A controller of an earlier version
+ * responds to an unknown method with UNSUPPORTED_VERSION.
  *
  *   request   { v, method, args: [...], caller?: { principal, groups: [...] | null, address } }
  *   response  { v, outcomes: [{ ok } | { error, message, pauseMs? }] }  or  { v, outcome: … } for methods with one outcome
  *
- * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf. Versions before the first
- * release neither send nor read `caller`. Versions that cannot join at level 6 of `ottla.metadata` neither send nor read `groups`.
+ * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf. Versions
+ * before the first release neither send nor read `caller`. Versions that cannot join at level 6 of `ottla.metadata`
+ * neither send nor read `groups`.
  */
 import { type ErrorName, isErrorName, ProtocolError } from '@ottla/protocol'
 import type { Caller, ControllerClient, Outcome } from './controller-client.ts'
@@ -64,7 +66,9 @@ export function encodeCall({ method, args, caller }: ForwardedCall): Buffer {
   return Buffer.from(JSON.stringify({ v: VERSION, method, args, caller: written }, withMaps))
 }
 
-/** Decodes a forwarded call. Throws UNSUPPORTED_VERSION for an unknown method, and INVALID_REQUEST for malformed data. */
+/**
+ * Decodes a forwarded call. Throws UNSUPPORTED_VERSION for an unknown method, and INVALID_REQUEST for malformed data.
+ */
 export function decodeCall(bytes: Buffer): ForwardedCall {
   const call = parse(bytes)
   const { method, args, caller } = call
@@ -78,8 +82,8 @@ export function decodeCall(bytes: Buffer): ForwardedCall {
 }
 
 /**
- * Parses the caller. A malformed caller is rejected rather than ignored, because a command without a caller runs with the permissions of
- * the broker itself. Missing groups are unknown.
+ * Parses the caller. A malformed caller is rejected rather than ignored, because a command without a caller runs with
+ * the permissions of the broker itself. Missing groups are unknown.
  */
 function callerOf(value: unknown): Caller {
   const { principal, groups = null, address } = (value ?? {}) as Fields
@@ -133,8 +137,8 @@ export function rejectedPart(call: ForwardedCall, result: Result): PartOfCall | 
 }
 
 /**
- * Executes the commands that `rejectionOf` does not reject. `rejectionOf` is called for each command, or once if the method has a single
- * outcome.
+ * Executes the commands that `rejectionOf` does not reject. `rejectionOf` is called for each command, or once if the
+ * method has a single outcome.
  */
 export async function invokeAuthorized(
   client: ControllerClient,

@@ -24,8 +24,9 @@ const CALL_TIMEOUT_MS = 30_000
 type Responder = (method: string, args: readonly unknown[]) => Outcome<unknown> | Outcome<unknown>[] | null | 'hang-up'
 
 /**
- * Broker 3 is the caller. According to the store, broker 2 (at `host-2`) is the controller; it returns the given responses in order, and
- * then repeats the last one. The fixture's real controller no longer owns the `controller` document.
+ * Broker 3 is the caller. According to the store, broker 2 (at `host-2`) is the controller; it returns the given
+ * responses in order, and then repeats the last one. The fixture's real controller no longer owns the `controller`
+ * document.
  */
 async function fixture(...responders: Responder[]) {
   const second = plaintext(2)

@@ -1,10 +1,11 @@
 /**
- * The controller client of a broker in a cluster. If this broker is the controller, the client makes a local call. Otherwise it sends a
- * request to the inter-broker listener that the controller has published, because `inter.broker.listener.name` may differ between brokers
- * during a rolling change of that setting.
+ * The controller client of a broker in a cluster. If this broker is the controller, the client makes a local call.
+ * Otherwise it sends a request to the inter-broker listener that the controller has published, because
+ * `inter.broker.listener.name` may differ between brokers during a rolling change of that setting.
  *
- * A call that reached a broker other than the controller is retried at the current controller. A change whose response was lost fails with
- * REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when a new controller is elected.
+ * A call that reached a broker other than the controller is retried at the current controller. A change whose response
+ * was lost fails with REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when a new
+ * controller is elected.
  */
 import type { Network } from '@ottla/base/network'
 import { type Clock, type Timers, withTimeout } from '@ottla/base/time'
@@ -39,7 +40,10 @@ export interface ForwardingOptions {
   readonly isController: () => boolean
   readonly store: Pick<MetadataStore, 'read'>
   readonly watcher: MetadataWatcher
-  /** This broker's `inter.broker.listener.name`. It is used if the controller runs a version that does not publish its listener. */
+  /**
+   * This broker's `inter.broker.listener.name`. It is used if the controller runs a version that does not publish its
+   * listener.
+   */
   readonly listener: string
   /** Called when a call to another broker has failed to connect, or is slow. */
   readonly onDoubt?: () => void
@@ -49,8 +53,8 @@ export interface ForwardingOptions {
 }
 
 /**
- * Calls may use only half of the waiters that the metadata watcher allows, because clients control how many calls wait here, and other
- * components need waiters too.
+ * Calls may use only half of the waiters that the metadata watcher allows, because clients control how many calls wait
+ * here, and other components need waiters too.
  */
 export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
 /** The timeout of a call, including controller discovery. */
@@ -74,7 +78,10 @@ interface Elected {
 interface Deadlines {
   /** The call is not sent after this time. */
   readonly deadlineMs: number
-  /** The connection is closed if the response has not arrived by then. A caller's shorter timeout must not fail the calls of others. */
+  /**
+   * The connection is closed if the response has not arrived by then. A caller's shorter timeout must not fail the
+   * calls of others.
+   */
   readonly responseByMs: number
 }
 
@@ -100,9 +107,9 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the caller again. At
-   * the monotonic time `deadlineMs`, a call fails with REQUEST_TIMED_OUT. If it has not been sent by then, it never will be.
-   * Without a caller, the requests are a broker's own work, which needs no ACL.
+   * Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the
+   * caller again. At the monotonic time `deadlineMs`, a call fails with REQUEST_TIMED_OUT. If it has not been sent by
+   * then, it never will be. Without a caller, the requests are a broker's own work, which needs no ACL.
    */
   clientFor(caller: Caller | null, deadlineMs = Number.POSITIVE_INFINITY): ControllerClient {
     return clientOf((call) => this.#callUntil(caller === null ? call : { ...call, caller }, deadlineMs))
@@ -116,7 +123,10 @@ export class ForwardingClient implements AsyncDisposable {
     return await withTimeout(() => this.#call(call, deadlineMs), { timers, timeoutMs, onTimeout })
   }
 
-  /** Resolves with true when this broker's image reflects everything that was committed before the call, or with false after CATCH_UP_MS_MAX. */
+  /**
+   * Resolves with true when this broker's image reflects everything that was committed before the call, or with false
+   * after CATCH_UP_MS_MAX.
+   */
   async caughtUp(): Promise<boolean> {
     const { store, watcher } = this.#options
     return await this.#within(CATCH_UP_MS_MAX, async (signal) => {
@@ -130,9 +140,9 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Makes the call, and retries the commands that were rejected with NOT_CONTROLLER at the next controller. A controller that was replaced
-   * during the call has executed only some of the commands. If the Java admin client received those errors, it would retry all commands,
-   * and then report the already executed commands as failed.
+   * Makes the call, and retries the commands that were rejected with NOT_CONTROLLER at the next controller. A
+   * controller that was replaced during the call has executed only some of the commands. If the Java admin client
+   * received those errors, it would retry all commands, and then report the already executed commands as failed.
    */
   async #call(call: ForwardedCall, callerDeadlineMs = Number.POSITIVE_INFINITY): Promise<Result> {
     const { clock, timers } = this.#options
@@ -158,7 +168,8 @@ export class ForwardingClient implements AsyncDisposable {
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
-    // If the metadata image lists this broker as the controller, the local controller is either not yet active or has just lost the role.
+    // If the metadata image lists this broker as the controller, the local controller is either not yet active or has
+    // just lost the role.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
     const slow = onDoubt && timers.after(SLOW_CALL_MS, onDoubt)
     return this.#forward(call, { ...endpoint, ...deadlines, controllerEpoch: image.controllerEpoch }).finally(() =>
@@ -194,8 +205,9 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Handles a call that the controller rejected without executing it. If the connection was opened before this broker knew that the
-   * controller has an authorizer, this broker sent no proof of its identity (peer-network.ts). A new connection sends the proof.
+   * Handles a call that the controller rejected without executing it. If the connection was opened before this broker
+   * knew that the controller has an authorizer, this broker sent no proof of its identity (peer-network.ts). A new
+   * connection sends the proof.
    */
   async #onRejected(
     call: ForwardedCall,
@@ -211,7 +223,10 @@ export class ForwardingClient implements AsyncDisposable {
     return failAll(call, isOutdated ? notController() : new ProtocolError(error))
   }
 
-  /** Runs `wait`, and returns whether it completed before the timeout. Returns false immediately if too many calls are waiting. */
+  /**
+   * Runs `wait`, and returns whether it completed before the timeout. Returns false immediately if too many calls are
+   * waiting.
+   */
   async #within(timeoutMs: number, wait: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> {
     if (this.#waiting >= WAITING_MAX) return false
     this.#waiting += 1
@@ -246,7 +261,10 @@ export class ForwardingClient implements AsyncDisposable {
     return line
   }
 
-  /** Closes the connection, which fails only the calls that use it. A connection to the next controller may already exist. */
+  /**
+   * Closes the connection, which fails only the calls that use it. A connection to the next controller may already
+   * exist.
+   */
   async #drop(line: ControllerConnection): Promise<void> {
     if (this.#connection === line) this.#connection = null
     line.end.abort()

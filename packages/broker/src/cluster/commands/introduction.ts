@@ -1,17 +1,21 @@
 /**
- * A broker proves its cluster membership by showing that it knows the brokers' incarnation ids, which are random and are stored only in the
- * metadata store. It sends the proof in the principal field of an Envelope request (API key 58) that has no command.
+ * A broker proves its cluster membership by showing that it knows the brokers' incarnation ids, which are random and
+ * are stored only in the metadata store. It sends the proof in the principal field of an Envelope request (API key 58)
+ * that has no command.
  *
  *   { v, broker, proof }
  *
- * `proof` is the HMAC-SHA256 of the receiver's incarnation id, keyed with the sender's incarnation id, in base64url. A proof is therefore
- * valid only for that pair of sender and receiver processes.
+ * `proof` is the HMAC-SHA256 of the receiver's incarnation id, keyed with the sender's incarnation id, in base64url. A
+ * proof is therefore valid only for that pair of sender and receiver processes.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { MetadataImage } from '@ottla/metadata'
 
 const VERSION = 1
-/** The maximum input size, which is larger than any valid proof. The limit is needed because any client can send arbitrary bytes. */
+/**
+ * The maximum input size, which is larger than any valid proof. The limit is needed because any client can send
+ * arbitrary bytes.
+ */
 const BYTES_MAX = 1000
 
 /** The source and destination brokers of a connection. */

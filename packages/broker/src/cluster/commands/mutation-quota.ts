@@ -1,7 +1,7 @@
 /**
- * The controller mutation quota (`controller_mutation_rate`): a client is charged for each partition that its commands create or delete.
- * Only the controller tracks usage, so a client has one rate for the whole cluster. This file defines the data that is attached to commands
- * and outcomes; quotas/mutation-quotas.ts does the accounting.
+ * The controller mutation quota (`controller_mutation_rate`): a client is charged for each partition that its commands
+ * create or delete. Only the controller tracks usage, so a client has one rate for the whole cluster. This file defines
+ * the data that is attached to commands and outcomes; quotas/mutation-quotas.ts does the accounting.
  */
 import { ProtocolError } from '@ottla/protocol'
 
@@ -10,13 +10,18 @@ export interface MutationQuotaEntity {
   /** The name of the principal, without its type. */
   readonly user: string
   readonly clientId: string
-  /** Whether a client that exceeds its quota is rejected. Otherwise the command is executed, and the client is throttled afterwards. */
+  /**
+   * Whether a client that exceeds its quota is rejected. Otherwise the command is executed, and the client is throttled
+   * afterwards.
+   */
   readonly isStrict: boolean
 }
 
 /** The quota usage of one request. */
 export interface QuotaUsage {
-  /** Charges the partitions to the client's quota. Returns false, and charges nothing, if the quota is already exceeded. */
+  /**
+   * Charges the partitions to the client's quota. Returns false, and charges nothing, if the quota is already exceeded.
+   */
   take(partitions: number): boolean
   /** The client's remaining throttle time. */
   readonly pauseMs: number

@@ -1,6 +1,7 @@
 /**
- * The commands that change existing partitions: ISR changes (AlterPartition), reassignments (AlterPartitionReassignments), and reports of
- * failed logs. This file contains only types. The planners in `controller/` execute the commands.
+ * The commands that change existing partitions: ISR changes (AlterPartition), reassignments
+ * (AlterPartitionReassignments), and reports of failed logs. This file contains only types. The planners in
+ * `controller/` execute the commands.
  */
 
 import type { PartitionImage, Uuid } from '@ottla/metadata'
@@ -19,7 +20,9 @@ export interface AlterIsr {
   readonly partitionEpoch: number
   /** The proposed ISR. The controller does not check a broker epoch of −1. */
   readonly isr: readonly { readonly id: number; readonly brokerEpoch: number }[]
-  /** Whether this is a retry of an unanswered request, which may still reach the controller. Earlier versions omit it. */
+  /**
+   * Whether this is a retry of an unanswered request, which may still reach the controller. Earlier versions omit it.
+   */
   readonly isRepeated?: boolean
 }
 
@@ -37,23 +40,29 @@ export interface FailedLog {
   readonly index: number
   /** The leader epoch in which the log failed; −1 if it has not been open since the broker started. */
   readonly failedEpoch: number
-  /** Whether the log has lost files or durable records. If omitted, the reopened log will contain everything that was fsynced. */
+  /**
+   * Whether the log has lost files or durable records. If omitted, the reopened log will contain everything that was
+   * fsynced.
+   */
   readonly isLost?: boolean
   /** With `isLost`: whether the log still has some of its records. */
   readonly isDamaged?: boolean
   /**
-   * The partition's leader epoch when the broker sent the report. The controller uses it to detect a stale report, which must not demote a
-   * replica that has since recovered and been elected. Earlier versions omit this field, or send it only with `isLost`.
+   * The partition's leader epoch when the broker sent the report. The controller uses it to detect a stale report,
+   * which must not demote a replica that has since recovered and been elected. Earlier versions omit this field, or
+   * send it only with `isLost`.
    */
   readonly knownEpoch?: number
   /**
-   * True if the log has not failed, but was copied from another cluster. `failedEpoch` is then a leader epoch of that cluster, and the
-   * partition needs a higher epoch. A controller of an earlier version treats the report as a failure, and bumps the epoch by one.
+   * True if the log has not failed, but was copied from another cluster. `failedEpoch` is then a leader epoch of that
+   * cluster, and the partition needs a higher epoch. A controller of an earlier version treats the report as a failure,
+   * and bumps the epoch by one.
    */
   readonly isCopied?: boolean
   /**
-   * True if the log has not failed, but the leader has closed it cleanly in `failedEpoch` and reopened it in another log directory. It
-   * remains the leader, in a new epoch. Only brokers of version 0.3.0 send this; later ones keep their epoch.
+   * True if the log has not failed, but the leader has closed it cleanly in `failedEpoch` and reopened it in another
+   * log directory. It remains the leader, in a new epoch. Only brokers of version 0.3.0 send this; later ones keep
+   * their epoch.
    */
   readonly isMoved?: boolean
 }

@@ -1,7 +1,7 @@
 /**
- * Assigns unique producer ids to this broker's clients, from blocks that the controller allocates. An allocation changes the metadata, so
- * the next block is prefetched, and new producers can start while the metadata store is down. Unused ids are lost when the broker stops, as
- * in Kafka.
+ * Assigns unique producer ids to this broker's clients, from blocks that the controller allocates. An allocation
+ * changes the metadata, so the next block is prefetched, and new producers can start while the metadata store is down.
+ * Unused ids are lost when the broker stops, as in Kafka.
  */
 import { ProtocolError } from '@ottla/protocol'
 import type { ControllerClient } from './controller-client.ts'
@@ -21,8 +21,8 @@ export class ProducerIds {
   }
 
   /**
-   * Returns the next producer id. Throws COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated, because older producers treat other
-   * errors as fatal (KAFKA-14417).
+   * Returns the next producer id. Throws COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated, because older
+   * producers treat other errors as fatal (KAFKA-14417).
    */
   async next(): Promise<number> {
     while (this.#ids.length === 0) await this.#allocate()

@@ -1,6 +1,7 @@
 /**
- * Applies random event sequences to one partition's replicas, using the controller's real planners and logs modelled as lists of numbers.
- * Every elected leader must have all acknowledged records, and the partition must have a leader once all brokers are back online.
+ * Applies random event sequences to one partition's replicas, using the controller's real planners and logs modelled as
+ * lists of numbers. Every elected leader must have all acknowledged records, and the partition must have a leader once
+ * all brokers are back online.
  */
 
 import assert from 'node:assert/strict'
@@ -296,7 +297,10 @@ class Simulation {
     }
   }
 
-  /** Simulates a crash that silently loses fsynced records, but only if another leader candidate has all acknowledged records. */
+  /**
+   * Simulates a crash that silently loses fsynced records, but only if another leader candidate has all acknowledged
+   * records.
+   */
   #damage(id: number): void {
     if (!this.#isRunning(id)) return
     const isComplete = (other: number): boolean => this.#acknowledged.isSubsetOf(new Set(this.#machine(other).log))
@@ -306,7 +310,9 @@ class Simulation {
     this.#end(id, 'power failure')
   }
 
-  /** Crashes all brokers at once, so that none is fenced. Only the leader retains its records, and it restarts first. */
+  /**
+   * Crashes all brokers at once, so that none is fenced. Only the leader retains its records, and it restarts first.
+   */
   #outage(id: number): void {
     if (id !== this.leader) return
     for (const one of IDS.filter((other) => this.#isRunning(other))) {

@@ -1,6 +1,7 @@
 /**
- * Pure rules that protect the audit topic (audit/README.md). They do not depend on who sends a command: the controller permits only what
- * the static settings of a registered broker ask for, and each broker publishes those with its registration.
+ * Pure rules that protect the audit topic (audit/README.md). They do not depend on who sends a command: the controller
+ * permits only what the static settings of a registered broker ask for, and each broker publishes those with its
+ * registration.
  */
 import type { BrokerConfig } from '@ottla/config'
 import { AUDIT_MARK, isAuditTopic, type MetadataImage, type TopicImage } from '@ottla/metadata'
@@ -45,7 +46,10 @@ export function auditReplicas(brokerCount: number): number {
   return Math.max(1, Math.min(REPLICAS_MAX, brokerCount))
 }
 
-/** Returns the command to execute for a new topic. The audit topic is always created in the same way, and no other topic gets its mark. */
+/**
+ * Returns the command to execute for a new topic. The audit topic is always created in the same way, and no other topic
+ * gets its mark.
+ */
 export function withAuditRules(image: MetadataImage, command: CreateTopic): CreateTopic {
   const { name } = command
   const [retention] = retentionsFor(image, name)

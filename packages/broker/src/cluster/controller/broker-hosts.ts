@@ -1,4 +1,7 @@
-/** Pure functions that find the brokers which fail together, because their inter-broker endpoints have the same host (`hostOf`). */
+/**
+ * Pure functions that find the brokers which fail together, because their inter-broker endpoints have the same host
+ * (`hostOf`).
+ */
 import { hostOf, namesAcrossRacks } from '@ottla/base'
 import { HOST_ID_STEP } from '@ottla/config'
 import { endpointOf, type MetadataImage } from '@ottla/metadata'
@@ -12,8 +15,9 @@ export function hostOfBroker(image: MetadataImage, id: number): string | undefin
 }
 
 /**
- * Returns a function that names the failure domain of a broker, which is its host. If the whole cluster is on one host, only the failure of
- * a process can be survived, so each broker is its own domain. So is a broker whose host name spans racks.
+ * Returns a function that names the failure domain of a broker, which is its host. If the whole cluster is on one host,
+ * only the failure of a process can be survived, so each broker is its own domain. So is a broker whose host name spans
+ * racks.
  */
 export function failureDomains(image: MetadataImage): (id: number) => string | number {
   const hosts = new Map(image.brokers.keys().map((id) => [id, hostOfBroker(image, id)]))
@@ -28,8 +32,9 @@ export function domainCount(image: MetadataImage, ids: readonly number[] = [...i
 }
 
 /**
- * Counts these brokers, but only once for each `brokers.per.host` or pod, whose brokers always restart together. They are recognized by their
- * host and their ids. Other brokers of one host can restart one at a time, which further replicas survive. Default: all registered brokers.
+ * Counts these brokers, but only once for each `brokers.per.host` or pod, whose brokers always restart together. They
+ * are recognized by their host and their ids. Other brokers of one host can restart one at a time, which further
+ * replicas survive. Default: all registered brokers.
  */
 export function independentCount(image: MetadataImage, ids: readonly number[] = [...image.brokers.keys()]): number {
   const firstOf = (id: number): number =>
@@ -38,8 +43,8 @@ export function independentCount(image: MetadataImage, ids: readonly number[] = 
 }
 
 /**
- * Returns the brokers that share a host with a broker in controlled shutdown. The brokers of a host stop together, but each announces its
- * shutdown in its own commit.
+ * Returns the brokers that share a host with a broker in controlled shutdown. The brokers of a host stop together, but
+ * each announces its shutdown in its own commit.
  */
 export function brokersOnStoppingHosts(image: MetadataImage): ReadonlySet<number> {
   const stopping = [...image.sessions].filter(([, session]) => session.stopping)
@@ -47,7 +52,10 @@ export function brokersOnStoppingHosts(image: MetadataImage): ReadonlySet<number
   return new Set(image.brokers.keys().filter((id) => hosts.has(hostOfBroker(image, id))))
 }
 
-/** Counts the partitions that this broker leads, and that have several replicas in one failure domain. Departing replicas are ignored. */
+/**
+ * Counts the partitions that this broker leads, and that have several replicas in one failure domain. Departing
+ * replicas are ignored.
+ */
 export function partitionsSharingHost(image: MetadataImage, leaderId: number): number {
   if (domainCount(image) === image.brokers.size) return 0
   const domainOf = failureDomains(image)

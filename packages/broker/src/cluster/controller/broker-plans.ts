@@ -29,15 +29,15 @@ import type { Plan } from './plan.ts'
 /** The number of producer ids in a block, as in Kafka. Ids that a broker has not used when it stops are lost. */
 export const PRODUCER_ID_BLOCK = 1000
 /**
- * The maximum number of intact logs that a registration lists. They take at most 660 KB, which fits into one commit. Any further logs are
- * treated as lost.
+ * The maximum number of intact logs that a registration lists. They take at most 660 KB, which fits into one commit.
+ * Any further logs are treated as lost.
  */
 export const INTACT_LOGS_MAX = 20_000
 
 /**
- * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. No other process with this broker id may have a
- * session, and the broker is fenced until it has started its own session. The controller then moves the leaderships that the previous
- * incarnation held.
+ * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. No other process with this
+ * broker id may have a session, and the broker is fenced until it has started its own session. The controller then
+ * moves the leaderships that the previous incarnation held.
  */
 export function planRegisterBroker(
   image: MetadataImage,
@@ -91,7 +91,10 @@ export function planRegisterBroker(
   }
 }
 
-/** Replaces the listeners of a running broker. Returns null if they are unchanged, or if this incarnation is not the registered one. */
+/**
+ * Replaces the listeners of a running broker. Returns null if they are unchanged, or if this incarnation is not the
+ * registered one.
+ */
 export function planAdvertise(
   image: MetadataImage,
   { id, incarnation, listeners, protection }: Pick<RegisterBroker, 'id' | 'incarnation' | 'listeners' | 'protection'>,
@@ -113,8 +116,8 @@ export function planAdvertise(
 }
 
 /**
- * Removes a drained broker that is shutting down, with its session. Returns null if it has a replica, or if this incarnation is not the
- * registered one.
+ * Removes a drained broker that is shutting down, with its session. Returns null if it has a replica, or if this
+ * incarnation is not the registered one.
  */
 export function planRetirement(
   image: MetadataImage,
@@ -138,12 +141,18 @@ function displacementOf(image: MetadataImage, command: RegisterBroker): { key: s
   return [{ key: brokerDataKey(id), value: encodeBrokerData({ ...image.brokerData.get(id)!, displaced }) }]
 }
 
-/** Whether a log directory is outdated, or was at an earlier, unfinished startup, which may have given it a new data generation. */
+/**
+ * Whether a log directory is outdated, or was at an earlier, unfinished startup, which may have given it a new data
+ * generation.
+ */
 function hasStaleData(image: MetadataImage, command: RegisterBroker): boolean {
   return image.brokers.get(command.id)?.staleData === true || outdatedDirectories(image, command).length > 0
 }
 
-/** Whether the broker crashed and its machine may have rebooted since. The machine id is the boot id, if the system has one. */
+/**
+ * Whether the broker crashed and its machine may have rebooted since. The machine id is the boot id, if the system has
+ * one.
+ */
 function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: RegisterBroker): boolean {
   const before = image.brokers.get(id)
   if (before === undefined || !hasHistory(image.features)) return false
@@ -152,10 +161,10 @@ function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: R
 }
 
 /**
- * Returns the intact logs of a broker that has lost data. A log is intact if the broker is a leader candidate for the partition and the log
- * is in a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because
- * that startup may have recreated it as an empty log. Sole replicas are listed only if the broker has stale data, or if they have
- * returned (displaced-logs.ts).
+ * Returns the intact logs of a broker that has lost data. A log is intact if the broker is a leader candidate for the
+ * partition and the log is in a log directory of the current data generation. A log that an earlier, unfinished startup
+ * reported as lost remains lost, because that startup may have recreated it as an empty log. Sole replicas are listed
+ * only if the broker has stale data, or if they have returned (displaced-logs.ts).
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -182,9 +191,10 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
 }
 
 /**
- * Returns the ids of the log directories whose data is older than the broker's last run, because they were restored from a backup or
- * snapshot. The contents of a directory that the broker did not have in that run are ignored, because the broker was in sync without that
- * directory. A standalone broker's metadata is copied together with its logs, so only a recorded generation shows that they are older.
+ * Returns the ids of the log directories whose data is older than the broker's last run, because they were restored
+ * from a backup or snapshot. The contents of a directory that the broker did not have in that run are ignored, because
+ * the broker was in sync without that directory. A standalone broker's metadata is copied together with its logs, so
+ * only a recorded generation shows that they are older.
  */
 export function outdatedDirectories(
   image: MetadataImage,
@@ -199,8 +209,8 @@ export function outdatedDirectories(
 }
 
 /**
- * Returns the paths of the broker's previous log directories that are now missing, by directory id. The path is unknown if only an earlier
- * version registered the directory. Called before the broker registers.
+ * Returns the paths of the broker's previous log directories that are now missing, by directory id. The path is unknown
+ * if only an earlier version registered the directory. Called before the broker registers.
  */
 export function missingDirectories(
   image: MetadataImage,
@@ -223,11 +233,11 @@ function formattedCluster(clusterId: Uuid, features: readonly SupportedFeature[]
 }
 
 /**
- * Allocates a block of producer ids. The block starts after the previous block, and no lower than the current time in ms. Ids that running
- * producers still use are therefore not reassigned after the store is restored from a backup. The ids also differ from the ids in a log
- * that was copied from another cluster or from Apache Kafka. If an id were reused, the first records of a new producer could be mistaken
- * for duplicates. The store's revision is a further lower bound, which protects a restored store with a bumped revision even if the clock
- * is wrong.
+ * Allocates a block of producer ids. The block starts after the previous block, and no lower than the current time in
+ * ms. Ids that running producers still use are therefore not reassigned after the store is restored from a backup. The
+ * ids also differ from the ids in a log that was copied from another cluster or from Apache Kafka. If an id were
+ * reused, the first records of a new producer could be mistaken for duplicates. The store's revision is a further lower
+ * bound, which protects a restored store with a bumped revision even if the clock is wrong.
  */
 export function planProducerIds(image: MetadataImage, nowMs: number): Plan<ProducerIdBlock> {
   const { next, revision } = image.producerIds

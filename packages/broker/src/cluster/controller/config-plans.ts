@@ -1,4 +1,7 @@
-/** Pure functions that plan configuration changes of topics, brokers, groups and client metrics, and return the same errors as Kafka. */
+/**
+ * Pure functions that plan configuration changes of topics, brokers, groups and client metrics, and return the same
+ * errors as Kafka.
+ */
 
 import {
   BROKER_KEYS,
@@ -50,7 +53,10 @@ import { checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
 
-/** The room for one broker on another's inter-broker listener: it has a connection for replication, and one for each other API. */
+/**
+ * The room for one broker on another's inter-broker listener: it has a connection for replication, and one for each
+ * other API.
+ */
 const CONNECTIONS_PER_PEER = 25
 
 interface ConfigContext {
@@ -255,8 +261,8 @@ function checkBroker(
 }
 
 /**
- * Approximates the target broker's configuration. Its static settings are unknown here, so this uses those of the local broker. The target
- * broker has validated its listener settings itself.
+ * Approximates the target broker's configuration. Its static settings are unknown here, so this uses those of the local
+ * broker. The target broker has validated its listener settings itself.
  */
 function brokerWith({ name }: AlterConfig, all: Values, config: BrokerConfig): BrokerConfig {
   const values = withoutListenerSettings(all)
@@ -302,7 +308,8 @@ interface Lookups {
 
 /** The resource's overrides after the changes, not yet validated. */
 function changed(command: AlterConfig, own: Values, lookups: Lookups): Map<string, string> {
-  // Keep the mirror settings, because they belong to the link, and a client that replaces all settings is unaware of them.
+  // Keep the mirror settings, because they belong to the link, and a client that replaces all settings is unaware of
+  // them.
   const retained = command.complete ? [...own].filter(([name]) => name.startsWith('mirror.')) : own
   const values = new Map(retained)
   for (const change of command.changes) {

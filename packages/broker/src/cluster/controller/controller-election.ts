@@ -1,12 +1,13 @@
 /**
- * The controller election. If there is no `controller` document, this broker writes the document and attaches it to a lease. The broker
- * that owns that lease is the controller. The other brokers wait until the document is removed, and then try again. `controller.ts`
- * implements what the controller does during its term.
+ * The controller election. If there is no `controller` document, this broker writes the document and attaches it to a
+ * lease. The broker that owns that lease is the controller. The other brokers wait until the document is removed, and
+ * then try again. `controller.ts` implements what the controller does during its term.
  *
- * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore does not run for controller, and
- * resigns if it is the controller, as long as any broker with an authorizer is serving.
+ * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore does not run
+ * for controller, and resigns if it is the controller, as long as any broker with an authorizer is serving.
  *
- * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host usually stops as a whole.
+ * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host
+ * usually stops as a whole.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, retry, type Timers } from '@ottla/base/time'
@@ -60,8 +61,8 @@ export class ControllerElection {
   }
 
   /**
-   * Takes part in each election until the broker stops. `isShuttingDown` returns whether the process has been asked to stop, which precedes
-   * `stopping` by the controlled shutdown. Rejects if the store fails permanently.
+   * Takes part in each election until the broker stops. `isShuttingDown` returns whether the process has been asked to
+   * stop, which precedes `stopping` by the controlled shutdown. Rejects if the store fails permanently.
    */
   async run(isShuttingDown = this.#isShuttingDown): Promise<void> {
     this.#isShuttingDown = isShuttingDown
@@ -125,7 +126,10 @@ export class ControllerElection {
     if (lease.isLive() && !stopping.aborted) await this.#giveWay()
   }
 
-  /** Lets another broker win the election after this broker's term was revoked, because the others probably cannot reach this broker. */
+  /**
+   * Lets another broker win the election after this broker's term was revoked, because the others probably cannot reach
+   * this broker.
+   */
   async #giveWay(): Promise<void> {
     const { watcher, brokerId, stopping, timers } = this.#options
     const isOver = (image: MetadataImage): boolean =>
@@ -137,7 +141,10 @@ export class ControllerElection {
     timer.cancel()
   }
 
-  /** Whether this broker is ineligible to be the controller, because it has no authorizer and another serving broker has one. */
+  /**
+   * Whether this broker is ineligible to be the controller, because it has no authorizer and another serving broker has
+   * one.
+   */
   #isIneligible(image: MetadataImage): boolean {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false
@@ -151,8 +158,8 @@ export class ControllerElection {
   }
 
   /**
-   * Returns a signal that aborts when another broker should be the controller, or when another broker has revoked this term by removing the
-   * `controller` document while its lease was still live.
+   * Returns a signal that aborts when another broker should be the controller, or when another broker has revoked this
+   * term by removing the `controller` document while its lease was still live.
    */
   #deposed(epoch: number): AbortSignal {
     const deposed = new AbortController()
@@ -171,8 +178,8 @@ export class ControllerElection {
   }
 
   /**
-   * Waits for an image that satisfies `isSeen`. The wait also ends if the watcher closes, and the next election round then finds that the
-   * store is closed.
+   * Waits for an image that satisfies `isSeen`. The wait also ends if the watcher closes, and the next election round
+   * then finds that the store is closed.
    */
   async #until(isSeen: (image: MetadataImage) => boolean): Promise<void> {
     const { watcher, stopping } = this.#options

@@ -354,7 +354,8 @@ async function withoutLeader(): Promise<ControllerFixture> {
   const value = encodePartitions([{ ...partitions[0]!, isr: [2] }])
   await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
   await broker.registrations[1]![Symbol.asyncDispose]()
-  // A newly elected controller waits for one session timeout before it fences brokers, because the brokers may be restarting.
+  // A newly elected controller waits for one session timeout before it fences brokers, because the brokers may be
+  // restarting.
   await broker.timers.run(10_000)
   assert.equal(broker.image().topicsByName.get('a')!.partitions[0]!.leader, NO_LEADER)
   return broker
@@ -436,7 +437,10 @@ test('a controller that lost its lease rejects commands until it is re-elected',
   assert.deepEqual((await broker.client.createTopics([topic('a')], NOW)).map(errorOf), [null])
 })
 
-/** When the test enables it, this store delays the response to the next commit, although the commit has already succeeded. */
+/**
+ * When the test enables it, this store delays the response to the next commit, although the commit has already
+ * succeeded.
+ */
 class SlowStore extends MemoryStore {
   readonly response = deferred<void>()
   isSlow = false

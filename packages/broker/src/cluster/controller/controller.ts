@@ -1,10 +1,11 @@
 /**
- * The controller is the only writer of topics, partitions, settings and producer ids, and it fences and unfences brokers (ARCHITECTURE.md,
- * decision 7). Each broker of a cluster has a Controller. The elected controller is active, and the others return NOT_CONTROLLER.
- * `controller-election.ts` runs the election, and `reconciler.ts` reacts to brokers that join and leave.
+ * The controller is the only writer of topics, partitions, settings and producer ids, and it fences and unfences
+ * brokers (ARCHITECTURE.md, decision 7). Each broker of a cluster has a Controller. The elected controller is active,
+ * and the others return NOT_CONTROLLER. `controller-election.ts` runs the election, and `reconciler.ts` reacts to
+ * brokers that join and leave.
  *
- * Operations run one at a time. Each operation computes a plan from the latest image with a pure function, commits the plan, waits until
- * the image reflects the change, and then responds.
+ * Operations run one at a time. Each operation computes a plan from the latest image with a pure function, commits the
+ * plan, waits until the image reflects the change, and then responds.
  */
 
 import { aborted, assert, deferred, type LimitUse, type Random } from '@ottla/base'
@@ -139,7 +140,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#isrRequests = new IsrRequests({ timers: options.timers, alter: (requests) => this.#alterIsr(requests) })
   }
 
-  /** Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by other brokers. */
+  /**
+   * Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by
+   * other brokers.
+   */
   joinElection(isShuttingDown?: () => boolean): void {
     this.#electing = this.#election.run(isShuttingDown).catch((error) => this.#failed(error))
   }
@@ -234,7 +238,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planProducerIds(image, this.#options.clock.wallMs()))
   }
 
-  /** Commits nothing but the next position of the history, which no backup has yet. Does nothing below level 5 of `ottla.metadata`. */
+  /**
+   * Commits nothing but the next position of the history, which no backup has yet. Does nothing below level 5 of
+   * `ottla.metadata`.
+   */
   advanceHistory(): Promise<Outcome<null>> {
     const empty = { ifRevision: [], puts: [], deletes: [] }
     return this.#operateOne(({ features }) => ({ sets: hasHistory(features) ? [empty] : [], success: null }))
@@ -253,7 +260,9 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterReassignments(image, command, config()), TRANSFERRING)
   }
 
-  /** This operation is read-only, but it is queued like the others, so that its result reflects all earlier operations. */
+  /**
+   * This operation is read-only, but it is queued like the others, so that its result reflects all earlier operations.
+   */
   listReassignments(requested: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>> {
     return this.#operateOne((image) => ({ sets: [], success: runningReassignments(image, requested) }))
   }
@@ -296,7 +305,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterPartitions(image, requests, config()), TRANSFERRING)
   }
 
-  /** Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation has completed. */
+  /**
+   * Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation
+   * has completed.
+   */
   async #withMutationQuota<Success>(
     { quotaEntity }: QuotaEntityOptions,
     operate: (bill: QuotaUsage | undefined) => Promise<Outcome<Success>[]>,
@@ -314,7 +326,9 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return outcome!
   }
 
-  /** Returns the outcomes in the order of `commands`. `plan` is called when the operation reaches the head of the queue. */
+  /**
+   * Returns the outcomes in the order of `commands`. `plan` is called when the operation reaches the head of the queue.
+   */
   async #operate<Success>(
     commands: readonly unknown[],
     plan: (image: MetadataImage) => (Plan<Success> | ProtocolError)[],
@@ -325,7 +339,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
       if (this.#writer.isStale && !(await this.#writer.catchUpInTime())) return commands.map(timedOut)
       const term = this.#term
       if (term === null) return commands.map(notController)
-      // Reconcile first, so that a leaderless partition waits for at most one operation, however many operations are queued.
+      // Reconcile first, so that a leaderless partition waits for at most one operation, however many operations are
+      // queued.
       if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
       const { watcher, transfers } = this.#options
       let plans = plan(watcher.image)
@@ -352,8 +367,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   /**
-   * Commits the plans, but only during the term in which they were computed. If a plan is left unfinished, the next term begins by removing
-   * its partial writes.
+   * Commits the plans, but only during the term in which they were computed. If a plan is left unfinished, the next
+   * term begins by removing its partial writes.
    */
   async #commitPlans<Success>(
     plans: readonly (Plan<Success> | ProtocolError)[],
@@ -377,8 +392,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #serve(epoch: number, ended: AbortSignal): Promise<void> {
     const { watcher, logger, probes } = this.#options
     probes?.reach('controller.elected')
-    // Orphaned documents must be removed before the first operation, because the writes of a multi-commit operation look orphaned until its
-    // last commit.
+    // Orphaned documents must be removed before the first operation, because the writes of a multi-commit operation
+    // look orphaned until its last commit.
     for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
     const term = new Reconciler({
       ...this.#options,

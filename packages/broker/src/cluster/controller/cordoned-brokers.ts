@@ -1,5 +1,6 @@
 /**
- * Brokers that accept no new replicas, because all their log directories are cordoned (KIP-1066). Their existing replicas are not affected.
+ * Brokers that accept no new replicas, because all their log directories are cordoned (KIP-1066). Their existing
+ * replicas are not affected.
  */
 
 import { items } from '@ottla/config'
@@ -11,7 +12,8 @@ export const EVERY_DIRECTORY = '*'
 
 export function isCordoned(image: MetadataImage, brokerId: number): boolean {
   const dynamic = dynamicConfig(image, 'broker', String(brokerId)).values.get(CORDONED_SETTING)
-  // If there is no dynamic value, use the value from the broker's configuration file, which the broker has published in the metadata.
+  // If there is no dynamic value, use the value from the broker's configuration file, which the broker has published in
+  // the metadata.
   const cordoned = dynamic === undefined ? (image.supports.get(brokerId)?.cordoned ?? []) : items(dynamic)
   if (cordoned.includes(EVERY_DIRECTORY)) return true
   const directories = [...(image.brokerData.get(brokerId)?.directories.values() ?? [])]

@@ -105,7 +105,10 @@ test('a rebooted machine is counted once, even if only one of its brokers has re
 
 const MIN = 'min.insync.replicas'
 
-/** Applies AlterConfigs requests, each of which replaces all overrides, to a topic with three replicas. Returns the stored document. */
+/**
+ * Applies AlterConfigs requests, each of which replaces all overrides, to a topic with three replicas. Returns the
+ * stored document.
+ */
 function replaced(stored: object, ...requests: Record<string, string>[]): string {
   let text = JSON.stringify({ v: 1, name: 't', partitions: 1, ...stored })
   const [plain] = clusterImage([{}]).topicsById.values()

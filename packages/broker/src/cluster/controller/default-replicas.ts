@@ -1,9 +1,10 @@
 /**
- * Pure functions that choose the replication factor of a new topic and the matching `min.insync.replicas`, if neither the request nor
- * `default.replication.factor` specifies a replication factor.
+ * Pure functions that choose the replication factor of a new topic and the matching `min.insync.replicas`, if neither
+ * the request nor `default.replication.factor` specifies a replication factor.
  *
- * Such a topic gets one replica per machine, up to three, so that no records are lost if one machine fails. Kafka's default is one replica.
- * Replicas on the same machine fail together, so several brokers on one machine are counted as one.
+ * Such a topic gets one replica per machine, up to three, so that no records are lost if one machine fails. Kafka's
+ * default is one replica. Replicas on the same machine fail together, so several brokers on one machine are counted as
+ * one.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -21,9 +22,10 @@ export function defaultReplicas(image: MetadataImage, config: BrokerConfig): num
 }
 
 /**
- * Returns the defaults of a topic with the default replication factor. Three replicas get `min.insync.replicas=2`, because otherwise the
- * last in-sync replica could hold the only copy of a record that was acknowledged with `acks=all`. The value is stored with the topic, so
- * that other topics are not affected. With `auto.min.insync.replicas.enable`, this also applies if the factor was specified.
+ * Returns the defaults of a topic with the default replication factor. Three replicas get `min.insync.replicas=2`,
+ * because otherwise the last in-sync replica could hold the only copy of a record that was acknowledged with
+ * `acks=all`. The value is stored with the topic, so that other topics are not affected. With
+ * `auto.min.insync.replicas.enable`, this also applies if the factor was specified.
  */
 export function replicationDefaults(
   config: BrokerConfig,
@@ -36,8 +38,8 @@ export function replicationDefaults(
 }
 
 /**
- * The number of machines with live brokers, plus one if other machines have stopped brokers. A topic that is created during a rolling
- * restart then gets all its replicas, and enough of them are live for its `min.insync.replicas`.
+ * The number of machines with live brokers, plus one if other machines have stopped brokers. A topic that is created
+ * during a rolling restart then gets all its replicas, and enough of them are live for its `min.insync.replicas`.
  */
 function machineCount(image: MetadataImage): number {
   const brokers = placeableBrokers(image).map((broker) => {
@@ -46,7 +48,8 @@ function machineCount(image: MetadataImage): number {
   const live = brokers.filter(({ fenced }) => !fenced)
   // A broker that reports no machine id is identified by its host.
   const machines = new Set(live.map(({ machine, host }) => machine ?? host))
-  // A machine's id changes when it reboots, and one of its brokers may re-register before the others, so compare hosts as well.
+  // A machine's id changes when it reboots, and one of its brokers may re-register before the others, so compare hosts
+  // as well.
   const hosts = new Set(live.map(({ host }) => host))
   const isElsewhere = brokers.some(
     ({ fenced, machine, host }) => fenced && !hosts.has(host) && !machines.has(machine ?? host),

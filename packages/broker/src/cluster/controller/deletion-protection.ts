@@ -1,6 +1,6 @@
 /**
- * Pure checks for the topic setting `deletion.protection`. An operator must disable the setting in a separate step before the topic's
- * records can be deleted.
+ * Pure checks for the topic setting `deletion.protection`. An operator must disable the setting in a separate step
+ * before the topic's records can be deleted.
  */
 import { isTieringWanted, topicSettingsWith } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
@@ -21,8 +21,8 @@ export function protectionError(action: string): ProtocolError {
 }
 
 /**
- * Rejects a change that would delete records of a protected topic. The change is rejected even if the same request removes the protection,
- * as a non-incremental AlterConfigs does when it omits the setting.
+ * Rejects a change that would delete records of a protected topic. The change is rejected even if the same request
+ * removes the protection, as a non-incremental AlterConfigs does when it omits the setting.
  */
 export function checkProtectedRetention(topic: Settings, after: Values): void {
   if (!isProtected(topic)) return

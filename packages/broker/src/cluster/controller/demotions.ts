@@ -1,10 +1,10 @@
 /**
- * Decides, from one image, which replicas on impaired disks give way to the others (membership/offline-replicas.ts lists them). The
- * controller asks who may lead, and each leader asks who must stay out of its ISR. Nothing is stored, so a replica is admitted again with
- * the first image in which its partition needs it.
+ * Decides, from one image, which replicas on impaired disks give way to the others (membership/offline-replicas.ts
+ * lists them). The controller asks who may lead, and each leader asks who must stay out of its ISR. Nothing is stored,
+ * so a replica is admitted again with the first image in which its partition needs it.
  *
- * Invariant: a demotion is an election within the ISR, or a shrink that leaves `min.insync.replicas`. So a wrong verdict on a disk loses no
- * record.
+ * Invariant: a demotion is an election within the ISR, or a shrink that leaves `min.insync.replicas`. So a wrong
+ * verdict on a disk loses no record.
  */
 import { isEligible, type MetadataImage, type PartitionImage, requiredInSync, type Uuid } from '@ottla/metadata'
 import { failureDomains } from './broker-hosts.ts'
@@ -41,7 +41,10 @@ export class Demotions {
     this.#slowHost = first && this.#hostOf(first.id)
   }
 
-  /** Whether another ISR member should lead instead. A slow replica that must stay in the ISR delays producers in either role. */
+  /**
+   * Whether another ISR member should lead instead. A slow replica that must stay in the ISR delays producers in either
+   * role.
+   */
   isPassedOver(id: number, partition: DemotablePartition): boolean {
     const health = this.#healthOf(id, partition)
     if (health !== 'failing' && health !== 'damaged') return this.isKeptOutOfIsr(id, partition)

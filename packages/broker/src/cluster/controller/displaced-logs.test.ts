@@ -9,7 +9,10 @@ const STRANDED = { replicas: [1], isr: [], leader: -1, leaderEpoch: 5 }
 const logOf = (index: number, leaderEpoch = 5) => ({ topicId: TOPIC_ID, index, leaderEpoch })
 const RECORD: DisplacedData = { directories: ['a'], generationMin: 6, generationMax: 50, logs: [logOf(0)] }
 
-/** Broker 1 has last reported generation 6, and the store is at revision 50. Partitions are in leader epoch 4 by default. */
+/**
+ * Broker 1 has last reported generation 6, and the store is at revision 50. Partitions are in leader epoch 4 by
+ * default.
+ */
 function imageOf(
   partitions: Partial<PartitionImage>[],
   displaced?: DisplacedData,

@@ -1,10 +1,10 @@
 /**
- * Lets a sole replica lead again when its broker's current disk returns after a start on a stale copy. The stale start records the displaced
- * data in its registration's commit. The registration on the returned disk lists those logs as intact, and the controller makes them
- * candidates again (liveness-plans.ts). Pure.
+ * Lets a sole replica lead again when its broker's current disk returns after a start on a stale copy. The stale start
+ * records the displaced data in its registration's commit. The registration on the returned disk lists those logs as
+ * intact, and the controller makes them candidates again (liveness-plans.ts). Pure.
  *
- * Invariant: a sole replica becomes a candidate again only with the data that it had as a candidate, and only if its partition has had no
- * leader since.
+ * Invariant: a sole replica becomes a candidate again only with the data that it had as a candidate, and only if its
+ * partition has had no leader since.
  */
 import { type DisplacedData, type MetadataImage, NO_LEADER, partitionOf, type Uuid } from '@ottla/metadata'
 import type { RegisterBroker } from '../commands/controller-client.ts'
@@ -15,7 +15,9 @@ export const DISPLACED_LOGS_MAX = 4_000
 
 type Log = DisplacedData['logs'][number]
 
-/** Returns the broker's record with only the partitions that have had no leader since, or undefined if there are none. */
+/**
+ * Returns the broker's record with only the partitions that have had no leader since, or undefined if there are none.
+ */
 export function awaitedData(image: MetadataImage, brokerId: number): DisplacedData | undefined {
   const displaced = image.brokerData.get(brokerId)?.displaced
   if (displaced === undefined) return undefined
@@ -27,8 +29,8 @@ export function awaitedData(image: MetadataImage, brokerId: number): DisplacedDa
 }
 
 /**
- * Returns the record for a broker that registers with the `outdated` directories, or undefined if it needs no new one. After an unfinished
- * startup that has lost data, the last generation may not be that of complete logs.
+ * Returns the record for a broker that registers with the `outdated` directories, or undefined if it needs no new one.
+ * After an unfinished startup that has lost data, the last generation may not be that of complete logs.
  */
 export function displacedBy(
   image: MetadataImage,
@@ -49,7 +51,10 @@ export function displacedBy(
   return { directories: outdated, ...range, logs: logs.slice(0, DISPLACED_LOGS_MAX) }
 }
 
-/** Returns the awaited logs that a registering broker has again. A log is omitted if another directory has a copy, which may be used instead. */
+/**
+ * Returns the awaited logs that a registering broker has again. A log is omitted if another directory has a copy, which
+ * may be used instead.
+ */
 export function returnedLogs(
   image: MetadataImage,
   { id, directories, generations, hasLog }: Pick<RegisterBroker, 'id' | 'directories' | 'generations' | 'hasLog'>,
@@ -70,7 +75,10 @@ export function returnedLogs(
   })
 }
 
-/** Returns a function that checks whether a partition's only replica is among the awaited logs that its starting broker has again. */
+/**
+ * Returns a function that checks whether a partition's only replica is among the awaited logs that its starting broker
+ * has again.
+ */
 export function returnCheck(image: MetadataImage): (brokerId: number, topicId: Uuid, index: number) => boolean {
   const returned = new Set<string>()
   for (const { id, intactLogs } of image.brokers.values()) {

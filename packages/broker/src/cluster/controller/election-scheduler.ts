@@ -1,9 +1,11 @@
 /**
- * Starts the leader elections that require a comparison of replica logs during one controller term, and manages the wait for unavailable
- * candidates. `leader-election-plans.ts` determines which partitions need such an election, and `unclean-elections.ts` runs the elections.
+ * Starts the leader elections that require a comparison of replica logs during one controller term, and manages the
+ * wait for unavailable candidates. `leader-election-plans.ts` determines which partitions need such an election, and
+ * `unclean-elections.ts` runs the elections.
  *
- * A partition waits for `unclean.recovery.timeout.ms`, starting when a replica that may have lost records first becomes available to lead
- * it. The start time is not persisted. A new controller restarts the timeout, which can only lengthen the wait.
+ * A partition waits for `unclean.recovery.timeout.ms`, starting when a replica that may have lost records first becomes
+ * available to lead it. The start time is not persisted. A new controller restarts the timeout, which can only lengthen
+ * the wait.
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
@@ -59,7 +61,10 @@ export class ElectionScheduler implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Starts the elections that can run now. Does not wait for them, because other partitions need leaders in the meantime. */
+  /**
+   * Starts the elections that can run now. Does not wait for them, because other partitions need leaders in the
+   * meantime.
+   */
   schedule(): void {
     const { config, clock, timers, ended } = this.#options
     this.#timer?.cancel()

@@ -25,7 +25,8 @@ function after(partition: Partial<PartitionImage>, { one = log(), options = {} a
   const failed = { brokerId, brokerEpoch: 10 + brokerId, logs: [one] }
   const next = written(image, planFailedLogs(image, failed, CONFIG).sets)
   const { leader, isr, leaderEpoch, partitionEpoch, elr = [] } = partitionIn(next)
-  // Retry the report. A report of lost files always bumps the partition epoch, which fences the leader's in-flight requests.
+  // Retry the report. A report of lost files always bumps the partition epoch, which fences the leader's in-flight
+  // requests.
   const retried = partitionIn(written(next, planFailedLogs(next, failed, CONFIG).sets))
   const isNewEpoch = one.isLost === true && retried.partitionEpoch > partitionEpoch
   const expected = isNewEpoch ? { ...partitionIn(next), partitionEpoch: partitionEpoch + 1 } : partitionIn(next)
@@ -149,7 +150,9 @@ const RENEWED = { leaderEpoch: 5, partitionEpoch: 8 }
 const LEADERLESS = { leader: NO_LEADER, isr: [], ...RENEWED }
 const COPY_EPOCH_MAX = 2 ** 31 - 1 - 1000
 
-/** Broker 1 reports its log. Unless a row states otherwise, it leads in epoch 4, and the log has failed in that epoch. */
+/**
+ * Broker 1 reports its log. Unless a row states otherwise, it leads in epoch 4, and the log has failed in that epoch.
+ */
 const REPORTS: readonly [rule: string, Partial<PartitionImage>, Partial<FailedLog>, Cluster, ChangedFields][] = [
   ['a moved log gives its leader a new epoch', {}, { isMoved: true }, {}, RENEWED],
   ['a moved log changes nothing once the epoch is newer', {}, { isMoved: true, failedEpoch: 3 }, {}, {}],

@@ -1,17 +1,18 @@
 /**
- * Pure functions that remove a replica with a failed log from the ISR, and elect another leader. The replica rejoins the ISR by fetching
- * once its log is reopened. If no other replica can lead, the broker remains the leader but gets a new leader epoch, because records that
- * were not fsynced may be lost, and an offset must never refer to two different records within one epoch.
+ * Pure functions that remove a replica with a failed log from the ISR, and elect another leader. The replica rejoins
+ * the ISR by fetching once its log is reopened. If no other replica can lead, the broker remains the leader but gets a
+ * new leader epoch, because records that were not fsynced may be lost, and an offset must never refer to two different
+ * records within one epoch.
  *
- * A replica whose files are lost is no longer electable, because its log will be empty. The broker creates the empty log only after the
- * controller has responded. The partition epoch is bumped even if the replica is not in the ISR, the ELR or the last known ELR, because the
- * leader may already have proposed adding it to the ISR.
+ * A replica whose files are lost is no longer electable, because its log will be empty. The broker creates the empty
+ * log only after the controller has responded. The partition epoch is bumped even if the replica is not in the ISR, the
+ * ELR or the last known ELR, because the leader may already have proposed adding it to the ISR.
  *
- * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets an epoch above all of them, because
- * replicas use the epochs of their records to find where their logs diverge.
+ * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets an epoch above
+ * all of them, because replicas use the epochs of their records to find where their logs diverge.
  *
- * A leader that has moved its log to another log directory keeps its records, but has forgotten its pending ISR change. A new leader epoch
- * invalidates that change.
+ * A leader that has moved its log to another log directory keeps its records, but has forgotten its pending ISR change.
+ * A new leader epoch invalidates that change.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -24,8 +25,8 @@ import { electionRules, PartitionChanges, type TopicRules } from './partition-wr
 import type { Plan } from './plan.ts'
 
 /**
- * The number of leader epochs to skip after a log is imported. The logs of other replicas may have been copied from brokers that saw later
- * epochs, and a new leader must not reuse those epochs.
+ * The number of leader epochs to skip after a log is imported. The logs of other replicas may have been copied from
+ * brokers that saw later epochs, and a new leader must not reuse those epochs.
  */
 export const EPOCHS_SKIPPED = 1000
 /** Record batches and requests store the leader epoch in 32 bits. */
@@ -94,24 +95,27 @@ function withoutLog(
   if (!isInSync && !possibleLeaders(before).includes(brokerId)) return withoutEarlierRequests(before)
   const isEligible = (id: number): boolean => id !== brokerId && rules.isEligible(id)
   const others = isr.filter((id) => id !== brokerId)
-  // Leadership could alternate indefinitely between two ELR members with offline logs. If a third replica could lead instead, remove the
-  // reporting replica from the ELR.
+  // Leadership could alternate indefinitely between two ELR members with offline logs. If a third replica could lead
+  // instead, remove the reporting replica from the ELR.
   const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
   const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
   const damaged = isDamaged ? brokerId : undefined
   const after = changePartition(before, { isr: others, lost, damaged, doubted }, { ...rules, isEligible })
   if (after.leader !== NO_LEADER || leader !== brokerId) return after
-  // The files of a log that was open in this process may be restored. If the log was never open, or is damaged, the loss is permanent.
+  // The files of a log that was open in this process may be restored. If the log was never open, or is damaged, the
+  // loss is permanent.
   if (isDamaged || (isLost && failedEpoch < 0)) return after
-  // The log may still be offline in a later epoch than the one in which it failed, because the first report bumped the epoch.
+  // The log may still be offline in a later epoch than the one in which it failed, because the first report bumped the
+  // epoch.
   const isLaterEpoch = failedEpoch >= 0 && leaderEpoch > (knownEpoch ?? failedEpoch)
   if (!isLaterEpoch && lastKnownElrOf(after).some(isEligible)) {
-    // A live replica in the last known ELR may have all records, so the logs must be compared. The failed log is included if it is reopened
-    // in time.
+    // A live replica in the last known ELR may have all records, so the logs must be compared. The failed log is
+    // included if it is reopened in time.
     return changePartition(before, { isr: others, lost, doubted: [brokerId] }, { ...rules, isEligible })
   }
   if (rules.allowsUnclean && !isLaterEpoch && before.replicas.some(isEligible)) {
-    // This change triggers an unclean election, which also queries this replica, because its log may have been reopened by then.
+    // This change triggers an unclean election, which also queries this replica, because its log may have been reopened
+    // by then.
     return changePartition(before, { isr: others, lost: [brokerId] }, { ...rules, isEligible })
   }
   return leaderEpoch > failedEpoch ? before : changePartition(before, { leader: 'renewed' }, rules)

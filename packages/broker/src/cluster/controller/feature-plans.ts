@@ -1,7 +1,7 @@
 /**
- * Pure functions that plan changes of the finalized feature levels (KIP-584, KIP-778). The updates of one request are atomic. The checks
- * run in the same order as in Kafka, and fail with INVALID_UPDATE_VERSION. The controller and every registered broker must support a new
- * level, including stopped brokers, which otherwise could not restart.
+ * Pure functions that plan changes of the finalized feature levels (KIP-584, KIP-778). The updates of one request are
+ * atomic. The checks run in the same order as in Kafka, and fail with INVALID_UPDATE_VERSION. The controller and every
+ * registered broker must support a new level, including stopped brokers, which otherwise could not restart.
  */
 
 import { encodeFeatures, FEATURES_KEY, type MetadataImage, rangesOf, type SupportedFeature } from '@ottla/metadata'
@@ -64,7 +64,10 @@ function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, 
   return lossyDowngrade(feature, level, current) ?? unmetDependency(feature, level, proposed)
 }
 
-/** Describes a broker that does not support the level, or returns null. A broker that does not list the feature supports only level 0. */
+/**
+ * Describes a broker that does not support the level, or returns null. A broker that does not list the feature supports
+ * only level 0.
+ */
 function unsupportingBroker(image: MetadataImage, name: string, level: number): string | null {
   for (const id of image.brokers.keys()) {
     const [min, max] = rangesOf(image, id).get(name) ?? [0, 0]
@@ -73,7 +76,10 @@ function unsupportingBroker(image: MetadataImage, name: string, level: number): 
   return null
 }
 
-/** Like Kafka, rejects a downgrade across a level that changed the metadata format, whether a safe or an unsafe downgrade is requested. */
+/**
+ * Like Kafka, rejects a downgrade across a level that changed the metadata format, whether a safe or an unsafe
+ * downgrade is requested.
+ */
 function lossyDowngrade({ metadataChanges = [] }: SupportedFeature, level: number, current: number): string | null {
   const crossed = metadataChanges.find((change) => level < change && change <= current)
   return crossed === undefined ? null : `metadata may already use the format introduced by level ${crossed}`

@@ -1,6 +1,6 @@
 /**
- * Pure functions that define the settings of auto-created topics, including Kafka's internal topics, and that reject changes which would
- * make an internal topic lose its state.
+ * Pure functions that define the settings of auto-created topics, including Kafka's internal topics, and that reject
+ * changes which would make an internal topic lose its state.
  */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
@@ -10,8 +10,8 @@ import type { CreateTopic } from '../commands/controller-client.ts'
 import { auditReplicas } from './audit-topic.ts'
 
 /**
- * The command that auto-creates a topic. An internal topic without a configured replication factor gets at most as many replicas as there
- * are brokers (`independentCount`), so that a single broker can also coordinate groups.
+ * The command that auto-creates a topic. An internal topic without a configured replication factor gets at most as many
+ * replicas as there are brokers (`independentCount`), so that a single broker can also coordinate groups.
  */
 export function automaticTopic(name: string, config: BrokerConfig, brokerCount: number): CreateTopic {
   const settings = INTERNAL.get(name)
@@ -39,8 +39,9 @@ export function wantedReplicas(
 }
 
 /**
- * Throws INVALID_PARTITIONS for an internal topic, because coordinators map a group id or transactional id to a partition by its hash and
- * the partition count. Kafka allows the change, and its brokers then lose the state when they restart.
+ * Throws INVALID_PARTITIONS for an internal topic, because coordinators map a group id or transactional id to a
+ * partition by its hash and the partition count. Kafka allows the change, and its brokers then lose the state when they
+ * restart.
  */
 export function checkInternalGrowth({
   name,
@@ -56,8 +57,8 @@ export function checkInternalGrowth({
 }
 
 /**
- * Throws INVALID_CONFIG if the new overrides would make an internal topic delete old records that it must retain. A topic that already has
- * such a cleanup policy may retain that policy.
+ * Throws INVALID_CONFIG if the new overrides would make an internal topic delete old records that it must retain. A
+ * topic that already has such a cleanup policy may retain that policy.
  */
 export function checkInternalPolicy(
   name: string,
@@ -76,7 +77,10 @@ export function checkInternalPolicy(
   throw new ProtocolError('INVALID_CONFIG', `${name} must keep cleanup.policy=compact: ${reason}`)
 }
 
-/** Returns the configuration of a new topic. An internal topic is compacted unless the caller specifies a cleanup policy. */
+/**
+ * Returns the configuration of a new topic. An internal topic is compacted unless the caller specifies a cleanup
+ * policy.
+ */
 export function withInternalPolicy(name: string, configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const policy = INTERNAL.get(name)?.configs['cleanup.policy']
   return policy !== 'compact' || configs.has('cleanup.policy')

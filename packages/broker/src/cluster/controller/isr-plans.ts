@@ -1,6 +1,6 @@
 /**
- * Pure functions that plan the ISR changes that leaders propose with AlterPartition (KIP-497, KIP-903). The checks run in the same order as
- * in Kafka.
+ * Pure functions that plan the ISR changes that leaders propose with AlterPartition (KIP-497, KIP-903). The checks run
+ * in the same order as in Kafka.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -12,8 +12,9 @@ import { electionRules, PartitionChanges } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 
 /**
- * Combines the requests of several leaders into one plan, because two requests may change the same partitions document. The outcome of a
- * request is the next state of its partitions, or STALE_BROKER_EPOCH if the leader is not the registered incarnation.
+ * Combines the requests of several leaders into one plan, because two requests may change the same partitions document.
+ * The outcome of a request is the next state of its partitions, or STALE_BROKER_EPOCH if the leader is not the
+ * registered incarnation.
  */
 export function planAlterPartitions(
   image: MetadataImage,
@@ -30,8 +31,8 @@ export function planAlterPartitions(
     const rejection = check(image, partition, wanted, leader)
     const isRetryRejected = rejection === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
     if (rejection !== null && !isRetryRejected) return rejection
-    // When a retry is rejected, fence its earlier attempts too. A delayed attempt could arrive when the replica is eligible again, after
-    // the leader has committed records without that replica.
+    // When a retry is rejected, fence its earlier attempts too. A delayed attempt could arrive when the replica is
+    // eligible again, after the leader has committed records without that replica.
     const next = isRetryRejected
       ? withoutEarlierRequests(partition)
       : changePartition(partition, { isr: wanted.isr.map(({ id }) => id) }, rulesOf(topic))

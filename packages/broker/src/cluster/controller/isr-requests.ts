@@ -1,4 +1,7 @@
-/** Batches the AlterPartition requests of leaders for 50 ms. The failure of one broker causes many requests, which can share one commit. */
+/**
+ * Batches the AlterPartition requests of leaders for 50 ms. The failure of one broker causes many requests, which can
+ * share one commit.
+ */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * Pure functions that plan requested leader elections (ElectLeaders), periodic preferred leader elections, and elections that compare the
- * replicas' logs.
+ * Pure functions that plan requested leader elections (ElectLeaders), periodic preferred leader elections, and
+ * elections that compare the replicas' logs.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -36,13 +36,17 @@ type RequestedPartitions = NonNullable<ElectLeaders['partitions']>
 
 /**
  * The recovery mode, which determines the replica that may be elected after the replica logs are compared:
- * - `complete`: the best candidate, when all candidates have reported. A damaged partition compares all its replicas instead;
+ * - `complete`: the best candidate, when all candidates have reported. A damaged partition compares all its replicas
+ *   instead;
  * - `timeout`: the best candidate that has reported, because `unclean.recovery.timeout.ms` has passed;
  * - `unclean`: as `complete`, and otherwise the best of all live replicas.
  */
 export type Recovery = 'complete' | 'timeout' | 'unclean'
 
-/** A pending election for a partition that is leaderless in this leader epoch. The leader is chosen by comparing replica logs. */
+/**
+ * A pending election for a partition that is leaderless in this leader epoch. The leader is chosen by comparing replica
+ * logs.
+ */
 export interface DueElection {
   readonly topicId: Uuid
   readonly topic: string
@@ -54,7 +58,9 @@ export interface DueElection {
   readonly awaited: readonly number[]
   /** Whether the partition has a `damagedReplica`. */
   readonly isDamaged?: true
-  /** True if no candidate is left and unclean elections are disabled, so that only an operator can start the election. */
+  /**
+   * True if no candidate is left and unclean elections are disabled, so that only an operator can start the election.
+   */
   readonly needsOperator?: true
 }
 
@@ -69,9 +75,10 @@ interface ElectionOptions {
 const NONE_KNOWN: KnownReplicas = new Map()
 
 /**
- * Returns one outcome for each partition of the request, in order. A request for all partitions omits those that need no election. As in
- * Kafka, a preferred election of a leaderless partition chooses another replica if the preferred one cannot lead, and an unclean election
- * chooses a clean leader if there is one. Otherwise it chooses the most complete replica, according to the responses to `uncleanQueries`.
+ * Returns one outcome for each partition of the request, in order. A request for all partitions omits those that need
+ * no election. As in Kafka, a preferred election of a leaderless partition chooses another replica if the preferred one
+ * cannot lead, and an unclean election chooses a clean leader if there is one. Otherwise it chooses the most complete
+ * replica, according to the responses to `uncleanQueries`.
  */
 export function planElectLeaders(
   image: MetadataImage,
@@ -100,8 +107,8 @@ export function planElectLeaders(
 }
 
 /**
- * Elects the preferred leader (the first replica) of every partition where it is eligible and not yet the leader. As in Kafka with KRaft,
- * there is no imbalance threshold.
+ * Elects the preferred leader (the first replica) of every partition where it is eligible and not yet the leader. As in
+ * Kafka with KRaft, there is no imbalance threshold.
  */
 export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): ChangeSet[] {
   const rulesOf = electionRules(image, config)
@@ -114,8 +121,9 @@ export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): 
 }
 
 /**
- * Returns the log queries that an unclean election must send to the live replicas of the given partitions, or of all partitions if null. A
- * partition that is listed twice gets only one query, because brokers reject duplicate partitions.
+ * Returns the log queries that an unclean election must send to the live replicas of the given partitions, or of all
+ * partitions if null. A partition that is listed twice gets only one query, because brokers reject duplicate
+ * partitions.
  */
 export function uncleanQueries(
   image: MetadataImage,
@@ -137,8 +145,8 @@ export function uncleanQueries(
 }
 
 /**
- * Whether the responses to an earlier query are still valid. They become stale if a replica has come back online, if a replica has
- * restarted and may have lost records, or if the partition has had another leader in the meantime.
+ * Whether the responses to an earlier query are still valid. They become stale if a replica has come back online, if a
+ * replica has restarted and may have lost records, or if the partition has had another leader in the meantime.
  */
 export function isResponseValid(now: ReplicaQuery, earlier: ReplicaQuery): boolean {
   const isSameProcess = (id: number, i: number) =>
@@ -147,9 +155,9 @@ export function isResponseValid(now: ReplicaQuery, earlier: ReplicaQuery): boole
 }
 
 /**
- * Returns the leaderless partitions that need a log comparison to elect a leader, because a live replica may have lost records, no
- * candidate is left, or `unclean.leader.election.enable` is set. After a cluster starts, an unclean election waits for replicas whose
- * brokers may still rejoin.
+ * Returns the leaderless partitions that need a log comparison to elect a leader, because a live replica may have lost
+ * records, no candidate is left, or `unclean.leader.election.enable` is set. After a cluster starts, an unclean
+ * election waits for replicas whose brokers may still rejoin.
  */
 export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)
@@ -189,16 +197,16 @@ function dueOfDamaged({ id, name }: TopicImage, partition: PartitionImage, rules
 }
 
 /**
- * The replicas whose logs a damaged partition waits for. Even a topic that allows unclean elections waits for its live replicas, because
- * the damaged log may be the most complete one, and is reopened only after its loss is recorded.
+ * The replicas whose logs a damaged partition waits for. Even a topic that allows unclean elections waits for its live
+ * replicas, because the damaged log may be the most complete one, and is reopened only after its loss is recorded.
  */
 function comparedReplicas({ replicas }: PartitionImage, rules: TopicRules): readonly number[] {
   return rules.allowsUnclean ? replicas.filter(rules.isEligible) : replicas
 }
 
 /**
- * The replicas that a damaged partition waits for even after the timeout. The other replicas were out of sync, so they may lack far more
- * records than the damaged one.
+ * The replicas that a damaged partition waits for even after the timeout. The other replicas were out of sync, so they
+ * may lack far more records than the damaged one.
  */
 function requiredReplicas({ replicas, damagedReplica }: PartitionImage, rules: TopicRules): readonly number[] {
   return rules.allowsUnclean ? [] : replicas.filter((id) => id === damagedReplica)
@@ -216,8 +224,8 @@ function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean 
 }
 
 /**
- * The result includes a description of each replica's log (`replicas`) if the new leader may lack acknowledged records, or if no leader was
- * elected.
+ * The result includes a description of each replica's log (`replicas`) if the new leader may lack acknowledged records,
+ * or if no leader was elected.
  */
 function electedBy(
   election: Election,

@@ -1,6 +1,7 @@
 /**
  * Prepares planned changes of leader: asks the current leaders to hold new batches and to commit the pending ones
- * (partition/leader/transfer-hold.ts). The change goes ahead whatever they respond, so no election depends on this file for its safety.
+ * (partition/leader/transfer-hold.ts). The change goes ahead whatever they respond, so no election depends on this file
+ * for its safety.
  */
 import { Counter } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -9,13 +10,18 @@ import { type ChangeSet, decodePartitions, type MetadataImage, NO_LEADER } from 
 import type { LeaderTransfer, TransferRequest } from '../commands/partition-commands.ts'
 
 export interface LeaderTransfersOptions {
-  /** Resolves with whether the broker has drained the partitions. Rejects if it is unreachable, or runs version 0.3.0 or earlier. */
+  /**
+   * Resolves with whether the broker has drained the partitions. Rejects if it is unreachable, or runs version 0.3.0 or
+   * earlier.
+   */
   readonly drain: (brokerId: number, request: TransferRequest) => Promise<boolean>
   readonly timers: Timers
   readonly logger: Logger
 }
 
-/** How long a planned change waits for the leaders. The controller's other work, including a failover, waits with it. */
+/**
+ * How long a planned change waits for the leaders. The controller's other work, including a failover, waits with it.
+ */
 const PREPARE_MS_MAX = 1000
 /** The same for a leader on a slow disk, whose pending batches wait for several of its fsyncs. */
 const PREPARE_SLOW_MS_MAX = 4000
@@ -29,7 +35,10 @@ export class LeaderTransfers {
     this.#options = options
   }
 
-  /** Returns null if the changes transfer no leadership. Otherwise the caller must plan again after the wait. Never rejects. */
+  /**
+   * Returns null if the changes transfer no leadership. Otherwise the caller must plan again after the wait. Never
+   * rejects.
+   */
   prepare(image: MetadataImage, sets: readonly ChangeSet[]): Promise<unknown> | null {
     const transfers = transfersIn(image, sets)
     if (transfers.size === 0) return null

@@ -1,9 +1,11 @@
 /**
- * Pure functions that fence and unfence brokers according to their sessions, and change the leaders and ISRs of their partitions.
+ * Pure functions that fence and unfence brokers according to their sessions, and change the leaders and ISRs of their
+ * partitions.
  *
- * A plan depends only on the image, the settings, and the sessions that this process has seen. A new controller therefore resumes at the
- * same step, within one session timeout. A controller may safely fail between two commits, because a dead broker is fenced before it is
- * removed from its partitions, and a restarted broker is restored to its partitions before it is unfenced.
+ * A plan depends only on the image, the settings, and the sessions that this process has seen. A new controller
+ * therefore resumes at the same step, within one session timeout. A controller may safely fail between two commits,
+ * because a dead broker is fenced before it is removed from its partitions, and a restarted broker is restored to its
+ * partitions before it is unfenced.
  */
 
 import { LayeredMap } from '@ottla/base'
@@ -41,20 +43,21 @@ const NAMED_MAX = 3
 export interface LivenessOptions {
   readonly config: BrokerConfig
   /**
-   * Whether a broker without a session is considered dead. A new controller waits for one session timeout, because the whole cluster may
-   * have been restarted.
+   * Whether a broker without a session is considered dead. A new controller waits for one session timeout, because the
+   * whole cluster may have been restarted.
    */
   readonly isGraceOver: boolean
   /**
-   * For each broker id, the incarnation that held the last session seen by this process. If that session has ended, the broker is dead.
+   * For each broker id, the incarnation that held the last session seen by this process. If that session has ended, the
+   * broker is dead.
    */
   readonly seenSessions: ReadonlyMap<number, Uuid>
 }
 
 /**
- * Returns the next changes to commit, in order. The controller commits them and calls this function again, until it returns no changes
- * (`reconciler.ts`). For example, when a session ends, the first call fences the broker and the second call elects new leaders.
- * Each `yield` ends a slice of the work, which visits every partition of the cluster.
+ * Returns the next changes to commit, in order. The controller commits them and calls this function again, until it
+ * returns no changes (`reconciler.ts`). For example, when a session ends, the first call fences the broker and the
+ * second call elects new leaders. Each `yield` ends a slice of the work, which visits every partition of the cluster.
  */
 export function* planLiveness(image: MetadataImage, options: LivenessOptions): Generator<void, ChangeSet[]> {
   for (const broker of image.brokers.values()) {
@@ -70,10 +73,10 @@ export function* planLiveness(image: MetadataImage, options: LivenessOptions): G
 }
 
 /**
- * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. This is true if brokers, sessions or
- * settings have changed. Settings matter because unclean.leader.election.enable may give a partition a leader, and min.insync.replicas or
- * the ELR feature level may clear its ELR. It is also true if a leaderless partition has changed, because an election may then be due
- * (`election-scheduler.ts`).
+ * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. This is true if
+ * brokers, sessions or settings have changed. Settings matter because unclean.leader.election.enable may give a
+ * partition a leader, and min.insync.replicas or the ELR feature level may clear its ELR. It is also true if a
+ * leaderless partition has changed, because an election may then be due (`election-scheduler.ts`).
  */
 export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
@@ -99,10 +102,11 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
 }
 
 /**
- * Removes a broker permanently (UnregisterBroker). The request is rejected while the broker is live, because the broker would immediately
- * register again. It is also rejected if only this broker has all acknowledged records of a partition, because a new broker with the same
- * id would be assumed to have those records, regardless of what is on its disk. The broker's dynamic settings are removed with it, so that
- * such a new broker does not inherit a cordon or a throttle.
+ * Removes a broker permanently (UnregisterBroker). The request is rejected while the broker is live, because the broker
+ * would immediately register again. It is also rejected if only this broker has all acknowledged records of a
+ * partition, because a new broker with the same id would be assumed to have those records, regardless of what is on its
+ * disk. The broker's dynamic settings are removed with it, so that such a new broker does not inherit a cordon or a
+ * throttle.
  */
 export function planUnregisterBroker(
   image: MetadataImage,
@@ -154,8 +158,8 @@ export function planUnregisterBroker(
 }
 
 /**
- * Whether a broker is dead. No other code makes this decision. A broker that restarted before its session expired also counts as dead,
- * because the session belongs to its previous incarnation.
+ * Whether a broker is dead. No other code makes this decision. A broker that restarted before its session expired also
+ * counts as dead, because the session belongs to its previous incarnation.
  */
 function isGone(image: MetadataImage, broker: BrokerRegistration, options: LivenessOptions): boolean {
   const session = image.sessions.get(broker.id)
@@ -164,8 +168,8 @@ function isGone(image: MetadataImage, broker: BrokerRegistration, options: Liven
 }
 
 /**
- * Whether a broker that cannot lead now may rejoin soon, because the controller was only just elected or the broker is being
- * unfenced.
+ * Whether a broker that cannot lead now may rejoin soon, because the controller was only just elected or the broker is
+ * being unfenced.
  */
 export function mayRejoinSoon(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
   const broker = image.brokers.get(brokerId)
@@ -179,8 +183,9 @@ function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
 }
 
 /**
- * Unfences a broker that has come back online. First, the single-replica partitions that the broker still leads get a new leader epoch,
- * because the broker may have lost records that were not fsynced, and consumers detect such a truncation only through the epoch (KIP-320).
+ * Unfences a broker that has come back online. First, the single-replica partitions that the broker still leads get a
+ * new leader epoch, because the broker may have lost records that were not fsynced, and consumers detect such a
+ * truncation only through the epoch (KIP-320).
  */
 function* planUnfence(
   image: MetadataImage,
@@ -198,9 +203,10 @@ function* planUnfence(
 }
 
 /**
- * Internal topics are created with at most as many replicas as there were independent brokers. They gain replicas as others join, up to the
- * replication factor that a new topic would get now. The replicas are added through a reassignment, so that the topics remain writable. A
- * replica on an unregistered broker can never rejoin the ISR, so it is replaced, or removed if there is no other broker.
+ * Internal topics are created with at most as many replicas as there were independent brokers. They gain replicas as
+ * others join, up to the replication factor that a new topic would get now. The replicas are added through a
+ * reassignment, so that the topics remain writable. A replica on an unregistered broker can never rejoin the ISR, so it
+ * is replaced, or removed if there is no other broker.
  */
 function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
   const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
@@ -224,8 +230,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const added = spreadOverRacks(known(rotation), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
-      // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so that the number of
-      // replicas required to commit a record does not change.
+      // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so
+      // that the number of replicas required to commit a record does not change.
       const replacing = joiners.length - (next.length - (partition.replicas.length - adding.length))
       const assignment = { replicas: next, adding: joiners.slice(replacing), removing }
       return changePartition(partition, { assignment }, rulesOf(topic))
@@ -234,7 +240,10 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   )
 }
 
-/** Removes ineligible brokers from ISRs and leaderships, replaces leaders with impaired disks, and elects leaders for leaderless partitions. */
+/**
+ * Removes ineligible brokers from ISRs and leaderships, replaces leaders with impaired disks, and elects leaders for
+ * leaderless partitions.
+ */
 function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const rulesOf = electionRules(image, options.config)
   const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
@@ -257,8 +266,9 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
         return { ...partition, lastKnownElr: partition.replicas, partitionEpoch: partition.partitionEpoch + 1 }
       const isStale = lost.some(({ id, staleData }) => staleData && id === partition.replicas[0])
       if (isStale) return changePartition(partition, { lost: partition.replicas }, rulesOf(topic))
-      // Otherwise a sole replica is elected. After a crash there is no log to compare it with, and its broker waits for a missing directory
-      // itself (`partition/storage/missing-directories.ts`). Leave it as the leader while its broker starts, to save a metadata write.
+      // Otherwise a sole replica is elected. After a crash there is no log to compare it with, and its broker waits for
+      // a missing directory itself (`partition/storage/missing-directories.ts`). Leave it as the leader while its
+      // broker starts, to save a metadata write.
       const keepsLeader = mayRejoinSoon(image, partition.leader, options)
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
@@ -271,14 +281,16 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
 }
 
 /**
- * Returns false for a partition with leader candidates outside the ISR, because those candidates depend on the settings and on whether
- * brokers shut down cleanly.
+ * Returns false for a partition with leader candidates outside the ISR, because those candidates depend on the settings
+ * and on whether brokers shut down cleanly.
  */
 function isLedByIsrAlone({ leader, elr, lastKnownElr }: PartitionImage): boolean {
   return leader !== NO_LEADER && elr === undefined && lastKnownElr === undefined
 }
 
-/** The change is conditional on the revision of the registration, because the broker may register again concurrently. */
+/**
+ * The change is conditional on the revision of the registration, because the broker may register again concurrently.
+ */
 function fencing(broker: BrokerRegistration, fenced: boolean): ChangeSet {
   const key = brokerKey(broker.id)
   const stoppedUncleanly = fenced && broker.stoppedUncleanly === true

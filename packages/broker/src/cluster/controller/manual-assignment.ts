@@ -5,8 +5,8 @@ import { ProtocolError } from '@ottla/protocol'
 import { isCordoned } from './cordoned-brokers.ts'
 
 /**
- * Throws INVALID_REPLICA_ASSIGNMENT unless the list is a non-empty set of registered brokers. `added` are the replicas that are new to the
- * partition: their brokers must not be cordoned.
+ * Throws INVALID_REPLICA_ASSIGNMENT unless the list is a non-empty set of registered brokers. `added` are the replicas
+ * that are new to the partition: their brokers must not be cordoned.
  */
 export function checkManualAssignment(
   image: MetadataImage,

@@ -1,9 +1,11 @@
 /**
- * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each commit is conditional on
- * the revision at which the controller was elected, and on the revision of each document that it replaces. Neither a deposed controller nor
- * a delayed write can therefore undo a later change. Each commit also advances the history (`packages/metadata/src/image/history.ts`).
+ * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each
+ * commit is conditional on the revision at which the controller was elected, and on the revision of each document that
+ * it replaces. Neither a deposed controller nor a delayed write can therefore undo a later change. Each commit also
+ * advances the history (`packages/metadata/src/image/history.ts`).
  *
- * After a conflict or an unknown outcome, the image may be stale, so `catchUp` must succeed before the next change is planned.
+ * After a conflict or an unknown outcome, the image may be stale, so `catchUp` must succeed before the next change is
+ * planned.
  */
 
 import type { Random } from '@ottla/base'
@@ -77,7 +79,10 @@ export class MetadataWriter {
     return outcome
   }
 
-  /** Resolves when the image reflects everything that the store contained at the time of the call. Rejects with StoreUnavailable. */
+  /**
+   * Resolves when the image reflects everything that the store contained at the time of the call. Rejects with
+   * StoreUnavailable.
+   */
   async catchUp(signal = this.#options.stopping): Promise<void> {
     const { store, watcher } = this.#options
     const { revision } = await store.read(CONTROLLER_KEY, { signal })
@@ -86,8 +91,8 @@ export class MetadataWriter {
   }
 
   /**
-   * Returns false if the image did not catch up within CATCH_UP_MS_MAX. This happens if the store is unavailable, or if its watch delivers
-   * no events, as with a full etcd that other applications write to.
+   * Returns false if the image did not catch up within CATCH_UP_MS_MAX. This happens if the store is unavailable, or if
+   * its watch delivers no events, as with a full etcd that other applications write to.
    */
   async catchUpInTime(): Promise<boolean> {
     const { timers, stopping } = this.#options
@@ -111,14 +116,15 @@ export class MetadataWriter {
     const changed = set.puts.find(({ key }) => key === FEATURES_KEY)
     if (!hasHistory(changed === undefined ? features : { levels: decodeFeatures(changed.value) })) return set
     if (this.#term?.epoch !== epoch) this.#term = { epoch, id: newUuid(random) }
-    // Without topics, no earlier election matters. A new cluster thus starts in lineage 0, which brokers need not record.
+    // Without topics, no earlier election matters. A new cluster thus starts in lineage 0, which brokers need not
+    // record.
     const markedSince = history.markedSince ?? (topicsById.size === 0 ? 0 : revision)
     return join(set, advanceHistory({ ...history, markedSince }, { id: this.#term.id, timeline: timelineOf(history) }))
   }
 
   /**
-   * Compacts the store's history, retaining between one and two times the number of revisions that the embedded stores retain. A broker
-   * that lags further behind reloads all documents.
+   * Compacts the store's history, retaining between one and two times the number of revisions that the embedded stores
+   * retain. A broker that lags further behind reloads all documents.
    */
   async #compactHistory(revision: number): Promise<void> {
     if (revision - this.#compactedAt < HISTORY_REVISIONS_MAX) return

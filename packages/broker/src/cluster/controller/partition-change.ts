@@ -1,17 +1,22 @@
 /**
- * Pure functions that compute the next state of one partition when replicas are added, are removed or fall behind. The state consists of
- * the ISR, the leader, the eligible leader replicas (ELR, KIP-966), the last known ELR, the reassignment (KIP-455) and the epochs.
- * `liveness-plans.ts`, `isr-plans.ts` and `reassignment-plans.ts` build their plans with these functions.
+ * Pure functions that compute the next state of one partition when replicas are added, are removed or fall behind. The
+ * state consists of the ISR, the leader, the eligible leader replicas (ELR, KIP-966), the last known ELR, the
+ * reassignment (KIP-455) and the epochs. `liveness-plans.ts`, `isr-plans.ts` and `reassignment-plans.ts` build their
+ * plans with these functions.
  *
  * Invariants:
- * - A leader is in the ISR. A partition without a leader accepts no writes. The ISR, the ELR and the last known ELR are disjoint.
- * - A replica that leaves the ISR while fewer than `requiredInSync` members remain joins the ELR. The high watermark does not advance until
- *   enough replicas are back, so this replica has every acknowledged record.
- * - Only brokers with a session count toward that minimum, because the ISR still lists dead brokers after a crash of the whole cluster.
- * - A replica that may have lost records in a crash is "in doubt". It moves to the last known ELR, and stays there for as long as it would
- *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
+ * - A leader is in the ISR. A partition without a leader accepts no writes. The ISR, the ELR and the last known ELR are
+ *   disjoint.
+ * - A replica that leaves the ISR while fewer than `requiredInSync` members remain joins the ELR. The high watermark
+ *   does not advance until enough replicas are back, so this replica has every acknowledged record.
+ * - Only brokers with a session count toward that minimum, because the ISR still lists dead brokers after a crash of
+ *   the whole cluster.
+ * - A replica that may have lost records in a crash is "in doubt". It moves to the last known ELR, and stays there for
+ *   as long as it would have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or
+ *   if there is no log to compare it with.
  * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
- * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the candidates.
+ * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the
+ *   candidates.
  * - So does a demotion (`demotions.ts`).
  * - So does a stopping host: its other brokers are the last choice for a new leader.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
@@ -23,7 +28,10 @@ import { NO_LEADER, type PartitionImage, requiredInSync } from '@ottla/metadata'
 export interface ElectionRules {
   /** Whether the broker may lead or be in the ISR: it is alive, unfenced, and not shutting down. */
   readonly isEligible: (brokerId: number) => boolean
-  /** Whether the broker has a session. An eligible broker may have no session during a new controller's initial grace period. */
+  /**
+   * Whether the broker has a session. An eligible broker may have no session during a new controller's initial grace
+   * period.
+   */
   readonly hasSession: (brokerId: number) => boolean
   /** See `SessionImage.cannotWrite`. */
   readonly cannotWrite: (brokerId: number) => boolean
@@ -57,21 +65,22 @@ export interface PartitionChange {
   /** Replicas that may lack acknowledged records. They move from the ISR and the ELR to the last known ELR. */
   readonly doubted?: readonly number[]
   /**
-   * `keep` retains the leader if possible, `preferred` elects the preferred replica if it is eligible, and `renewed` bumps the leader
-   * epoch.
+   * `keep` retains the leader if possible, `preferred` elects the preferred replica if it is eligible, and `renewed`
+   * bumps the leader epoch.
    */
   readonly leader?: 'keep' | 'preferred' | 'renewed'
   /** The replica chosen by comparing the replica logs. It is elected if no member of the ISR or the ELR can lead. */
   readonly recoveredLeader?: number
   /**
-   * The replica that an unclean election has chosen. It is elected if no other replica can lead, although it may lack acknowledged records.
+   * The replica that an unclean election has chosen. It is elected if no other replica can lead, although it may lack
+   * acknowledged records.
    */
   readonly uncleanLeader?: number
 }
 
 /**
- * Returns the state of a new, empty partition. While the ISR is too small to commit a record, the other replicas cannot miss any committed
- * record, so they remain electable. This matters if the only live replica loses its disk.
+ * Returns the state of a new, empty partition. While the ISR is too small to commit a record, the other replicas cannot
+ * miss any committed record, so they remain electable. This matters if the only live replica loses its disk.
  */
 export function createdPartition(index: number, replicas: readonly number[], rules: ElectionRules): PartitionImage {
   const isr = replicas.filter(rules.isEligible)
@@ -173,8 +182,8 @@ function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
 }
 
 /**
- * Whether this ISR is large enough to commit records, in which case the replicas outside the ISR stop being leader candidates. With a
- * smaller ISR, the leader commits nothing.
+ * Whether this ISR is large enough to commit records, in which case the replicas outside the ISR stop being leader
+ * candidates. With a smaller ISR, the leader commits nothing.
  */
 function hasEnoughInSync(isr: readonly number[], partition: PartitionImage, rules: ElectionRules): boolean {
   const live = isr.filter((id) => rules.isEligible(id) && rules.hasSession(id))
@@ -199,17 +208,17 @@ export function possibleLeaders({ isr, elr = [], lastKnownElr = [] }: PartitionI
 }
 
 /**
- * Returns the replica that is elected first if the leader fails. An abandoned leader, whose metadata may be stale, sends clients there: that
- * replica either leads by now, or can redirect them. If it named no broker, some clients would keep asking it until their retries are
- * exhausted.
+ * Returns the replica that is elected first if the leader fails. An abandoned leader, whose metadata may be stale,
+ * sends clients there: that replica either leads by now, or can redirect them. If it named no broker, some clients
+ * would keep asking it until their retries are exhausted.
  */
 export function likelySuccessor({ replicas, isr, leader }: PartitionImage): number {
   return replicas.find((id) => id !== leader && isr.includes(id)) ?? NO_LEADER
 }
 
 /**
- * Returns the partition with only its partition epoch bumped, which fences the leader's earlier requests. A request that is still in flight
- * may list a replica that has since lost records.
+ * Returns the partition with only its partition epoch bumped, which fences the leader's earlier requests. A request
+ * that is still in flight may list a replica that has since lost records.
  */
 export function withoutEarlierRequests(partition: PartitionImage): PartitionImage {
   return { ...partition, partitionEpoch: partition.partitionEpoch + 1 }
@@ -257,18 +266,25 @@ function electLeader(
   const alone = eligible ?? soleCandidate(sets, live) ?? live.find((id) => id === change.recoveredLeader)
   if (alone !== undefined) return leadsAlone(alone, sets)
   const unclean = live.find((id) => id === change.uncleanLeader)
-  // Clear the ELR and the last known ELR. Records that exist only on those replicas are now discarded, so they must not be elected later.
+  // Clear the ELR and the last known ELR. Records that exist only on those replicas are now discarded, so they must not
+  // be elected later.
   if (unclean !== undefined) return { leader: unclean, isr: [unclean], elr: [], lastKnownElr: [] }
   return { ...sets, leader: NO_LEADER }
 }
 
-/** Returns the brokers that can write. If there are none, it returns all, because moving the leadership would gain nothing. */
+/**
+ * Returns the brokers that can write. If there are none, it returns all, because moving the leadership would gain
+ * nothing.
+ */
 function writableOrAll(brokerIds: readonly number[], rules: ElectionRules): readonly number[] {
   const writable = brokerIds.filter((id) => !rules.cannotWrite(id))
   return writable.length > 0 ? writable : brokerIds
 }
 
-/** Returns the last known ELR member if it is the only candidate and the only live replica, so that there are no logs to compare. */
+/**
+ * Returns the last known ELR member if it is the only candidate and the only live replica, so that there are no logs to
+ * compare.
+ */
 function soleCandidate({ isr, elr, lastKnownElr }: CandidateSets, live: readonly number[]): number | undefined {
   const isOnly = isr.length === 0 && elr.length === 0 && live.length === 1 && sameSet(lastKnownElr, live)
   return isOnly ? live[0] : undefined

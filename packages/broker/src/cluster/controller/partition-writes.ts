@@ -1,4 +1,7 @@
-/** Pure functions that turn changes to individual partitions into conditional writes of the metadata documents that contain them. */
+/**
+ * Pure functions that turn changes to individual partitions into conditional writes of the metadata documents that
+ * contain them.
+ */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import {
@@ -27,7 +30,10 @@ const ELR_FEATURE = 'eligible.leader.replicas.version'
 /** Returns the next state of the partition, or the same object if nothing changes. */
 export type PartitionEdit = (partition: PartitionImage, topic: TopicImage) => PartitionImage
 
-/** Returns one change set for each partitions document that the edit changes. Skips orphaned partitions, which have no topic. */
+/**
+ * Returns one change set for each partitions document that the edit changes. Skips orphaned partitions, which have no
+ * topic.
+ */
 export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?: readonly Uuid[]): ChangeSet[] {
   return withoutPauses(editPartitionsInSlices(image, edit, only))
 }
@@ -59,9 +65,9 @@ export function* editPartitionsInSlices(
 }
 
 /**
- * Whether the change elects a leader that may lack committed records which another replica still has: the leader was no candidate, or its
- * log could not be compared with all others. Such a replica must be preserved, even if the partition then moves away
- * (`partition/storage/stray-rules.ts`). Its broker may be alive, and only lack the disk.
+ * Whether the change elects a leader that may lack committed records which another replica still has: the leader was no
+ * candidate, or its log could not be compared with all others. Such a replica must be preserved, even if the partition
+ * then moves away (`partition/storage/stray-rules.ts`). Its broker may be alive, and only lack the disk.
  */
 function mayBypassReplica(image: MetadataImage, before: PartitionImage, { leader }: PartitionImage): boolean {
   if (leader === NO_LEADER || hasLeader(image, before)) return false
@@ -74,7 +80,8 @@ export function withoutPauses<Result>(slices: Iterator<void, Result>): Result {
 }
 
 /**
- * Asserts that a change bumps the epochs. Otherwise brokers would ignore the change, and would accept stale requests from a former leader.
+ * Asserts that a change bumps the epochs. Otherwise brokers would ignore the change, and would accept stale requests
+ * from a former leader.
  */
 function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: PartitionImage): void {
   if (next === before) return
@@ -94,7 +101,10 @@ function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: Pa
   assert(areKnown, 'New replicas must be on registered brokers')
 }
 
-/** Collects the changes of one plan. Changes to the same partition are cumulative, because a request may list a partition twice. */
+/**
+ * Collects the changes of one plan. Changes to the same partition are cumulative, because a request may list a
+ * partition twice.
+ */
 export class PartitionChanges {
   readonly #image: MetadataImage
   readonly #changed = new Map<Uuid, Map<number, PartitionImage>>()
@@ -121,7 +131,8 @@ export class PartitionChanges {
 
 export interface TopicRules extends ElectionRules {
   /**
-   * The value of `unclean.leader.election.enable`, which allows a replica that lacks acknowledged records to lead if no other replica can.
+   * The value of `unclean.leader.election.enable`, which allows a replica that lacks acknowledged records to lead if no
+   * other replica can.
    */
   readonly allowsUnclean: boolean
   /** The value of `write.caching`, with which a replica acknowledges records before it has fsynced them. */

@@ -1,17 +1,18 @@
 /**
- * Places replicas on brokers. Leaders are assigned round robin, and followers are spread over machines and racks. The functions are pure,
- * because the caller supplies the random start index.
+ * Places replicas on brokers. Leaders are assigned round robin, and followers are spread over machines and racks. The
+ * functions are pure, because the caller supplies the random start index.
  *
- * Replicas share a host or a machine only if there are too few of them, and a rack only if there are too few racks. If all brokers are in
- * one rack, or none has a rack, machines are treated as racks. A host is a name (broker-hosts.ts), and a machine is a boot id: containers
- * with their own names can share a machine, and only the name survives a reboot.
+ * Replicas share a host or a machine only if there are too few of them, and a rack only if there are too few racks. If
+ * all brokers are in one rack, or none has a rack, machines are treated as racks. A host is a name (broker-hosts.ts),
+ * and a machine is a boot id: containers with their own names can share a machine, and only the name survives a reboot.
  *
- * Brokers are arranged in a ring in which racks alternate. Partitions are placed in rounds, and each round has one partition per broker.
- * Each replica goes to the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for
- * each leader, relative to its position in the ring. With racks of equal size, a full round therefore gives each broker the same number of
- * leaders and replicas. The tie-break order shifts with each round, and the followers of a leader alternate as the second replica, so that
- * the leaderships of a failed broker are spread over the other brokers. With unequal racks they are spread less evenly, because balanced
- * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, or to keep two
+ * Brokers are arranged in a ring in which racks alternate. Partitions are placed in rounds, and each round has one
+ * partition per broker. Each replica goes to the allowed broker with the fewest replicas of the topic so far. Ties are
+ * broken by an order that is the same for each leader, relative to its position in the ring. With racks of equal size,
+ * a full round therefore gives each broker the same number of leaders and replicas. The tie-break order shifts with
+ * each round, and the followers of a leader alternate as the second replica, so that the leaderships of a failed broker
+ * are spread over the other brokers. With unequal racks they are spread less evenly, because balanced replica counts
+ * take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, or to keep two
  * replicas off one host. It is never the leader.
  */
 import { assert, getOrInsert, namesAcrossRacks } from '@ottla/base'
@@ -20,8 +21,8 @@ import { hostOfBroker } from './broker-hosts.ts'
 import { isCordoned } from './cordoned-brokers.ts'
 
 /**
- * When partitions are added, only this many of the topic's most recent placement rounds are considered for balancing, so that the cost does
- * not grow with the size of the topic.
+ * When partitions are added, only this many of the topic's most recent placement rounds are considered for balancing,
+ * so that the cost does not grow with the size of the topic.
  */
 const EXISTING_ROUNDS_MAX = 32
 
@@ -41,8 +42,8 @@ export interface PlacementRequest {
   readonly count: number
   readonly replicationFactor: number
   /**
-   * The start index, which can be any non-negative integer. It selects the first leader, and the initial shift of the follower order, in
-   * rounds.
+   * The start index, which can be any non-negative integer. It selects the first leader, and the initial shift of the
+   * follower order, in rounds.
    */
   readonly start: number
 }
@@ -53,8 +54,8 @@ export function placeableBrokers(image: MetadataImage): PlaceableBroker[] {
 }
 
 /**
- * Returns null if the broker is not registered. A stopping broker is treated as fenced, because it would not hand over a leadership that it
- * received during its shutdown.
+ * Returns null if the broker is not registered. A stopping broker is treated as fenced, because it would not hand over
+ * a leadership that it received during its shutdown.
  */
 export function placeableBroker(image: MetadataImage, id: number): PlaceableBroker | null {
   const broker = image.brokers.get(id)
@@ -89,8 +90,8 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
         candidates: [...followerOrder(leader, circle, shift), ...fenced],
       }
     })
-    // Place the second replica of every partition in the round first, then the third, and so on. With racks of equal size, each pass gives
-    // each broker one replica.
+    // Place the second replica of every partition in the round first, then the third, and so on. With racks of equal
+    // size, each pass gives each broker one replica.
     for (let size = 1; size < replicationFactor; size++) {
       for (const { replicas, candidates } of round) {
         const left = candidates.filter((broker) => !replicas.includes(broker))
@@ -113,8 +114,8 @@ class Successors {
   }
 
   /**
-   * Reorders the replicas so that the second replica is the follower that has least often been second for this leader, preferring a
-   * follower in another rack.
+   * Reorders the replicas so that the second replica is the follower that has least often been second for this leader,
+   * preferring a follower in another rack.
    */
   ordered(replicas: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
     const [leader, ...followers] = replicas
@@ -148,7 +149,10 @@ class Tally {
   }
 }
 
-/** Sorts the other brokers in the ring by their rack's distance from the leader's rack, and by their in-rack offset from the leader. */
+/**
+ * Sorts the other brokers in the ring by their rack's distance from the leader's rack, and by their in-rack offset from
+ * the leader.
+ */
 function followerOrder(leader: PlaceableBroker, circle: readonly PlaceableBroker[], shift: number): PlaceableBroker[] {
   const racks = [...Map.groupBy(circle, (broker) => broker.rack).values()]
   const ownRack = racks.findIndex((members) => members.includes(leader))
@@ -165,7 +169,8 @@ function rotated<Item>(items: readonly Item[], by: number): readonly Item[] {
 }
 
 /**
- * Returns the ids of up to `count` candidates, spread over machines and racks. Among equally good candidates, earlier ones are preferred.
+ * Returns the ids of up to `count` candidates, spread over machines and racks. Among equally good candidates, earlier
+ * ones are preferred.
  */
 export function spreadOverRacks(
   candidates: readonly PlaceableBroker[],
@@ -181,8 +186,8 @@ export function spreadOverRacks(
 }
 
 /**
- * Returns the candidates that share a host with the fewest existing replicas. Among those, it prefers unfenced ones, then those that share
- * the fewest machines, and then the fewest racks.
+ * Returns the candidates that share a host with the fewest existing replicas. Among those, it prefers unfenced ones,
+ * then those that share the fewest machines, and then the fewest racks.
  */
 function bestSpread(candidates: readonly PlaceableBroker[], replicas: readonly PlaceableBroker[]): PlaceableBroker[] {
   const apart = lowest(candidates, ({ host }) =>
@@ -207,7 +212,10 @@ function withinRacks(brokers: readonly PlaceableBroker[]): PlaceableBroker[] {
   return brokers.map((broker) => (shared.has(broker.host) ? { ...broker, host: undefined } : broker))
 }
 
-/** Treats each machine as a rack. Returns the brokers unchanged if there are several racks, or if no two brokers share a machine. */
+/**
+ * Treats each machine as a rack. Returns the brokers unchanged if there are several racks, or if no two brokers share a
+ * machine.
+ */
 function withMachinesAsRacks(brokers: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
   const machines = Map.groupBy(brokers, ({ id, machine }) => machine ?? id)
   if (machines.size === brokers.length || new Set(brokers.map(({ rack }) => rack)).size > 1) return brokers

@@ -1,4 +1,7 @@
-/** Defines the result of a planner, and packs plans into commits within the limits of the metadata store. The functions are pure. */
+/**
+ * Defines the result of a planner, and packs plans into commits within the limits of the metadata store. The functions
+ * are pure.
+ */
 import { assert } from '@ottla/base'
 import {
   type ChangeSet,
@@ -16,7 +19,10 @@ import { ProtocolError } from '@ottla/protocol'
  * committed.
  */
 export interface Plan<Success> {
-  /** The change sets. There is usually one, none if nothing changes, and several if the changes do not fit into one commit. */
+  /**
+   * The change sets. There is usually one, none if nothing changes, and several if the changes do not fit into one
+   * commit.
+   */
   readonly sets: readonly ChangeSet[]
   readonly success: Success
 }
@@ -42,8 +48,8 @@ export function attempt<Success>(plan: () => Success): Success | ProtocolError {
 }
 
 /**
- * Sets are joined only up to this size of partitions documents, which is about 600 partitions. Every broker applies a commit without
- * yielding to its event loop, and a failover may change the leaders of thousands of partitions.
+ * Sets are joined only up to this size of partitions documents, which is about 600 partitions. Every broker applies a
+ * commit without yielding to its event loop, and a failover may change the leaders of thousands of partitions.
  */
 export const JOINED_PARTITIONS_BYTES_MAX = 16 * 1024
 
@@ -72,8 +78,8 @@ function packWhile(plans: readonly (readonly ChangeSet[])[], mayJoin: (joined: C
 }
 
 /**
- * Splits order-independent changes into sets that each fit into a commit. The revision check of a key stays in the commit that writes the
- * key.
+ * Splits order-independent changes into sets that each fit into a commit. The revision check of a key stays in the
+ * commit that writes the key.
  */
 export function splitChangeSet({ ifRevision, puts, deletes }: ChangeSet): ChangeSet[] {
   const compared = new Map(ifRevision.map((compare) => [compare.key, [compare]]))
@@ -92,8 +98,8 @@ function fits(set: ChangeSet): boolean {
 }
 
 /**
- * Whether two sets write the same key, which one commit must not do. If the sets are committed separately, the second commit conflicts,
- * because the first has changed the key's revision.
+ * Whether two sets write the same key, which one commit must not do. If the sets are committed separately, the second
+ * commit conflicts, because the first has changed the key's revision.
  */
 function overlap(first: ChangeSet, second: ChangeSet): boolean {
   const written = new Set(writtenKeys(first))

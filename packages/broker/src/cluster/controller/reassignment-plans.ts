@@ -1,11 +1,12 @@
 /**
- * Pure functions that start and cancel reassignments (KIP-455). Starting a reassignment only records the adding and removing replicas.
- * `partition-change.ts` completes it with the change that adds the last target replica to the ISR.
+ * Pure functions that start and cancel reassignments (KIP-455). Starting a reassignment only records the adding and
+ * removing replicas. `partition-change.ts` completes it with the change that adds the last target replica to the ISR.
  *
- * A second reassignment of a partition starts from the replicas that the partition had before the first reassignment. An adding replica of
- * the first reassignment is removed immediately unless it is also a target of the second. (Kafka instead treats it as an original replica.)
- * As an exception, an adding replica that is electable (in the ELR or the last known ELR) stays until the target is in sync, because the
- * ISR is then so small that this replica may have the last copy of some records.
+ * A second reassignment of a partition starts from the replicas that the partition had before the first reassignment.
+ * An adding replica of the first reassignment is removed immediately unless it is also a target of the second. (Kafka
+ * instead treats it as an original replica.) As an exception, an adding replica that is electable (in the ELR or the
+ * last known ELR) stays until the target is in sync, because the ISR is then so small that this replica may have the
+ * last copy of some records.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -37,7 +38,8 @@ import { electionRules, PartitionChanges } from './partition-writes.ts'
 import { attempt, type Plan } from './plan.ts'
 
 /**
- * Returns the ongoing reassignments of the `requested` partitions, or of all partitions if it is null. Unknown partitions are omitted.
+ * Returns the ongoing reassignments of the `requested` partitions, or of all partitions if it is null. Unknown
+ * partitions are omitted.
  */
 export function runningReassignments(
   image: MetadataImage,
@@ -124,9 +126,9 @@ function checkFactor(partition: PartitionImage, target: readonly number[]): void
 }
 
 /**
- * Throws INVALID_REPLICA_ASSIGNMENT if the change would immediately remove a replica that may have the only copy of some records. That is
- * the case if the partition has no leader, or if no in-sync replica would remain. Unlike in Kafka, `unclean.leader.election.enable` has no
- * effect here.
+ * Throws INVALID_REPLICA_ASSIGNMENT if the change would immediately remove a replica that may have the only copy of
+ * some records. That is the case if the partition has no leader, or if no in-sync replica would remain. Unlike in
+ * Kafka, `unclean.leader.election.enable` has no effect here.
  */
 function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignment): void {
   const leaving = replicas.filter((id) => !next.replicas.includes(id))

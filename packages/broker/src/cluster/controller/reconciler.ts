@@ -1,7 +1,7 @@
 /**
- * Reconciles registrations and partitions with the brokers' sessions and the settings during one controller term: fences brokers whose
- * session has ended, unfences brokers that are ready, and elects leaders. `liveness-plans.ts` decides what to change; this file decides
- * when, and commits it.
+ * Reconciles registrations and partitions with the brokers' sessions and the settings during one controller term:
+ * fences brokers whose session has ended, unfences brokers that are ready, and elects leaders. `liveness-plans.ts`
+ * decides what to change; this file decides when, and commits it.
  */
 import { aborted } from '@ottla/base'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
@@ -25,14 +25,23 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   readonly serialized: <Result>(operation: () => Promise<Result>) => Promise<Result>
 }
 
-/** The maximum number of commits with an unknown outcome in one reconciliation round. The round then yields to other operations. */
+/**
+ * The maximum number of commits with an unknown outcome in one reconciliation round. The round then yields to other
+ * operations.
+ */
 const UNKNOWN_MAX = 2
 
 export class Reconciler {
   readonly #options: ReconcilerOptions
-  /** Whether a session timeout has passed since the election. From then on, a broker that has not had a session key is considered dead. */
+  /**
+   * Whether a session timeout has passed since the election. From then on, a broker that has not had a session key is
+   * considered dead.
+   */
   #isGraceOver = false
-  /** The latest image that required no reconciliation, or null if the next reconciliation must run regardless of the image. */
+  /**
+   * The latest image that required no reconciliation, or null if the next reconciliation must run regardless of the
+   * image.
+   */
   #reconciled: MetadataImage | null = null
   readonly #elections: ElectionScheduler
 
@@ -71,8 +80,8 @@ export class Reconciler {
   }
 
   /**
-   * Commits the changes of `planLiveness` step by step, until it returns no more changes. Called from the operation queue. Returns false if
-   * the store is unavailable or rejects writes, as etcd does when it is full.
+   * Commits the changes of `planLiveness` step by step, until it returns no more changes. Called from the operation
+   * queue. Returns false if the store is unavailable or rejects writes, as etcd does when it is full.
    */
   async reconcile(): Promise<boolean> {
     const { writer, watcher, epoch, transfers, timers } = this.#options
@@ -88,7 +97,8 @@ export class Reconciler {
         this.#reconciled = image
         return true
       }
-      // Controlled shutdowns and demotions are the planned changes here. After the wait for their leaders, the plan is computed again.
+      // Controlled shutdowns and demotions are the planned changes here. After the wait for their leaders, the plan is
+      // computed again.
       const isPlanned: boolean =
         !isPrepared && (image.sessions.values().some(({ stopping }) => stopping) || hasImpairedDisks(image))
       const preparing: Promise<unknown> | null = isPlanned ? transfers.prepare(image, sets) : null

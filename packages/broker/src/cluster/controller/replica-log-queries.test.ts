@@ -26,7 +26,10 @@ type ScriptedResponse =
   | 'hang-up'
   | null
 
-/** Sets up broker 1 to query itself and broker 2. Broker 2 returns the given responses in order, and then repeats the last one. */
+/**
+ * Sets up broker 1 to query itself and broker 2. Broker 2 returns the given responses in order, and then repeats the
+ * last one.
+ */
 async function fixture(...responses: ScriptedResponse[]) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })

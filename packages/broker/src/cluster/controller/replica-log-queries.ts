@@ -1,13 +1,15 @@
 /**
- * Queries live brokers for the state of their replicas of leaderless partitions, so that the logs can be compared (`replica-logs.ts`).
+ * Queries live brokers for the state of their replicas of leaderless partitions, so that the logs can be compared
+ * (`replica-logs.ts`).
  *
- * The query is a ListOffsets request with the debugging replica id, which a broker also serves for replicas that are not the leader. With
- * the latest offset, the broker returns the leader epoch of the last record. A broker of an earlier version returns the partition's current
- * leader epoch instead. No record can have that epoch, because the partition has no leader in that epoch.
+ * The query is a ListOffsets request with the debugging replica id, which a broker also serves for replicas that are
+ * not the leader. With the latest offset, the broker returns the leader epoch of the last record. A broker of an
+ * earlier version returns the partition's current leader epoch instead. No record can have that epoch, because the
+ * partition has no leader in that epoch.
  *
- * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. A lost response, a short stall or a log
- * that is being reopened therefore delays the election, but does not discard this replica's records. Only partitions with a replica on that
- * broker wait for it.
+ * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. A lost response, a
+ * short stall or a log that is being reopened therefore delays the election, but does not discard this replica's
+ * records. Only partitions with a replica on that broker wait for it.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
@@ -185,7 +187,9 @@ class StateCollector {
     }
   }
 
-  /** Records a replica's state. A replica with a failed log remains pending, because the log may be reopened shortly. */
+  /**
+   * Records a replica's state. A replica with a failed log remains pending, because the log may be reopened shortly.
+   */
   note(brokerId: number, query: ReplicaQuery, state: ReplicaState): void {
     if (state === 'silent') return
     this.#open.get(partitionKey(query.topicId, query.index))?.states.set(brokerId, state)
@@ -266,8 +270,8 @@ function stateOf(
   const [start, end] = [starts.get(key), ends.get(key)]
   if (start === undefined || end === undefined) return 'silent'
   const error = [start, end].map(({ errorCode }) => errorName(errorCode)).find((name) => name !== 'NONE')
-  // The connection was opened before this broker knew that the peer has an authorizer, so this broker sent no proof of its identity
-  // (peer-network.ts).
+  // The connection was opened before this broker knew that the peer has an authorizer, so this broker sent no proof of
+  // its identity (peer-network.ts).
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
   // The broker has not seen this leader epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'

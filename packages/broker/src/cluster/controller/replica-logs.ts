@@ -1,10 +1,10 @@
 /**
- * Pure functions that compare the replica logs of a leaderless partition, and choose the leader (KIP-966). `replica-log-queries.ts`
- * queries the brokers.
+ * Pure functions that compare the replica logs of a leaderless partition, and choose the leader (KIP-966).
+ * `replica-log-queries.ts` queries the brokers.
  *
- * 1. Replicas with records rank first, ordered by the epoch of their last record and then by end offset. Epochs are compared only if all of
- *    these replicas report them, which a broker of an earlier version does not. Records below the log start offset of any replica count as
- *    deleted, and are ignored.
+ * 1. Replicas with records rank first, ordered by the epoch of their last record and then by end offset. Epochs are
+ *    compared only if all of these replicas report them, which a broker of an earlier version does not. Records below
+ *    the log start offset of any replica count as deleted, and are ignored.
  * 2. Replicas on live brokers that did not respond in time rank next, because they may have records.
  * 3. Replicas without records rank last, ordered by end offset.
  *
@@ -38,13 +38,14 @@ export function partitionKey(topicId: Uuid, index: number): string {
 }
 
 /**
- * Returns the leader for an unclean recovery, which is the best candidate that has reported its log. If no candidate has reported, returns
- * a live candidate that did not respond, so that the partition does not wait indefinitely, or undefined if there is none. `isComplete`
- * means that every candidate has reported. A crash can only shorten a log, so if any candidate still has all committed records, the best
- * candidate has them.
+ * Returns the leader for an unclean recovery, which is the best candidate that has reported its log. If no candidate
+ * has reported, returns a live candidate that did not respond, so that the partition does not wait indefinitely, or
+ * undefined if there is none. `isComplete` means that every candidate has reported. A crash can only shorten a log, so
+ * if any candidate still has all committed records, the best candidate has them.
  *
- * A replica that is not a candidate wins only if its log provably extends the best candidate's log. A higher epoch does not prove that,
- * because it may belong to records that were never committed, at offsets where a later leader has committed records of an older epoch.
+ * A replica that is not a candidate wins only if its log provably extends the best candidate's log. A higher epoch does
+ * not prove that, because it may belong to records that were never committed, at offsets where a later leader has
+ * committed records of an older epoch.
  */
 export function recovered(
   partition: PartitionImage,
@@ -68,8 +69,8 @@ export function recovered(
 }
 
 /**
- * Whether `log` extends `shorter`. A single leader writes all records of an epoch, so if two logs end in the same epoch, one is a prefix of
- * the other.
+ * Whether `log` extends `shorter`. A single leader writes all records of an epoch, so if two logs end in the same
+ * epoch, one is a prefix of the other.
  */
 function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
   if (log === undefined || log.endOffset <= shorter.endOffset || log.startOffset < shorter.startOffset) return false
@@ -77,8 +78,8 @@ function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
 }
 
 /**
- * Returns the live replicas that may win an unclean election. A damaged replica has a prefix of the committed records, so only a longer log
- * can have more of them. A higher epoch alone may belong to records that were never committed.
+ * Returns the live replicas that may win an unclean election. A damaged replica has a prefix of the committed records,
+ * so only a longer log can have more of them. A higher epoch alone may belong to records that were never committed.
  */
 export function contenders(
   { damagedReplica = -1 }: PartitionImage,
@@ -93,8 +94,8 @@ export function contenders(
 }
 
 /**
- * Returns the leader for an unclean election; undefined if no replica can lead. If a broker came back online after the replica logs were
- * queried, its replica is treated as unresponsive.
+ * Returns the leader for an unclean election; undefined if no replica can lead. If a broker came back online after the
+ * replica logs were queried, its replica is treated as unresponsive.
  */
 export function mostComplete(
   { replicas, addingReplicas = [] }: PartitionImage,
@@ -103,7 +104,8 @@ export function mostComplete(
   const stateOf = (id: number): ReplicaState => known.states.get(id) ?? 'silent'
   const candidates = replicas.filter((id) => stateOf(id) !== 'failed')
   const rankOf = ranking(candidates.map(stateOf))
-  // Break ties in favour of replicas that are not being added by a reassignment, and then in favour of the preferred replica.
+  // Break ties in favour of replicas that are not being added by a reassignment, and then in favour of the preferred
+  // replica.
   const rotation = [
     ...candidates.filter((id) => !addingReplicas.includes(id)),
     ...candidates.filter((id) => addingReplicas.includes(id)),

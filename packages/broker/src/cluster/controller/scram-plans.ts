@@ -1,4 +1,6 @@
-/** Pure functions that plan setting and deleting the SCRAM credentials of users, and return the same errors as Kafka. */
+/**
+ * Pure functions that plan setting and deleting the SCRAM credentials of users, and return the same errors as Kafka.
+ */
 
 import { encodeScramUser, type MetadataImage, scramKey, scramUserKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

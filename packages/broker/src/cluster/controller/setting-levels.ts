@@ -1,4 +1,7 @@
-/** Checks that the cluster has the level of `ottla.metadata` that a setting declares, so that no broker that can join would ignore it. */
+/**
+ * Checks that the cluster has the level of `ottla.metadata` that a setting declares, so that no broker that can join
+ * would ignore it.
+ */
 import { assert } from '@ottla/base'
 import { type ConfigKey, canonical } from '@ottla/config'
 import { levelToRaise, type MetadataImage } from '@ottla/metadata'
@@ -14,8 +17,8 @@ interface SettingsChange {
 }
 
 /**
- * Throws UNSUPPORTED_VERSION with the highest level that is missing. A default needs no level, because it is how earlier releases behave.
- * Neither does an unchanged value, which an earlier release may have stored at a lower level.
+ * Throws UNSUPPORTED_VERSION with the highest level that is missing. A default needs no level, because it is how
+ * earlier releases behave. Neither does an unchanged value, which an earlier release may have stored at a lower level.
  */
 export function checkSettingLevels(
   { features }: Pick<MetadataImage, 'features'>,

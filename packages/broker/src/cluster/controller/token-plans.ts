@@ -1,6 +1,6 @@
 /**
- * Pure functions that plan the creation, renewal and removal of delegation tokens (KIP-48), with the same errors and order of checks as
- * Kafka.
+ * Pure functions that plan the creation, renewal and removal of delegation tokens (KIP-48), with the same errors and
+ * order of checks as Kafka.
  */
 
 import type { LimitUse } from '@ottla/base'
@@ -11,8 +11,9 @@ import type { AlterToken, CreateToken } from '../commands/controller-client.ts'
 import { type Plan, splitChangeSet } from './plan.ts'
 
 /**
- * The length of the names in a token and the number of tokens per user are limited, because any user may create tokens without further
- * permissions. The metadata store and all brokers hold every token, and one response may contain all of them.
+ * The length of the names in a token and the number of tokens per user are limited, because any user may create tokens
+ * without further permissions. The metadata store and all brokers hold every token, and one response may contain all of
+ * them.
  */
 export const NAMES_LENGTH_MAX = 4_096
 export const TOKENS_PER_USER_MAX = 10_000
@@ -106,7 +107,9 @@ function write(token: TokenImage): ChangeSet {
   return { ifRevision: [], puts: [{ key: tokenKey(token.id), value: encodeToken(token) }], deletes: [] }
 }
 
-/** Adds `byMs` to `nowMs` without overflowing, because a lifetime may be set to a very large value to disable expiry. */
+/**
+ * Adds `byMs` to `nowMs` without overflowing, because a lifetime may be set to a very large value to disable expiry.
+ */
 function later(nowMs: number, byMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, nowMs + byMs)
 }

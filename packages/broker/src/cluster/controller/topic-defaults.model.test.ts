@@ -1,6 +1,7 @@
 /**
- * Clients, a link and the registry change the settings of a topic, which may be a mirror, or from a release that stored the automatic
- * minimum as an override. The model has two layers: what clients have written, and below that what the cluster has chosen.
+ * Clients, a link and the registry change the settings of a topic, which may be a mirror, or from a release that stored
+ * the automatic minimum as an override. The model has two layers: what clients have written, and below that what the
+ * cluster has chosen.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

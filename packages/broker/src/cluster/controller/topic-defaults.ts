@@ -1,6 +1,7 @@
 /**
- * Pure functions that decide a topic's own defaults (`TopicImage.defaults`). Invariant: a topic's overrides contain only what a client has
- * written, and a request that omits a setting never removes a safeguard that the cluster has chosen.
+ * Pure functions that decide a topic's own defaults (`TopicImage.defaults`). Invariant: a topic's overrides contain
+ * only what a client has written, and a request that omits a setting never removes a safeguard that the cluster has
+ * chosen.
  */
 import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, topicSettingsWith, violation } from '@ottla/config'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
@@ -24,13 +25,16 @@ export const SAFEGUARD_CHANGES = Array.from(
 )
 
 /**
- * These settings determine which records a topic retains and accepts, and how consumers receive them. A mirror must not delete records that
- * its source retains, nor reject records that its source accepts. So until its promotion, it has its source's defaults for them, whatever
- * happens to the defaults of this cluster.
+ * These settings determine which records a topic retains and accepts, and how consumers receive them. A mirror must not
+ * delete records that its source retains, nor reject records that its source accepts. So until its promotion, it has
+ * its source's defaults for them, whatever happens to the defaults of this cluster.
  */
 export const MIRRORED_DEFAULTS: ReadonlySet<string> = new Set(topicSettingsWith('mirrored'))
 
-/** Returns the defaults that the changes set, by the names of their settings. Any other name with the prefix is an unknown setting. */
+/**
+ * Returns the defaults that the changes set, by the names of their settings. Any other name with the prefix is an
+ * unknown setting.
+ */
 export function requestedDefaults(changes: readonly ConfigChange[], { isMirror }: { isMirror: boolean }): Values {
   const defaults = new Map<string, string>()
   for (const { key, operation, value } of changes) {
@@ -48,8 +52,8 @@ export function namesDefault(name: string, requested: Values): boolean {
 }
 
 /**
- * Returns what a topic stores of its defaults. 0.6.0 and earlier stored the automatic `min.insync.replicas` as an override, so an empty map
- * is stored beside that override to show that a client has written it.
+ * Returns what a topic stores of its defaults. 0.6.0 and earlier stored the automatic `min.insync.replicas` as an
+ * override, so an empty map is stored beside that override to show that a client has written it.
  */
 export function storedDefaults(configs: Values, defaults: Values): Values | undefined {
   return defaults.size > 0 || configs.has(MIN_IN_SYNC) ? defaults : undefined
@@ -64,7 +68,10 @@ interface Alteration {
   readonly configs: Values
 }
 
-/** Returns the topic's defaults after a change of its settings. Deleting a safeguard by its name also removes its default. */
+/**
+ * Returns the topic's defaults after a change of its settings. Deleting a safeguard by its name also removes its
+ * default.
+ */
 export function alteredDefaults(topic: TopicImage, alteration: Alteration): Values | undefined {
   const { changes, requested, configs } = alteration
   const defaults = new Map([...(topic.defaults ?? earlierDefaults(topic, alteration)), ...requested])
@@ -74,8 +81,8 @@ export function alteredDefaults(topic: TopicImage, alteration: Alteration): Valu
 }
 
 /**
- * Returns the overrides to store. A promotion ends the defaults that a mirror has from its source, so it pins those that differ from this
- * cluster's. The link has normally done that already, but cannot while the source is unavailable.
+ * Returns the overrides to store. A promotion ends the defaults that a mirror has from its source, so it pins those
+ * that differ from this cluster's. The link has normally done that already, but cannot while the source is unavailable.
  */
 export function withPinnedDefaults({ defaults = new Map() }: TopicImage, { config, configs }: Alteration): Values {
   if (configs.has('mirror.link')) return configs
@@ -86,7 +93,10 @@ export function withPinnedDefaults({ defaults = new Map() }: TopicImage, { confi
   return new Map([...differing, ...configs])
 }
 
-/** If an earlier release may have added the topic's `min.insync.replicas`, that value remains as the default below the override. */
+/**
+ * If an earlier release may have added the topic's `min.insync.replicas`, that value remains as the default below the
+ * override.
+ */
 function earlierDefaults({ configs, partitions }: TopicImage, { image, config }: Alteration): Values {
   const replicas = Math.min(partitions[0]!.replicas.length, defaultReplicas(image, config))
   return new Map([...replicationDefaults(config, replicas)].filter(([name, value]) => configs.get(name) === value))

@@ -18,14 +18,16 @@ import { auditDeletionError } from './audit-topic.ts'
 import { isProtected, protectionError } from './deletion-protection.ts'
 import { attempt, type Plan, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
 
-/** A broker that was down removes its copies of this many deleted topics. Those of earlier deletions stay, as strays. */
+/**
+ * A broker that was down removes its copies of this many deleted topics. Those of earlier deletions stay, as strays.
+ */
 export const TOMBSTONES_MAX = 10_000
 /** The oldest tombstones are removed in batches of this size, so that few deletions have to sort them. */
 const TOMBSTONES_SLACK = 100
 
 /**
- * The removal is conditional on the documents' revisions, because a document that is orphaned now may belong to a topic by the time the
- * commit is applied.
+ * The removal is conditional on the documents' revisions, because a document that is orphaned now may belong to a topic
+ * by the time the commit is applied.
  */
 export function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {
   const ifRevision = documents.map(({ first, revision }) => ({ key: partitionsKey(id, first), revision }))
@@ -74,8 +76,8 @@ function deletion(image: MetadataImage, { id, name, revision }: TopicImage): Cha
 }
 
 /**
- * Removes partitions documents whose topic was deleted, or that lie beyond the topic's last partition. Such documents are left over if a
- * controller fails in the middle of an operation.
+ * Removes partitions documents whose topic was deleted, or that lie beyond the topic's last partition. Such documents
+ * are left over if a controller fails in the middle of an operation.
  */
 export function planRemoveGarbage(image: MetadataImage): ChangeSet[] {
   const gone = Array.from(image.partitionsDocuments, ([id, documents]) => {

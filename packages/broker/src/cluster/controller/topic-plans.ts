@@ -54,8 +54,9 @@ import { removalOf } from './topic-deletion-plans.ts'
 /** The maximum number of partitions that one request may create, as in Kafka. */
 const NEW_PARTITIONS_MAX = 10_000
 /**
- * The random start index for replica placement spans this many placement rounds, so that every leader-follower combination can occur. If
- * the small topics of one leader all had the same first follower, that follower would take the whole load when the leader fails.
+ * The random start index for replica placement spans this many placement rounds, so that every leader-follower
+ * combination can occur. If the small topics of one leader all had the same first follower, that follower would take
+ * the whole load when the leader fails.
  */
 const PLACEMENT_ROUNDS = 1000
 /** The maximum total length of a topic's configuration values, so that its document always fits into a commit. */
@@ -186,7 +187,10 @@ function newConfigs(command: CreateTopic, config: BrokerConfig): ReadonlyMap<str
   return configs
 }
 
-/** Rejects a mirror topic whose link has been deleted in the meantime, because nothing would ever replicate or promote that topic. */
+/**
+ * Rejects a mirror topic whose link has been deleted in the meantime, because nothing would ever replicate or promote
+ * that topic.
+ */
 function checkLinkExists(image: MetadataImage, configs: ReadonlyMap<string, string>): void {
   const link = configs.get('mirror.link')
   if (link === undefined || dynamicConfig(image, 'link', link).values.size > 0) return
@@ -294,7 +298,10 @@ function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'defaults'
   return withTopicDocumentLast(head, documentSet(id, partitions, { firstIndex: 0, known: [] }))
 }
 
-/** Uses one commit if everything fits. Otherwise the topic document, which makes the partitions visible, is written last. */
+/**
+ * Uses one commit if everything fits. Otherwise the topic document, which makes the partitions visible, is written
+ * last.
+ */
 function withTopicDocumentLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
   const whole: ChangeSet = {
     ifRevision: [...documents.ifRevision, ...head.ifRevision],
@@ -306,8 +313,8 @@ function withTopicDocumentLast(head: ChangeSet, documents: ChangeSet): ChangeSet
 }
 
 /**
- * The write is conditional on the revision of each partitions document, because a commit with an unknown outcome may be applied late, when
- * the document is already in use.
+ * The write is conditional on the revision of each partitions document, because a commit with an unknown outcome may be
+ * applied late, when the document is already in use.
  */
 function documentSet(
   id: Uuid,
@@ -396,7 +403,8 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
     ],
     deletes: [],
   }
-  // First remove the documents of an earlier, unfinished CreatePartitions, which would otherwise become part of the expanded topic.
+  // First remove the documents of an earlier, unfinished CreatePartitions, which would otherwise become part of the
+  // expanded topic.
   const left = known.filter(({ first }) => first > last.first && !written.has(partitionsKey(id, first)))
   return [...splitChangeSet(removalOf(id, left)), ...withTopicDocumentLast(head, documents)]
 }

@@ -20,7 +20,10 @@ import { electUncleanly } from './unclean-elections.ts'
 type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
 
-/** Sets up a leaderless topic whose only complete replica, on broker 3, is lost. Broker 2 has a longer log than broker 1. */
+/**
+ * Sets up a leaderless topic whose only complete replica, on broker 3, is lost. Broker 2 has a longer log than
+ * broker 1.
+ */
 async function withoutLeader(
   replicaLogs: ReplicaLogs,
   configs: { [name: string]: string } = {},
@@ -186,7 +189,9 @@ interface Batch {
   readonly event?: 'broker 2 is silent' | 'broker 2 restarts' | 'broker 1 is elected' | 'the term ends'
 }
 
-/** Runs an election for all partitions. Each query gets the next list of batches, and a further query fails the test. */
+/**
+ * Runs an election for all partitions. Each query gets the next list of batches, and a further query fails the test.
+ */
 async function electionOf(
   recovery: Recovery,
   partitions: readonly Partial<PartitionImage>[],

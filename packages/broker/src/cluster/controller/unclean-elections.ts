@@ -1,9 +1,10 @@
 /**
- * Elects a leader when no member of the ISR or the ELR is available. An unclean recovery chooses among the replicas that may have lost
- * records in an unclean shutdown, and an unclean election chooses among all replicas. The live replicas are queried first, because the
- * replica with the most complete log must lead. The queries take time, so they run outside the controller's operation queue. If the
- * controller fails in the meantime, the partition still has no leader, and the next controller repeats the queries. Each partition gets a
- * leader as soon as its own replicas have responded.
+ * Elects a leader when no member of the ISR or the ELR is available. An unclean recovery chooses among the replicas
+ * that may have lost records in an unclean shutdown, and an unclean election chooses among all replicas. The live
+ * replicas are queried first, because the replica with the most complete log must lead. The queries take time, so they
+ * run outside the controller's operation queue. If the controller fails in the meantime, the partition still has no
+ * leader, and the next controller repeats the queries. Each partition gets a leader as soon as its own replicas have
+ * responded.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
@@ -35,8 +36,9 @@ export interface UncleanElectionOptions {
 const NAMED_MAX = 10
 
 /**
- * The election waits up to one session timeout for unresponsive replicas. By then a dead broker has lost its session, and a live broker may
- * stay unresponsive for a long time. A `complete` recovery can safely fail and be retried, so it waits for only one query attempt.
+ * The election waits up to one session timeout for unresponsive replicas. By then a dead broker has lost its session,
+ * and a live broker may stay unresponsive for a long time. A `complete` recovery can safely fail and be retried, so it
+ * waits for only one query attempt.
  */
 export async function electUncleanly(
   partitions: ElectLeaders['partitions'],
@@ -46,7 +48,8 @@ export async function electUncleanly(
   const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
   const elected = new Map<string, ElectedPartition>()
   const remaining = () => uncleanQueries(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
-  // The recovery timeout applies to one leader epoch only, so do not retry here. `election-scheduler.ts` schedules any retry.
+  // The recovery timeout applies to one leader epoch only, so do not retry here. `election-scheduler.ts` schedules any
+  // retry.
   const toRetry = recovery === 'timeout' ? () => [] : remaining
   for (let queries = remaining(); queries.length > 0 && !ended.aborted; queries = toRetry()) {
     for await (const known of replicaLogs.query(queries, { deadlineMs, signal: ended })) {

@@ -1,17 +1,17 @@
 /**
- * The files in which a broker keeps its copy of the metadata: `.ottla_metadata_0` and `.ottla_metadata_1` in a log directory. Only their
- * owner can read them, because they contain credentials. A file is a sequence of frames:
+ * The files in which a broker keeps its copy of the metadata: `.ottla_metadata_0` and `.ottla_metadata_1` in a log
+ * directory. Only their owner can read them, because they contain credentials. A file is a sequence of frames:
  *
  *   length     uint32   of the payload; 0 ends the file
  *   checksum   uint32   CRC-32 of the payloads of this frame and all earlier frames
  *   payload    JSON     { v, sequence, revision, changes: [[key, value or null, revision]], isLast }
  *
- * A batch is a run of frames that ends with `isLast`. The first batch has all documents, and each later batch has the next changes. When a
- * file is full, the documents are written to the other file with the next sequence number. Both files are preallocated, so that a broker
- * with a full disk can still store the deletion of a topic.
+ * A batch is a run of frames that ends with `isLast`. The first batch has all documents, and each later batch has the
+ * next changes. When a file is full, the documents are written to the other file with the next sequence number. Both
+ * files are preallocated, so that a broker with a full disk can still store the deletion of a topic.
  *
- * Crash rule: a file is valid up to its last complete batch. The checksums are chained, so frames from an earlier use of the file are
- * invalid. The file with the newest copy is only ever appended to.
+ * Crash rule: a file is valid up to its last complete batch. The checksums are chained, so frames from an earlier use
+ * of the file are invalid. The file with the newest copy is only ever appended to.
  */
 import { crc32 } from 'node:zlib'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
@@ -20,7 +20,10 @@ import { copyPathsIn } from './copy-paths.ts'
 
 const VERSION = 1
 const HEADER_BYTES = 8
-/** The approximate size limit of a frame. Each frame has its own fsync, so that encoding a large batch does not block the event loop. */
+/**
+ * The approximate size limit of a frame. Each frame has its own fsync, so that encoding a large batch does not block
+ * the event loop.
+ */
 const FRAME_BYTES_MAX = 1024 * 1024
 /** A file has room for twice its first batch, plus this many bytes. */
 const RESERVED_BYTES = 128 * 1024

@@ -1,6 +1,6 @@
 /**
- * Puts a cluster on hold, and passes the brokers' copies of the metadata to `ottla cluster recover`. Both go through the store, so only
- * someone with write access to the store can recover a cluster.
+ * Puts a cluster on hold, and passes the brokers' copies of the metadata to `ottla cluster recover`. Both go through
+ * the store, so only someone with write access to the store can recover a cluster.
  *
  *   reports/<broker>          { v, hold, token, parts }   written last; hold: the id of the hold that it belongs to
  *   reports/<broker>/<token>/<part>                       the broker's copy as JSON, in gzip and base64; null if it has none
@@ -38,8 +38,8 @@ export async function readHistory(store: Pick<MetadataStore, 'read'>): Promise<H
 }
 
 /**
- * Tries to put the cluster on hold, unless its history has changed. The commit also ends the controller's term, so the history does not
- * advance during the hold. The caller reads the history again to learn the outcome.
+ * Tries to put the cluster on hold, unless its history has changed. The commit also ends the controller's term, so the
+ * history does not advance during the hold. The caller reads the history again to learn the outcome.
  */
 export async function placeHold(
   store: MetadataStore,

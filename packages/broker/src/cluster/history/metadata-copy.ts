@@ -1,10 +1,11 @@
 /**
- * This broker's local copy of the metadata. The watcher passes each change here before it publishes the change, so the broker acts only on
- * metadata that continues its own history, and that it has stored.
+ * This broker's local copy of the metadata. The watcher passes each change here before it publishes the change, so the
+ * broker acts only on metadata that continues its own history, and that it has stored.
  *
- * If no log directory accepts the write, the broker continues with an error. It cannot append records in that state, and it must still
- * apply the change that frees its disk. A stalled write is repeated in another log directory, so that one hung disk does not stop the
- * partitions on the others. If it stalls in all of them, the broker gives up its session (membership/disk-watch.ts).
+ * If no log directory accepts the write, the broker continues with an error. It cannot append records in that state,
+ * and it must still apply the change that frees its disk. A stalled write is repeated in another log directory, so that
+ * one hung disk does not stop the partitions on the others. If it stalls in all of them, the broker gives up its
+ * session (membership/disk-watch.ts).
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -40,7 +41,9 @@ export interface Copy {
   readonly snapshot: Snapshot
 }
 
-/** Thrown if the store is on hold, or does not continue the history that this broker has seen. The broker then restarts. */
+/**
+ * Thrown if the store is on hold, or does not continue the history that this broker has seen. The broker then restarts.
+ */
 export class HistoryBroken extends Error {
   override readonly name = 'HistoryBroken'
 }
@@ -59,7 +62,9 @@ export function byAge(a: Copy, b: Copy): number {
   )
 }
 
-/** Returns the newest copy of this cluster's metadata in the directories, or null. Throws DiskError or DocumentError. */
+/**
+ * Returns the newest copy of this cluster's metadata in the directories, or null. Throws DiskError or DocumentError.
+ */
 export function findCopy(
   disk: Disk,
   { directories, clusterId }: { readonly directories: readonly string[]; readonly clusterId: string },
@@ -191,7 +196,10 @@ export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
     return failure
   }
 
-  /** Awaits a write, and continues with its file. Abandons a stalled write if one of the other directories can take over. */
+  /**
+   * Awaits a write, and continues with its file. Abandons a stalled write if one of the other directories can take
+   * over.
+   */
   async #adopt(
     write: Promise<CopyFile>,
     { directory, others }: { readonly directory: string; readonly others: readonly string[] },

@@ -1,7 +1,9 @@
 /**
- * Pure functions that choose the metadata from which a cluster continues, and turn it into the first state of a new timeline.
+ * Pure functions that choose the metadata from which a cluster continues, and turn it into the first state of a new
+ * timeline.
  *
- * The newest copy includes every change that any broker has acted on, because a broker stores a change first (`metadata-copy.ts`).
+ * The newest copy includes every change that any broker has acted on, because a broker stores a change first
+ * (`metadata-copy.ts`).
  */
 import { assert } from '@ottla/base'
 import {
@@ -58,16 +60,19 @@ export interface RecoveryPlan {
   readonly image: MetadataImage
   readonly timeline: number
   readonly revisionOffset: number
-  /** The registered brokers that have neither reported nor been given up. The plan is provisional until there are none. */
+  /**
+   * The registered brokers that have neither reported nor been given up. The plan is provisional until there are none.
+   */
   readonly awaited: readonly number[]
   /** The brokers that were given up, or that have run on restored metadata. Their logs may lack records. */
   readonly stale: readonly number[]
   /** The brokers whose disks are older than the metadata, so that they cannot lead before they have caught up. */
   readonly restored: readonly number[]
   /**
-   * Whether the disks were backed up one after the other: the source's is the last, and the metadata shows that every other broker has been
-   * restarted since its own backup. None of these disks has the records that were written after the source had stopped. Only the operator
-   * knows whether a newer disk survives elsewhere, so the plan names the partitions before it is executed.
+   * Whether the disks were backed up one after the other: the source's is the last, and the metadata shows that every
+   * other broker has been restarted since its own backup. None of these disks has the records that were written after
+   * the source had stopped. Only the operator knows whether a newer disk survives elsewhere, so the plan names the
+   * partitions before it is executed.
    */
   readonly isRollingBackup: boolean
 }
@@ -128,8 +133,8 @@ function twoHistories(ahead: readonly number[], forked: readonly number[]): Reco
 }
 
 /**
- * Whether a broker that has followed another history may have replicated records in that history. The same leader epoch and offset can name
- * different records in the two histories, and replication would not notice.
+ * Whether a broker that has followed another history may have replicated records in that history. The same leader epoch
+ * and offset can name different records in the two histories, and replication would not notice.
  */
 export function mayHaveDiverged(brokerId: number, { snapshot }: Copy): boolean {
   return imageOf(snapshot)
@@ -179,8 +184,8 @@ export function recoveredDocuments(plan: RecoveryPlan, termId: Uuid): RecoveredD
 }
 
 /**
- * Returns the partition without a leader, in a leader epoch that no earlier timeline has used. A stale replica remains a candidate only if
- * there is no other.
+ * Returns the partition without a leader, in a leader epoch that no earlier timeline has used. A stale replica remains
+ * a candidate only if there is no other.
  */
 function restarted(partition: PartitionImage, plan: RecoveryPlan): PartitionImage {
   const { timeline, stale } = plan
@@ -194,7 +199,8 @@ function restarted(partition: PartitionImage, plan: RecoveryPlan): PartitionImag
   const { elr: _, lastKnownElr: __, ...rest } = partition
   const [elr, lastKnownElr] = [trusted(partition.elr), trusted(partition.lastKnownElr)]
   const leaderless = { ...rest, leader: NO_LEADER, leaderEpoch, partitionEpoch: partition.partitionEpoch + 1 }
-  // Like a damaged log, the last backup has a prefix of the committed records. The controller elects it, or a longer log.
+  // Like a damaged log, the last backup has a prefix of the committed records. The controller elects it, or a longer
+  // log.
   if (outlookOf(partition, plan) === 'last-backup') return { ...leaderless, isr: [], damagedReplica: plan.sourceId! }
   return {
     ...leaderless,
@@ -206,7 +212,8 @@ function restarted(partition: PartitionImage, plan: RecoveryPlan): PartitionImag
 
 /**
  * - `resumes`: a candidate has its current disk, or no replica is left to choose from;
- * - `last-backup`: it continues from the last backup of a rolling backup, without the records that were written after that;
+ * - `last-backup`: it continues from the last backup of a rolling backup, without the records that were written after
+ *   that;
  * - `needs-decision`: it stays without a leader until an operator supplies a newer disk, or accepts the loss.
  */
 export function outlookOf(partition: PartitionImage, plan: RecoveryPlan): 'resumes' | 'last-backup' | 'needs-decision' {

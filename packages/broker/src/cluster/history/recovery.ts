@@ -1,9 +1,10 @@
 /**
- * Runs `ottla cluster recover` against a metadata store: collects the brokers' reports, and loads the newest copy as a new timeline.
+ * Runs `ottla cluster recover` against a metadata store: collects the brokers' reports, and loads the newest copy as a
+ * new timeline.
  *
- * Crash rule: the brokers stay on hold, with their copies unchanged, until the last commit, and only that commit changes the history. An
- * interrupted run can therefore be repeated. Each run rewrites the hold document first, and its commits are conditional on that revision,
- * which fences earlier and concurrent runs.
+ * Crash rule: the brokers stay on hold, with their copies unchanged, until the last commit, and only that commit
+ * changes the history. An interrupted run can therefore be repeated. Each run rewrites the hold document first, and its
+ * commits are conditional on that revision, which fences earlier and concurrent runs.
  */
 import { assert, type Random } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -94,13 +95,19 @@ interface Survey extends RecoveryInput {
   readonly holdRevision: number
 }
 
-/** Returns the plan, or null if the cluster is not on hold. Changes nothing. Rejects with RecoveryError or StoreUnavailable. */
+/**
+ * Returns the plan, or null if the cluster is not on hold. Changes nothing. Rejects with RecoveryError or
+ * StoreUnavailable.
+ */
 export async function describeRecovery(options: RecoveryOptions): Promise<RecoverySummary | null> {
   const survey = await awaitReports(options)
   return survey === null ? null : summaryOf(survey)
 }
 
-/** Recovers the cluster. Returns what was done, or null if the cluster is not on hold. Rejects as `describeRecovery` does. */
+/**
+ * Recovers the cluster. Returns what was done, or null if the cluster is not on hold. Rejects as `describeRecovery`
+ * does.
+ */
 export async function recover(options: RecoveryOptions): Promise<RecoverySummary | null> {
   if (options.force || options.store.wasFenced === true) await requestHold(options)
   const termId = newUuid(options.random)
@@ -118,8 +125,8 @@ export async function recover(options: RecoveryOptions): Promise<RecoverySummary
 }
 
 /**
- * Puts a running cluster on hold, but only if the recovery will not have to wait for a broker that is down. A server that was fenced always
- * gets the hold, because some brokers may still serve on its successor.
+ * Puts a running cluster on hold, but only if the recovery will not have to wait for a broker that is down. A server
+ * that was fenced always gets the hold, because some brokers may still serve on its successor.
  */
 async function requestHold({ store, random, without }: RecoveryOptions): Promise<void> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -136,7 +143,10 @@ async function requestHold({ store, random, without }: RecoveryOptions): Promise
   throw new RecoveryError('Cannot put the cluster on hold: its metadata keeps changing. Run the command again')
 }
 
-/** Waits until all brokers have reported, or the time is over. A running broker needs several seconds to notice a restore. */
+/**
+ * Waits until all brokers have reported, or the time is over. A running broker needs several seconds to notice a
+ * restore.
+ */
 async function awaitReports(options: RecoveryOptions): Promise<Survey | null> {
   const { store, clock, timers, signal, without, force, waitMs, onWait } = options
   const endMs = clock.monotonicMs() + waitMs
@@ -198,7 +208,9 @@ async function load(
   return true
 }
 
-/** Returns the prefixes of other clusters whose keys lie below this cluster's prefix, as with `/ottla` and `/ottla/b`. */
+/**
+ * Returns the prefixes of other clusters whose keys lie below this cluster's prefix, as with `/ottla` and `/ottla/b`.
+ */
 export function nestedPrefixes(keys: ReadonlySet<string>): string[] {
   const withBrokers = keys.values().flatMap((key) => /^(.+\/)brokers\/\d+$/.exec(key)?.slice(1) ?? [])
   return [...new Set(withBrokers)].filter((prefix) => keys.has(prefix + CLUSTER_KEY) && !prefix.startsWith('configs/'))
@@ -247,7 +259,10 @@ function nameOf({ names }: RecoveryOptions): string {
   return names?.place ?? 'the metadata store'
 }
 
-/** A broker with a mistyped or outdated URL is on hold too. Its peers are then still serving, and giving them up splits the cluster. */
+/**
+ * A broker with a mistyped or outdated URL is on hold too. Its peers are then still serving, and giving them up splits
+ * the cluster.
+ */
 function missingBrokers(ids: readonly number[], finding = 'may have the newest metadata'): RecoveryError {
   return new RecoveryError(
     `Cannot recover yet: broker ${ids.join(', ')} has not reported, and ${finding}. ` +

@@ -1,12 +1,12 @@
 /**
- * This broker's local view of its session: whether the session is live, and whether it expired long enough ago that the controller may have
- * elected other leaders. `Broker` creates a single session and shares it with all components that need it. registration.ts renews it in the
- * store.
+ * This broker's local view of its session: whether the session is live, and whether it expired long enough ago that the
+ * controller may have elected other leaders. `Broker` creates a single session and shares it with all components that
+ * need it. registration.ts renews it in the store.
  *
- * Both properties read the clock on each access. A process that was suspended for ten seconds thus detects that its session has expired
- * before it handles the first queued request, and before any timer fires. After an expiry, the broker assumes that other leaders have been
- * elected until its image contains the new session key, because an older image may still list this broker as the leader of partitions that
- * now have other leaders.
+ * Both properties read the clock on each access. A process that was suspended for ten seconds thus detects that its
+ * session has expired before it handles the first queued request, and before any timer fires. After an expiry, the
+ * broker assumes that other leaders have been elected until its image contains the new session key, because an older
+ * image may still list this broker as the leader of partitions that now have other leaders.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -17,8 +17,8 @@ export interface BrokerSession {
   /** The broker epoch, which increases with every registration, and so with every start. */
   readonly epoch: number
   /**
-   * Whether the session is live and appears in this broker's image. If so, the controller has not replaced this broker as a leader on the
-   * assumption that it is dead.
+   * Whether the session is live and appears in this broker's image. If so, the controller has not replaced this broker
+   * as a leader on the assumption that it is dead.
    */
   readonly isLive: boolean
   /** Whether the session ended long enough ago that other brokers may have taken over this broker's leaderships. */
@@ -34,9 +34,9 @@ export interface LeasedSessionOptions {
 
 const CHECK_INTERVAL_MS = 500
 /**
- * The time after which other leaders may have been elected, measured from the last check that found the session live. The session ends
- * locally before it ends in the store, and only then can the controller elect other leaders. If clients were redirected sooner, they would
- * find no new leader, and might back off for a long time.
+ * The time after which other leaders may have been elected, measured from the last check that found the session live.
+ * The session ends locally before it ends in the store, and only then can the controller elect other leaders. If
+ * clients were redirected sooner, they would find no new leader, and might back off for a long time.
  */
 const REPLACED_AFTER_MS = 2_000
 
@@ -57,7 +57,10 @@ export class LeasedSession implements BrokerSession, Disposable {
     return this.#epoch
   }
 
-  /** The current lease, or null before the first session. The lease may have expired, or may not have a session key attached yet. */
+  /**
+   * The current lease, or null before the first session. The lease may have expired, or may not have a session key
+   * attached yet.
+   */
   get lease(): Lease | null {
     return this.#lease
   }

@@ -1,9 +1,10 @@
 /**
- * Detects a controller that this broker cannot reach. Such a controller can still reach the store, so its term does not expire, but no other
- * broker can change metadata. unresponsive-leaders.ts ends its term once enough brokers have reported it.
+ * Detects a controller that this broker cannot reach. Such a controller can still reach the store, so its term does not
+ * expire, but no other broker can change metadata. unresponsive-leaders.ts ends its term once enough brokers have
+ * reported it.
  *
- * There are no heartbeats. The broker connects to the controller only while it has a reason for doubt: one of its own calls is slow, or
- * another broker has reported the controller.
+ * There are no heartbeats. The broker connects to the controller only while it has a reason for doubt: one of its own
+ * calls is slow, or another broker has reported the controller.
  */
 import type { Network } from '@ottla/base/network'
 import { type Clock, pause, type Timers } from '@ottla/base/time'
@@ -14,7 +15,10 @@ import type { UnresponsiveLeaders } from './unresponsive-leaders.ts'
 
 /** The minimum interval between two connection attempts. */
 const PROBE_PAUSE_MS = 500
-/** The controller is reported when all attempts have failed for a session timeout, which allows for at least this many attempts. */
+/**
+ * The controller is reported when all attempts have failed for a session timeout, which allows for at least this many
+ * attempts.
+ */
 const PROBES_PER_SESSION = 3
 
 export interface ControllerWatchOptions {

@@ -1,15 +1,17 @@
 /**
- * Lets the cluster detect that a broker has restarted with a stale copy of its data, for example after a restore from a backup, a rollback
- * to a snapshot, or the repair of a disk that was offline. Such a broker may lack records that it had acknowledged. It must not lead or be
- * in the ISR until it has fetched them.
+ * Lets the cluster detect that a broker has restarted with a stale copy of its data, for example after a restore from a
+ * backup, a rollback to a snapshot, or the repair of a disk that was offline. Such a broker may lack records that it
+ * had acknowledged. It must not lead or be in the ISR until it has fetched them.
  *
- * The data has a generation number, which increases at each startup and every minute. The broker writes the generation durably to all its
- * log directories, and then to the metadata store. After a crash at any point, the directories therefore have at least the generation that
- * is in the store. A directory with an older generation is a stale copy (`outdatedDirectories` in `controller/broker-plans.ts`). The only
- * undetected case is a snapshot of the running broker that is less than a minute old.
+ * The data has a generation number, which increases at each startup and every minute. The broker writes the generation
+ * durably to all its log directories, and then to the metadata store. After a crash at any point, the directories
+ * therefore have at least the generation that is in the store. A directory with an older generation is a stale copy
+ * (`outdatedDirectories` in `controller/broker-plans.ts`). The only undetected case is a snapshot of the running broker
+ * that is less than a minute old.
  *
- * At startup, the generation is increased after the logs are opened, because it is also used to identify the newer of two directories of
- * the same partition. The generation is increased before the broker has a session, and therefore before the broker can join an ISR.
+ * At startup, the generation is increased after the logs are opened, because it is also used to identify the newer of
+ * two directories of the same partition. The generation is increased before the broker has a session, and therefore
+ * before the broker can join an ISR.
  */
 import { resolve } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -28,8 +30,8 @@ import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
 /**
- * The backoff after a failed write of the generation. Until a write succeeds, restored data is treated as stale even if its replicas have
- * caught up.
+ * The backoff after a failed write of the generation. Until a write succeeds, restored data is treated as stale even if
+ * its replicas have caught up.
  */
 const RETRY_MS = 500
 
@@ -65,8 +67,8 @@ export class DataGenerations implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the directories and the store have a new generation. The generation then increases every minute, until this object is
-   * disposed.
+   * Resolves when the directories and the store have a new generation. The generation then increases every minute,
+   * until this object is disposed.
    */
   async begin(): Promise<void> {
     const started = this.#advanceGeneration()
@@ -89,7 +91,8 @@ export class DataGenerations implements AsyncDisposable {
     try {
       for (;;) {
         await timers.sleep(this.#isNoted ? INTERVAL_MS : RETRY_MS, { signal })
-        // As long as this is the only broker, no other replica can have newer data, so the generation need not increase.
+        // As long as this is the only broker, no other replica can have newer data, so the generation need not
+        // increase.
         if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#advanceGeneration()
       }
     } catch (error) {
@@ -105,8 +108,8 @@ export class DataGenerations implements AsyncDisposable {
   }
 
   /**
-   * Uses the store's revision as the next generation. The revision exceeds the last generation, because publishing that generation
-   * increased the revision.
+   * Uses the store's revision as the next generation. The revision exceeds the last generation, because publishing that
+   * generation increased the revision.
    */
   async #advanceGeneration(): Promise<void> {
     const { revision } = this.#options.watcher.image
@@ -114,7 +117,10 @@ export class DataGenerations implements AsyncDisposable {
     if (this.#isNoted) await this.#publish(revision)
   }
 
-  /** Returns false if a write fails, for example on a full disk. The store then keeps the last generation that all directories have. */
+  /**
+   * Returns false if a write fails, for example on a full disk. The store then keeps the last generation that all
+   * directories have.
+   */
   async #note(generation: number): Promise<boolean> {
     const { directories } = this.#options
     const outcomes = await Promise.allSettled(directories.map((directory) => directory.noteGeneration(generation)))
@@ -123,7 +129,10 @@ export class DataGenerations implements AsyncDisposable {
     return failures.length === 0
   }
 
-  /** Publishes the generation. Retries until the image reflects it, or until another process has registered as this broker. */
+  /**
+   * Publishes the generation. Retries until the image reflects it, or until another process has registered as this
+   * broker.
+   */
   async #publish(generation: number): Promise<void> {
     const { brokerId, brokerEpoch, watcher } = this.#options
     const directories = new Map(this.#options.directories.map(({ id, path }) => [id, resolve(path)]))

@@ -1,9 +1,9 @@
 /**
- * Publishes which replicas of this broker are offline, so that every broker lists them to clients. Kafka derives that from the directory of
- * each replica (KIP-858), but here a single log can fail, and be repaired while the broker runs.
+ * Publishes which replicas of this broker are offline, so that every broker lists them to clients. Kafka derives that
+ * from the directory of each replica (KIP-858), but here a single log can fail, and be repaired while the broker runs.
  *
- * The document also lists the replicas on impaired disks, which controller/demotions.ts passes over. It is attached to the broker's lease
- * and names its epoch, so it never describes another process.
+ * The document also lists the replicas on impaired disks, which controller/demotions.ts passes over. It is attached to
+ * the broker's lease and names its epoch, so it never describes another process.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -43,7 +43,10 @@ export class OfflineReplicas {
     this.#options = options
   }
 
-  /** Makes one attempt to correct the document. The caller repeats the call periodically, which also retries. Never rejects. */
+  /**
+   * Makes one attempt to correct the document. The caller repeats the call periodically, which also retries. Never
+   * rejects.
+   */
   async publish(): Promise<void> {
     const { brokerId, store, image, session, logger } = this.#options
     const { features, brokers, offlineReplicas, revision } = image()

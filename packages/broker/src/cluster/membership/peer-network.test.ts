@@ -18,7 +18,10 @@ import { AUTH_BACKOFF_MS, PeerNetwork } from './peer-network.ts'
 const CREDENTIALS: BrokerCredentials = { mechanism: 'PLAIN', username: 'peer', password: 'secret' }
 const TIMEOUT_MS = 1_000
 
-/** Broker 1 connects to broker 2, which uses SASL or has an authorizer. `gone` lists brokers that previously had the same address. */
+/**
+ * Broker 1 connects to broker 2, which uses SASL or has an authorizer. `gone` lists brokers that previously had the
+ * same address.
+ */
 function fixture(
   securityProtocol: SecurityProtocol,
   credentials: BrokerCredentials | { problem: string } = CREDENTIALS,

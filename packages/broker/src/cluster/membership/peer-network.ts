@@ -1,9 +1,11 @@
 /**
- * The network for inter-broker connections. A connection uses TLS and SASL if the peer has registered its listener with them.
+ * The network for inter-broker connections. A connection uses TLS and SASL if the peer has registered its listener with
+ * them.
  *
- * A broker with an authorizer treats every connection as a client connection until the other side has proved that it is a broker of the
- * cluster (`commands/introduction.ts`). Each new connection to such a broker therefore begins with this proof. No proof is sent to a
- * non-SASL listener of a broker without an authorizer, because earlier versions do not support it.
+ * A broker with an authorizer treats every connection as a client connection until the other side has proved that it is
+ * a broker of the cluster (`commands/introduction.ts`). Each new connection to such a broker therefore begins with this
+ * proof. No proof is sent to a non-SASL listener of a broker without an authorizer, because earlier versions do not
+ * support it.
  */
 
 import { type Deferred, deferred, type Random } from '@ottla/base'
@@ -107,7 +109,10 @@ export class PeerNetwork implements Network, AsyncDisposable {
     kerberos?.[Symbol.dispose]()
   }
 
-  /** Returns the broker that most recently registered this address, because a dead broker may still be registered with the same address. */
+  /**
+   * Returns the broker that most recently registered this address, because a dead broker may still be registered with
+   * the same address.
+   */
   #peerAt({ host, port }: ConnectOptions): Peer | null {
     let peer: Peer | null = null
     for (const broker of this.#options.image().brokers.values()) {
@@ -138,7 +143,10 @@ export class PeerNetwork implements Network, AsyncDisposable {
     )
   }
 
-  /** Authenticates with the peer. Backs off after a failure, because callers retry immediately, and the peer would log each failure. */
+  /**
+   * Authenticates with the peer. Backs off after a failure, because callers retry immediately, and the peer would log
+   * each failure.
+   */
   async #logIn(requests: OpeningRequests, { broker: { id }, listener }: Peer, login: BrokerCredentials): Promise<void> {
     const { clock, random, logger } = this.#options
     try {
@@ -197,7 +205,10 @@ function rejected(requests: OpeningRequests, why: string): CredentialsRejected {
   return new CredentialsRejected(message, code)
 }
 
-/** Sends a SASL token, and resolves with the reply. Rejects with CredentialsRejected, or with NetworkError if there is no response. */
+/**
+ * Sends a SASL token, and resolves with the reply. Rejects with CredentialsRejected, or with NetworkError if there is
+ * no response.
+ */
 type SendToken = (token: Uint8Array) => Promise<Buffer>
 
 /** Selects the mechanism on a peer's SASL listener. Rejects like SendToken. */
@@ -245,8 +256,9 @@ interface OpeningRequestsOptions extends Pick<ConnectOptions, 'host' | 'port' | 
 }
 
 /**
- * The handshake requests of an inter-broker connection, sent before the connection is handed to its user. They run one at a time, under one
- * overall timeout. They need no version negotiation, because the caller knows what the peer supports.
+ * The handshake requests of an inter-broker connection, sent before the connection is handed to its user. They run one
+ * at a time, under one overall timeout. They need no version negotiation, because the caller knows what the peer
+ * supports.
  */
 class OpeningRequests implements Disposable {
   readonly #connection: Connection

@@ -57,7 +57,9 @@ class UnreachableStore extends MemoryStore {
 const SESSION_MS = 9_000
 const ME = plaintext(2)
 
-/** A process of a broker. Its first listener is not the inter-broker listener, and has the same address on all brokers. */
+/**
+ * A process of a broker. Its first listener is not the inter-broker listener, and has the same address on all brokers.
+ */
 function processOf({
   id = 2,
   host = 'host-2',

@@ -1,12 +1,12 @@
 /**
  * Registers this broker, maintains its session key in the metadata store, and performs its controlled shutdown.
  *
- * The broker writes its registration and its session key itself, so it can register while there is no controller. The controller reads both
- * documents. It unfences a broker that has a session, fences a broker that has none, and moves leaderships off a broker that is stopping
- * (liveness-plans.ts).
+ * The broker writes its registration and its session key itself, so it can register while there is no controller. The
+ * controller reads both documents. It unfences a broker that has a session, fences a broker that has none, and moves
+ * leaderships off a broker that is stopping (liveness-plans.ts).
  *
- * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the store is available
- * again. It releases the session itself while its disks hang (partition/health/disk-watch.ts).
+ * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the
+ * store is available again. It releases the session itself while its disks hang (partition/health/disk-watch.ts).
  */
 import { aborted, type Deferred, deferred } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -36,9 +36,10 @@ import type { LeasedSession } from './broker-session.ts'
 import { planRevocation } from './session-revocation.ts'
 
 /**
- * - `impaired`: a log directory rejects or blocks producers, but the broker still follows the metadata. A broker without the object store
- *   that it needs reports the same state (`lifecycle/join-cluster.ts`).
- * - `hung`: the broker cannot store a change of the metadata, and so would not even learn that it was replaced as a leader.
+ * - `impaired`: a log directory rejects or blocks producers, but the broker still follows the metadata. A broker
+ *   without the object store that it needs reports the same state (`lifecycle/join-cluster.ts`).
+ * - `hung`: the broker cannot store a change of the metadata, and so would not even learn that it was replaced as a
+ *   leader.
  */
 export type DiskState = 'writable' | 'impaired' | 'hung'
 
@@ -50,29 +51,38 @@ export interface RegistrationOptions {
   readonly logger: Logger
   readonly diskWatchdog?: { readonly slowPath: string | null } | undefined
   readonly broker: RegisterBroker
-  /** The name of the inter-broker listener. Registration fails if another broker advertises the same address on this listener. */
+  /**
+   * The name of the inter-broker listener. Registration fails if another broker advertises the same address on this
+   * listener.
+   */
   readonly interBrokerListener: string
   /** The value of `broker.session.timeout.ms`. */
   readonly sessionMs: number
   readonly newClusterId: () => Uuid
-  /** The session, which is renewed once `serve` has been called. The caller disposes it after disposing the registration. */
+  /**
+   * The session, which is renewed once `serve` has been called. The caller disposes it after disposing the
+   * registration.
+   */
   readonly session: LeasedSession
   /** Called each time the broker acquires a session. */
   readonly onSession: () => void
   /**
-   * Called if the session can no longer be renewed, because the store has failed or because this process is no longer the registered broker
-   * (DuplicateBrokerError, UnregisteredBrokerError).
+   * Called if the session can no longer be renewed, because the store has failed or because this process is no longer
+   * the registered broker (DuplicateBrokerError, UnregisteredBrokerError).
    */
   readonly onFailure: (error: unknown) => void
 }
 
 /**
- * Matches loopback host names. They resolve to a different host on each machine, so a matching loopback address does not prove that one
- * process has replaced another.
+ * Matches loopback host names. They resolve to a different host on each machine, so a matching loopback address does
+ * not prove that one process has replaced another.
  */
 const LOCAL_NAMES = /^(localhost$|127\.|::1$)/i
 
-/** Thrown if another process uses this broker's id or address. The message tells the operator how to resolve the conflict. */
+/**
+ * Thrown if another process uses this broker's id or address. The message tells the operator how to resolve the
+ * conflict.
+ */
 export class DuplicateBrokerError extends Error {
   override readonly name = 'DuplicateBrokerError'
 }
@@ -130,7 +140,10 @@ export class Registration implements AsyncDisposable {
     await watcher.until((image) => registrationOf(image, broker)?.fenced === false)
   }
 
-  /** Updates the listeners in the registration, which keeps its epoch. Resolves when this broker's image has them, or at shutdown. */
+  /**
+   * Updates the listeners in the registration, which keeps its epoch. Resolves when this broker's image has them, or at
+   * shutdown.
+   */
   async advertise(current: () => Pick<RegisterBroker, 'listeners' | 'protection'>): Promise<void> {
     const { watcher, broker } = this.#options
     const { signal } = this.#stop
@@ -144,8 +157,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Publishes the state of the disks. The caller repeats the call periodically, which retries a failed update, and releases a lease that was
-   * still being granted when the disks began to hang.
+   * Publishes the state of the disks. The caller repeats the call periodically, which retries a failed update, and
+   * releases a lease that was still being granted when the disks began to hang.
    */
   setDiskState(state: DiskState): void {
     this.#cannotWrite = state !== 'writable'
@@ -157,7 +170,10 @@ export class Registration implements AsyncDisposable {
     })
   }
 
-  /** Ends the session, as if the broker were cut off from the store. That takes no write to a disk, and no current image. */
+  /**
+   * Ends the session, as if the broker were cut off from the store. That takes no write to a disk, and no current
+   * image.
+   */
   #suspend(): void {
     const { logger, broker } = this.#options
     if (this.#suspension === null)
@@ -169,7 +185,10 @@ export class Registration implements AsyncDisposable {
     void this.session.lease?.release()
   }
 
-  /** Makes one attempt to correct `cannotWrite`. The write is conditional on the key's revision, so it never revives an ended session. */
+  /**
+   * Makes one attempt to correct `cannotWrite`. The write is conditional on the key's revision, so it never revives an
+   * ended session.
+   */
   async #updateSessionKey(): Promise<void> {
     const { store, watcher, broker, logger } = this.#options
     const stored = watcher.image.sessions.get(broker.id)
@@ -184,9 +203,10 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Performs a controlled shutdown. Waits up to `timeoutMs` until other brokers have taken over every partition that another replica
-   * can lead. The wait also ends if the session is lost: either the controller fences this broker anyway, or the store is unreachable and
-   * nothing can move. Otherwise the session ends only when the registration is disposed.
+   * Performs a controlled shutdown. Waits up to `timeoutMs` until other brokers have taken over every partition that
+   * another replica can lead. The wait also ends if the session is lost: either the controller fences this broker
+   * anyway, or the store is unreachable and nothing can move. Otherwise the session ends only when the registration is
+   * disposed.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { watcher, timers, broker } = this.#options
@@ -207,14 +227,18 @@ export class Registration implements AsyncDisposable {
     await watcher.until((image) => !hasTransferableLeadership(image, broker.id), { signal: this.#stop.signal })
   }
 
-  /** Makes the shutdown unregister this broker, if it has no replicas then. `onUnregistered` is called if that has succeeded. */
+  /**
+   * Makes the shutdown unregister this broker, if it has no replicas then. `onUnregistered` is called if that has
+   * succeeded.
+   */
   unregisterAtShutdown(onUnregistered: () => void): void {
     this.#onUnregistered = onUnregistered
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort()
-    // Wait for the renewal to finish, because a write in flight could recreate the session key after it has been removed.
+    // Wait for the renewal to finish, because a write in flight could recreate the session key after it has been
+    // removed.
     await this.#renewing
     if (this.#isStopping && this.session.lease?.isLive() === true && !(await this.#unregister()))
       await this.#fenceItself()
@@ -231,8 +255,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Fences this broker directly, which saves the controller a commit. If this commit fails, the controller fences the broker when its
-   * session ends.
+   * Fences this broker directly, which saves the controller a commit. If this commit fails, the controller fences the
+   * broker when its session ends.
    */
   async #fenceItself(): Promise<void> {
     const { store, watcher, broker } = this.#options
@@ -250,8 +274,9 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Stops the broker with an error when its registration is removed or replaced. The controller never unfences an unregistered broker. If
-   * the registration was replaced, a session key from this process would make the controller fence the new process.
+   * Stops the broker with an error when its registration is removed or replaced. The controller never unfences an
+   * unregistered broker. If the registration was replaced, a session key from this process would make the controller
+   * fence the new process.
    */
   #endWhenReplaced(): void {
     const { watcher, broker, onFailure } = this.#options
@@ -301,7 +326,10 @@ export class Registration implements AsyncDisposable {
     }
   }
 
-  /** Returns a signal that aborts when another broker revokes the session, which removes the session key while its lease is still live. */
+  /**
+   * Returns a signal that aborts when another broker revokes the session, which removes the session key while its lease
+   * is still live.
+   */
   #revoked(signal: AbortSignal): AbortSignal {
     const revoked = new AbortController()
     const { watcher, broker } = this.#options
@@ -314,7 +342,9 @@ export class Registration implements AsyncDisposable {
     return revoked.signal
   }
 
-  /** Writes the session key, and attaches it to the current lease, or to a new lease if the current lease has expired. */
+  /**
+   * Writes the session key, and attaches it to the current lease, or to a new lease if the current lease has expired.
+   */
   async #writeSessionKey(): Promise<void> {
     const { watcher, broker } = this.#options
     while (!this.#stop.signal.aborted) {
@@ -358,7 +388,9 @@ export class Registration implements AsyncDisposable {
   }
 }
 
-/** Commits the changes and waits until the metadata image has caught up, even if the outcome of the commit is unknown. */
+/**
+ * Commits the changes and waits until the metadata image has caught up, even if the outcome of the commit is unknown.
+ */
 export async function settled(
   options: Pick<RegistrationOptions, 'store' | 'watcher'> & StoreRetryOptions,
   request: CommitRequest,
@@ -372,9 +404,9 @@ export async function settled(
 }
 
 /**
- * Revokes the session of this broker's previous process if that process was killed. Otherwise the cluster would have to wait until the
- * session expires. The previous process is known to have exited, because this process holds the locks of the same log directories and has
- * the same address.
+ * Revokes the session of this broker's previous process if that process was killed. Otherwise the cluster would have to
+ * wait until the session expires. The previous process is known to have exited, because this process holds the locks of
+ * the same log directories and has the same address.
  */
 async function endPredecessor(options: RegistrationOptions): Promise<void> {
   const { watcher, broker, logger } = options
@@ -418,8 +450,8 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
 }
 
 /**
- * Waits until no other live broker advertises this broker's address. If two brokers advertise the same address, clients and brokers reach
- * only one of them. This happens if brokers on several machines advertise `localhost`.
+ * Waits until no other live broker advertises this broker's address. If two brokers advertise the same address, clients
+ * and brokers reach only one of them. This happens if brokers on several machines advertise `localhost`.
  */
 async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
   const { watcher, logger } = options
@@ -453,7 +485,10 @@ function holderOfAddress(
   return null
 }
 
-/** Rejects with the given error after two session timeouts, because the session of a dead process would have expired by then. */
+/**
+ * Rejects with the given error after two session timeouts, because the session of a dead process would have expired by
+ * then.
+ */
 async function untilSessionEnds(
   { watcher, timers, sessionMs }: RegistrationOptions,
   isFree: (image: MetadataImage) => boolean,

@@ -10,8 +10,9 @@ export interface SessionConfirmationOptions {
 }
 
 /**
- * Returns true if the broker is registered with the epoch of this process, and its session is live. The image then includes every commit
- * from before the call. Returns false otherwise, including when the store is unavailable or the broker is stopping.
+ * Returns true if the broker is registered with the epoch of this process, and its session is live. The image then
+ * includes every commit from before the call. Returns false otherwise, including when the store is unavailable or the
+ * broker is stopping.
  */
 export async function confirmSession(
   brokerId: number,
@@ -31,7 +32,10 @@ export async function confirmSession(
   }
 }
 
-/** Tracks the latest time at which the image was known to be current. All partitions share one read from the metadata store. */
+/**
+ * Tracks the latest time at which the image was known to be current. All partitions share one read from the metadata
+ * store.
+ */
 export class ImageFreshness {
   readonly #confirm: () => Promise<boolean>
   readonly #clock: Clock
@@ -49,7 +53,10 @@ export class ImageFreshness {
     return this.#currentAtMs
   }
 
-  /** Advances `currentAtMs` in the background if the metadata store is available. Does nothing while a refresh is in flight. */
+  /**
+   * Advances `currentAtMs` in the background if the metadata store is available. Does nothing while a refresh is in
+   * flight.
+   */
   refresh(): void {
     if (!this.#isRefreshing) void this.#refresh()
   }

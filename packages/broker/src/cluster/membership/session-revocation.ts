@@ -1,11 +1,12 @@
 /**
- * Revokes the session, and any controller term, of another broker whose address refuses connections. The controller then elects new leaders
- * immediately, instead of waiting for the session to expire. The commit is conditional on the revision of the session key, so it never
- * revokes the session of a later incarnation. If the broker is in fact alive, it starts a new session, and loses its leaderships but no
- * data.
+ * Revokes the session, and any controller term, of another broker whose address refuses connections. The controller
+ * then elects new leaders immediately, instead of waiting for the session to expire. The commit is conditional on the
+ * revision of the session key, so it never revokes the session of a later incarnation. If the broker is in fact alive,
+ * it starts a new session, and loses its leaderships but no data.
  *
- * Each incarnation is revoked at most once. If the broker acquires a new session, it is alive and only the network path to it is broken. A
- * revocation with an unknown outcome is not retried, because the session of a dead broker expires anyway.
+ * Each incarnation is revoked at most once. If the broker acquires a new session, it is alive and only the network path
+ * to it is broken. A revocation with an unknown outcome is not retried, because the session of a dead broker expires
+ * anyway.
  */
 import type { Logger } from '@ottla/base/logging'
 import {

@@ -1,17 +1,18 @@
 /**
- * Revokes the session of a leader that does not respond to its followers. Such a leader can still reach the store, so its session does not
- * expire, but none of its partitions can be replicated. Each follower that receives no response writes a report to the store. Once more
- * than half of the followers, and at least two, have reported the leader, one of them revokes its session, and the controller elects other
- * leaders.
+ * Revokes the session of a leader that does not respond to its followers. Such a leader can still reach the store, so
+ * its session does not expire, but none of its partitions can be replicated. Each follower that receives no response
+ * writes a report to the store. Once more than half of the followers, and at least two, have reported the leader, one
+ * of them revokes its session, and the controller elects other leaders.
  *
- * A single report is not enough, because the follower itself may be partitioned from the network. The former leader starts a new session
- * immediately, and rejoins without its leaderships. The commit that revokes the session also removes the reports. A report is attached to
- * its writer's lease, so the reports of a dead broker disappear.
+ * A single report is not enough, because the follower itself may be partitioned from the network. The former leader
+ * starts a new session immediately, and rejoins without its leaderships. The commit that revokes the session also
+ * removes the reports. A report is attached to its writer's lease, so the reports of a dead broker disappear.
  *
- * Votes are counted by failure domain (broker-hosts.ts), or an isolated host with many brokers would outvote the others.
+ * Votes are counted by failure domain (broker-hosts.ts), or an isolated host with many brokers would outvote the
+ * others.
  *
- * The same reports are written about a controller that brokers cannot reach (controller-watch.ts). Its term, but not its session, is
- * revoked once more than half of the other live brokers, and at least two, have reported it.
+ * The same reports are written about a controller that brokers cannot reach (controller-watch.ts). Its term, but not
+ * its session, is revoked once more than half of the other live brokers, and at least two, have reported it.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -28,7 +29,10 @@ import {
 import { domainCount } from '../controller/broker-hosts.ts'
 import { planRevocation } from './session-revocation.ts'
 
-/** The minimum number of reports. If two brokers cannot reach each other, one report does not show which of them is isolated. */
+/**
+ * The minimum number of reports. If two brokers cannot reach each other, one report does not show which of them is
+ * isolated.
+ */
 const VOTES_MIN = 2
 
 /** The role in which a broker has failed to respond. */
@@ -91,8 +95,8 @@ export class UnresponsiveLeaders {
     if (image.silentReports.size === 0) return
     for (const [leaderId, session] of image.sessions) {
       if (!image.silentReports.has(unresponsiveReportKey(leaderId, this.#options.brokerId))) continue
-      // The report was written after the leader had recovered. Remove it, because it would otherwise be counted together with later
-      // reports.
+      // The report was written after the leader had recovered. Remove it, because it would otherwise be counted
+      // together with later reports.
       if (!this.#isUnresponsive(leaderId)) {
         this.withdraw(leaderId)
         continue
@@ -137,7 +141,9 @@ export class UnresponsiveLeaders {
     return this.#unresponsive.leader.has(brokerId) || this.#unresponsive.controller.has(brokerId)
   }
 
-  /** Allows only one write in flight per leader. Otherwise each call would add another write while the store is slow. */
+  /**
+   * Allows only one write in flight per leader. Otherwise each call would add another write while the store is slow.
+   */
   async #write(leaderId: number, request: CommitRequest): Promise<void> {
     if (this.#inFlight.has(leaderId)) return
     this.#inFlight.add(leaderId)
@@ -145,7 +151,10 @@ export class UnresponsiveLeaders {
     this.#inFlight.delete(leaderId)
   }
 
-  /** Returns false if the commit failed or its outcome is unknown. The next call or image retries it if it is still needed. */
+  /**
+   * Returns false if the commit failed or its outcome is unknown. The next call or image retries it if it is still
+   * needed.
+   */
   async #commit(leaderId: number, request: CommitRequest): Promise<boolean> {
     const { store, logger } = this.#options
     try {
@@ -177,7 +186,10 @@ function planUnreachableController(image: MetadataImage): CommitRequest | null {
   return ifMostHaveReported(image, { brokerId, voters, ends })
 }
 
-/** Makes the commit conditional on the voters' reports about the broker, and lets it remove them. Null if there are too few reports. */
+/**
+ * Makes the commit conditional on the voters' reports about the broker, and lets it remove them. Null if there are too
+ * few reports.
+ */
 function ifMostHaveReported(
   image: MetadataImage,
   { brokerId, voters, ends }: { brokerId: number; voters: ReadonlySet<number>; ends: CommitRequest },
@@ -203,8 +215,8 @@ function ifMostHaveReported(
 }
 
 /**
- * Returns the live brokers that are in the ISR of any partition of this leader. Only these brokers can take over. If there are none, a
- * revocation would only make the partitions unavailable.
+ * Returns the live brokers that are in the ISR of any partition of this leader. Only these brokers can take over. If
+ * there are none, a revocation would only make the partitions unavailable.
  */
 function followersOf(image: MetadataImage, leaderId: number): ReadonlySet<number> {
   const followers = new Set<number>()

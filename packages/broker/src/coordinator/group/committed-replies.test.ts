@@ -1,6 +1,7 @@
 /**
- * A randomized model test of groups whose members use either protocol, over a log that commits with a delay and loses its uncommitted
- * records on failover. Responses expose only committed state, exposed state is never reverted, and each partition has one consumer.
+ * A randomized model test of groups whose members use either protocol, over a log that commits with a delay and loses
+ * its uncommitted records on failover. Responses expose only committed state, exposed state is never reverted, and each
+ * partition has one consumer.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -328,7 +329,9 @@ function offsetIn({ topics }: FetchGroupReply): number {
   return topics[0]!.partitions[0]!.committedOffset
 }
 
-/** Commits an offset as an admin client, not as a member. The group may reject the commit, depending on its membership. */
+/**
+ * Commits an offset as an admin client, not as a member. The group may reject the commit, depending on its membership.
+ */
 function commit(simulation: Simulation, groupId: string, committedOffset: number): void {
   const partitions = [{ partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }]
   const request = {

@@ -16,7 +16,9 @@ import type { StreamsContext } from './streams/streams-group-context.ts'
 export type ListFilters = RequestOf<typeof ListGroups>
 export type DeletedGroup = ResponseInputOf<typeof DeleteGroups>['results'][number]
 
-/** Filters groups by state and type. An empty filter matches every group, and an unknown state or type matches no group. */
+/**
+ * Filters groups by state and type. An empty filter matches every group, and an unknown state or type matches no group.
+ */
 export function filterGroups(
   groups: readonly ListedGroup[],
   { statesFilter, typesFilter }: ListFilters,
@@ -61,7 +63,10 @@ function notOfKind(group: AnyGroup | undefined, groupId: string, kind: string) {
   return undescribedGroup(groupId, new ProtocolError('GROUP_ID_NOT_FOUND', `Group ${groupId} ${reason}.`))
 }
 
-/** The entry that ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe return for a group that cannot be described. */
+/**
+ * The entry that ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe return for a group that cannot be
+ * described.
+ */
 export function undescribedGroup(
   groupId: string,
   { code, message }: { readonly code: number; readonly message: string },
@@ -96,8 +101,8 @@ function deletionError(group: Group | undefined): ErrorName | null {
 }
 
 /**
- * Normalizes a filter value. Kafka ignores case and surrounding whitespace in filters. Kafka matches the state NotReady only as
- * `not_ready`, so that spelling is accepted here too.
+ * Normalizes a filter value. Kafka ignores case and surrounding whitespace in filters. Kafka matches the state NotReady
+ * only as `not_ready`, so that spelling is accepted here too.
  */
 function folded(text: string): string {
   const name = text.trim().toLowerCase()

@@ -1,6 +1,7 @@
 /**
- * Removes expired offsets, groups that have neither members nor offsets, and the offsets of deleted topics. The work is done in slices, so
- * that neither an event loop turn nor a batch grows with the number of groups. This file also tracks what remains to be checked.
+ * Removes expired offsets, groups that have neither members nor offsets, and the offsets of deleted topics. The work is
+ * done in slices, so that neither an event loop turn nor a batch grows with the number of groups. This file also tracks
+ * what remains to be checked.
  */
 import type { DeletionTime } from '@ottla/base/time'
 import type { ImageChange, MetadataImage } from '@ottla/metadata'
@@ -40,7 +41,10 @@ export class Cleanup {
     this.#options = options
   }
 
-  /** Must be called once, when the state machine is loaded. Resumes the removal of deleted topics' offsets, and schedules the first pass. */
+  /**
+   * Must be called once, when the state machine is loaded. Resumes the removal of deleted topics' offsets, and
+   * schedules the first pass.
+   */
   loaded(image: MetadataImage): Step {
     return together([this.nextPass(), this.#options.offsets.loaded(image) ? this.#beginTopicsPass(0) : step()])
   }
@@ -50,7 +54,9 @@ export class Cleanup {
     return step({ timers: [this.#expiryTimer(this.#options.checkIntervalMs(), (nowMs) => this.#beginPass(nowMs))] })
   }
 
-  /** Schedules the removal of the offsets of deleted topics, including topics that were recreated under the same name. */
+  /**
+   * Schedules the removal of the offsets of deleted topics, including topics that were recreated under the same name.
+   */
   imageChanged({ topics }: ImageChange): Step {
     const { offsets } = this.#options
     const gone = topics.filter(
@@ -75,7 +81,8 @@ export class Cleanup {
       const isBare = this.#expire(group, tombstones, time)
       // The group's remaining offsets are handled in the next slice.
       if (tombstones.isFull) this.#unseen.push(group.groupId)
-      // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its members.
+      // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its
+      // members.
       else if (isBare && group.isEmpty() && group.kind !== 'share') {
         const { records, ...end } = this.#options.removal(group)
         tombstones.takeAll(records)
@@ -130,8 +137,8 @@ export class Cleanup {
 }
 
 /**
- * Collects the tombstones of one step, up to a size that is well below the batch size limit. The remaining tombstones are written after
- * these have been applied.
+ * Collects the tombstones of one step, up to a size that is well below the batch size limit. The remaining tombstones
+ * are written after these have been applied.
  */
 class TombstoneBatch {
   readonly records: CoordinatorRecord[] = []

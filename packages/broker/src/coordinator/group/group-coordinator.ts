@@ -1,6 +1,6 @@
 /**
- * The group coordinator. Handlers reach a group through `submit` and `read` of `runtime/coordinator.ts`. This class adds group settings, and
- * queries across all groups on this broker.
+ * The group coordinator. Handlers reach a group through `submit` and `read` of `runtime/coordinator.ts`. This class
+ * adds group settings, and queries across all groups on this broker.
  */
 
 import { type LimitUse, type Random, randomUuid, SampledLimit } from '@ottla/base'

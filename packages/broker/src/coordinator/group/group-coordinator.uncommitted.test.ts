@@ -1,4 +1,7 @@
-/** Tests the group coordinator's responses while its log appends records but commits none, as happens below min.insync.replicas. */
+/**
+ * Tests the group coordinator's responses while its log appends records but commits none, as happens below
+ * min.insync.replicas.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'

@@ -1,11 +1,13 @@
 /**
- * The state machine of one `__consumer_offsets` partition: all groups whose ids map to the partition, and their offsets. It dispatches each
- * request and each record to the object that handles it. `groups-by-id.ts` owns the groups, and `offsets-of-groups.ts` the offsets.
- * `classic/`, `consumer/`, `share/` and `streams/` handle the requests to a group.
+ * The state machine of one `__consumer_offsets` partition: all groups whose ids map to the partition, and their
+ * offsets. It dispatches each request and each record to the object that handles it. `groups-by-id.ts` owns the groups,
+ * and `offsets-of-groups.ts` the offsets. `classic/`, `consumer/`, `share/` and `streams/` handle the requests to a
+ * group.
  *
- * JoinGroup and the heartbeats of the newer protocols create a group. So does an OffsetCommit without a generation, which creates a classic
- * group that has only offsets. An empty classic group is replaced when a member of another protocol joins, and an empty consumer or streams
- * group is replaced when a classic member joins. A share group is never replaced, because it has state besides its members.
+ * JoinGroup and the heartbeats of the newer protocols create a group. So does an OffsetCommit without a generation,
+ * which creates a classic group that has only offsets. An empty classic group is replaced when a member of another
+ * protocol joins, and an empty consumer or streams group is replaced when a classic member joins. A share group is
+ * never replaced, because it has state besides its members.
  */
 
 import type { ImageChange } from '@ottla/metadata'
@@ -100,8 +102,8 @@ export interface GroupMachineOptions {
   /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
   /**
-   * The stale request detector. All state machines on a broker share it, because a stale request can arrive after its partition was
-   * reloaded. By default, the state machine creates its own.
+   * The stale request detector. All state machines on a broker share it, because a stale request can arrive after its
+   * partition was reloaded. By default, the state machine creates its own.
    */
   readonly staleRequests?: StaleRequests
 }
@@ -195,14 +197,16 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * Returns the high watermark that a response about the group must wait for. Such a response exposes only group membership, so it waits
-   * only until the membership records are committed.
+   * Returns the high watermark that a response about the group must wait for. Such a response exposes only group
+   * membership, so it waits only until the membership records are committed.
    */
   requiredHighWatermark(groupId: string): number {
     return this.#groups.uncommitted.endOf(groupId)
   }
 
-  /** Handles JoinGroup. A new member creates the group, replacing an empty consumer or streams group if there is one. */
+  /**
+   * Handles JoinGroup. A new member creates the group, replacing an empty consumer or streams group if there is one.
+   */
   join(call: JoinCall, nowMs: number): Step {
     const { request, caller, ticket } = call
     const { groupId, memberId } = request
@@ -218,7 +222,10 @@ export class GroupMachine implements Machine {
     return this.#withNewGroup(created, createGroup(created, call, nowMs), group)
   }
 
-  /** Handles SyncGroup. SyncGroup, Heartbeat and LeaveGroup do not apply to share and streams groups, whose members use other protocols. */
+  /**
+   * Handles SyncGroup. SyncGroup, Heartbeat and LeaveGroup do not apply to share and streams groups, whose members use
+   * other protocols.
+   */
   sync(call: SyncCall, nowMs: number): Step {
     const group = this.#groups.get(call.request.groupId)
     if (group?.kind === 'classic') return syncGroup(group, call, nowMs)
@@ -243,8 +250,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * Handles ConsumerGroupHeartbeat. The first member's heartbeat creates the group. A classic group with the same id is replaced if it is
-   * empty, and upgraded if its members are consumers (KIP-848).
+   * Handles ConsumerGroupHeartbeat. The first member's heartbeat creates the group. A classic group with the same id is
+   * replaced if it is empty, and upgraded if its members are consumers (KIP-848).
    */
   consumerHeartbeat(call: ConsumerHeartbeatCall, nowMs: number): Step {
     const { groupId, memberEpoch } = call.request
@@ -276,7 +283,10 @@ export class GroupMachine implements Machine {
     return this.ofShareGroup(groupId, call.ticket, (known) => known.heartbeat(call))
   }
 
-  /** Handles StreamsGroupHeartbeat. The first member's heartbeat creates the group, replacing an empty classic group if there is one. */
+  /**
+   * Handles StreamsGroupHeartbeat. The first member's heartbeat creates the group, replacing an empty classic group if
+   * there is one.
+   */
   streamsHeartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat): Step {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
@@ -289,7 +299,10 @@ export class GroupMachine implements Machine {
     return this.#withNewGroup(created, created.heartbeat(call, handle), group)
   }
 
-  /** Handles an operator's request to alter the offsets of a share group. As in Kafka, this creates the group if it does not exist. */
+  /**
+   * Handles an operator's request to alter the offsets of a share group. As in Kafka, this creates the group if it does
+   * not exist.
+   */
   alterShares(groupId: string, partitions: TopicPartitions, ticket: Ticket<Omit<Initialization, 'groupId'>>): Step {
     if (this.#groups.get(groupId) === undefined) {
       return this.#groups.registerOnFirstRecord(this.#groups.newShareGroup(groupId)).beginAlteration(partitions, ticket)
@@ -366,8 +379,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * Creates the group as part of the step in which its first member joins (`joined`), unless the join was rejected. `replaced` is the empty
-   * group that previously had the same id, if any.
+   * Creates the group as part of the step in which its first member joins (`joined`), unless the join was rejected.
+   * `replaced` is the empty group that previously had the same id, if any.
    */
   #withNewGroup(group: AnyGroup, joined: Step, replaced: AnyGroup | undefined): Step {
     if (joined.records.length === 0) return joined

@@ -1,8 +1,10 @@
 /**
- * The records of `__consumer_offsets`, whose types are listed in one table. Records are encoded in the versions that Kafka 4.2 writes, and
- * decoded in all versions that it reads. Unknown record types, and records of group types that Ottla does not support, decode to null.
+ * The records of `__consumer_offsets`, whose types are listed in one table. Records are encoded in the versions that
+ * Kafka 4.2 writes, and decoded in all versions that it reads. Unknown record types, and records of group types that
+ * Ottla does not support, decode to null.
  *
- * `groupIdOf` returns the id of the group that a record belongs to. Each record's semantics are defined where it is applied.
+ * `groupIdOf` returns the id of the group that a record belongs to. Each record's semantics are defined where it is
+ * applied.
  */
 import {
   type DataInputOf,
@@ -185,8 +187,8 @@ export function groupTombstone<T extends GroupRecordType>(type: T, key: KeyInput
 }
 
 /**
- * Returns null for unknown types. Throws DecodeError if the bytes of a known type are malformed. The result shares no memory with the
- * record.
+ * Returns null for unknown types. Throws DecodeError if the bytes of a known type are malformed. The result shares no
+ * memory with the record.
  */
 export function decodeGroupRecord(record: CoordinatorRecord): GroupRecord | null {
   const keyType = keyTypeOf(record.key)
@@ -213,12 +215,18 @@ const BY_KEY_TYPE: ReadonlyMap<number, GroupRecordType> = new Map(
   Object.entries(TYPES).map(([type, { key }]) => [key.type, type as GroupRecordType]),
 )
 
-/** The record types that have fields of type `bytes`. These fields must be copied, because decoding returns views into the log's memory. */
+/**
+ * The record types that have fields of type `bytes`. These fields must be copied, because decoding returns views into
+ * the log's memory.
+ */
 const WITH_BYTES: ReadonlySet<GroupRecordType> = new Set(['groupMetadata', 'consumerGroupMemberMetadata'])
 
 type AnyMessage = DataMessage<Record<string, never>>
 
-/** Returns the untyped schemas of a record type, because TypeScript cannot infer them generically. Callers ensure type safety. */
+/**
+ * Returns the untyped schemas of a record type, because TypeScript cannot infer them generically. Callers ensure type
+ * safety.
+ */
 function schemaOf(type: GroupRecordType): { key: AnyMessage; value: AnyMessage; version: number } {
   return TYPES[type] as unknown as { key: AnyMessage; value: AnyMessage; version: number }
 }

@@ -1,4 +1,7 @@
-/** Reads the settings of a group: the broker's settings, overridden by those set on the group itself (ConfigResource GROUP). */
+/**
+ * Reads the settings of a group: the broker's settings, overridden by those set on the group itself (ConfigResource
+ * GROUP).
+ */
 import { assert } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { assignorName, GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
@@ -31,7 +34,9 @@ export interface GroupSettings {
 
 /** The settings of streams groups, which Kafka Streams applications use. */
 export interface StreamsSettings {
-  /** Whether `group.coordinator.rebalance.protocols` and the streams.version feature enable streams groups (KIP-1071). */
+  /**
+   * Whether `group.coordinator.rebalance.protocols` and the streams.version feature enable streams groups (KIP-1071).
+   */
   readonly isEnabled: boolean
   readonly sessionTimeoutMs: number
   readonly heartbeatIntervalMs: number
@@ -49,7 +54,10 @@ const MS_PER_MINUTE = 60_000
 const GROUP_VERSION_WITH_CONSUMER = 1
 const STREAMS_TAGS = 'streams.rack.aware.assignment.tags'
 
-/** Reads group settings. Every request needs the settings, so the broker-wide settings are cached per metadata image and configuration. */
+/**
+ * Reads group settings. Every request needs the settings, so the broker-wide settings are cached per metadata image and
+ * configuration.
+ */
 export class GroupSettingsReader {
   readonly #config: () => BrokerConfig
   readonly #image: () => MetadataImage

@@ -1,6 +1,6 @@
 /**
- * The request types and the group interface that all group protocols share. `classic/`, `consumer/`, `share/` and `streams/` implement the
- * interface; `group-machine.ts` creates, replaces and removes the groups.
+ * The request types and the group interface that all group protocols share. `classic/`, `consumer/`, `share/` and
+ * `streams/` implement the interface; `group-machine.ts` creates, replaces and removes the groups.
  *
  * Persistent state changes only in `apply`, both in normal operation and during replay.
  */
@@ -13,8 +13,8 @@ import type { GroupRecord } from './group-records.ts'
 import type { GroupSettings } from './group-settings.ts'
 
 /**
- * The initial epoch of a consumer, share or streams group, as in Kafka 4.4, so the first member receives epoch 2. Kafka lets a member wait
- * in this epoch for its first assignment (KIP-1263), because epoch 0 means that a member is joining.
+ * The initial epoch of a consumer, share or streams group, as in Kafka 4.4, so the first member receives epoch 2. Kafka
+ * lets a member wait in this epoch for its first assignment (KIP-1263), because epoch 0 means that a member is joining.
  */
 export const FIRST_EPOCH = 1
 
@@ -32,7 +32,10 @@ export interface MachineEnvironment {
 
 /** The dependencies of a group: the environment of its state machine, plus the state machine's view of the log. */
 export interface GroupEnvironment extends MachineEnvironment {
-  /** The high watermark that the log must reach for the group's current members to be committed, or 0 if they are already committed. */
+  /**
+   * The high watermark that the log must reach for the group's current members to be committed, or 0 if they are
+   * already committed.
+   */
   requiredHighWatermark(groupId: string): number
 }
 
@@ -95,9 +98,9 @@ export interface FetchRequest {
 }
 
 /**
- * The start of the retention period for committed offsets whose topic has no live subscriber. `kept`: the offsets never expire.
- * `from commit`: the period starts at each offset's commit. `fromMs`: the period starts at this wall-clock time, when the group became
- * empty, or at the offset's commit if that is later.
+ * The start of the retention period for committed offsets whose topic has no live subscriber. `kept`: the offsets never
+ * expire. `from commit`: the period starts at each offset's commit. `fromMs`: the period starts at this wall-clock
+ * time, when the group became empty, or at the offset's commit if that is later.
  */
 export type OffsetAging = 'kept' | 'from commit' | { readonly fromMs: number }
 
@@ -117,15 +120,18 @@ export interface Group {
   subscribedTopics(): ReadonlySet<string> | null
   offsetAging(): OffsetAging
   /**
-   * Applies a record of this group. It is called for every record except the tombstone that removes the group itself from the state
-   * machine.
+   * Applies a record of this group. It is called for every record except the tombstone that removes the group itself
+   * from the state machine.
    */
   apply(record: GroupRecord, origin: RecordOrigin): void
   /** The records that remove the group from the log. They do not include its offsets. */
   tombstones(): CoordinatorRecord[]
   /** Called when replay has finished. Restarts all sessions. */
   loaded(nowMs: number): Step
-  /** Called when this broker stops coordinating the group, or the group is replaced. The step completes all pending requests. */
+  /**
+   * Called when this broker stops coordinating the group, or the group is replaced. The step completes all pending
+   * requests.
+   */
   unloaded(): Step
   /** For tests and the simulator: asserts the invariants that hold between events. */
   verify(): void

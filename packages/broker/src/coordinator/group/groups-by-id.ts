@@ -1,6 +1,6 @@
 /**
- * The groups of one state machine, keyed by id. Tracks which groups exist, by type. Only `apply` adds and removes groups: a group that a
- * request creates is added when its first record is applied.
+ * The groups of one state machine, keyed by id. Tracks which groups exist, by type. Only `apply` adds and removes
+ * groups: a group that a request creates is added when its first record is applied.
  */
 import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
@@ -32,12 +32,15 @@ export class Groups {
   readonly #initializeShares: ShareGroupParts['initialize']
   readonly #watch: TopicWatch
   readonly #byId = new Map<string, AnyGroup>()
-  /** The group created by the current step. A step and its records are handled in one event loop turn, so there is at most one. */
+  /**
+   * The group created by the current step. A step and its records are handled in one event loop turn, so there is at
+   * most one.
+   */
   #created: AnyGroup | null = null
   readonly #uncommitted = new Uncommitted<CommittedListing>()
   /**
-   * Uncommitted changes by group id. `endOf` is the high watermark at which the current membership records are committed; offset records
-   * are ignored.
+   * Uncommitted changes by group id. `endOf` is the high watermark at which the current membership records are
+   * committed; offset records are ignored.
    */
   readonly uncommitted: Pick<Uncommitted<CommittedListing>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
 
@@ -70,8 +73,8 @@ export class Groups {
   }
 
   /**
-   * Registers a group that a request has created. The group is added when its first record is applied: in this event loop turn, or never if
-   * the log rejects the record.
+   * Registers a group that a request has created. The group is added when its first record is applied: in this event
+   * loop turn, or never if the log rejects the record.
    */
   registerOnFirstRecord<G extends AnyGroup>(group: G): G {
     this.#created = group
@@ -115,7 +118,8 @@ export class Groups {
     this.#changing(groupId, origin.endOffset)
     const kind = kindOf(record)
     const known = this.#byId.get(groupId)
-    // Ignore the tombstone of a group that was replaced by a group of another type, or whose other records were all compacted away.
+    // Ignore the tombstone of a group that was replaced by a group of another type, or whose other records were all
+    // compacted away.
     if (record.value === null && known?.kind !== kind) return
     const group = known?.kind === kind ? known : this.#begin(groupId, kind)
     if (record.value === null && GROUP_ENDS.has(record.type)) this.#byId.delete(groupId)

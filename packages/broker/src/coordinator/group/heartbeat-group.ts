@@ -1,6 +1,7 @@
 /**
- * What consumer, share and streams groups have in common: the coordinator assigns the work, and members send only heartbeats. All state
- * that is sent to members is in the log, so a new coordinator resumes where the previous one stopped. This file owns the members' timers.
+ * What consumer, share and streams groups have in common: the coordinator assigns the work, and members send only
+ * heartbeats. All state that is sent to members is in the log, so a new coordinator resumes where the previous one
+ * stopped. This file owns the members' timers.
  */
 import { type Step, step, type TimerStart } from '../runtime/state-machine.ts'
 import type { GroupEnvironment } from './group.ts'
@@ -20,7 +21,9 @@ interface TimedMember {
   readonly state?: string
 }
 
-/** `join` and `sync` are the deadlines by which a classic member of a consumer group must send JoinGroup or SyncGroup. */
+/**
+ * `join` and `sync` are the deadlines by which a classic member of a consumer group must send JoinGroup or SyncGroup.
+ */
 const PURPOSES = ['session', 'rebalance', 'join', 'sync'] as const
 type TimerPurpose = (typeof PURPOSES)[number]
 
@@ -37,7 +40,10 @@ export interface TimerContext {
   readonly expired: (expiry: Expiry, nowMs: number) => Step
 }
 
-/** A new group is not in the log yet. It either handles the heartbeat of its first member, or is loaded from the log through `apply`. */
+/**
+ * A new group is not in the log yet. It either handles the heartbeat of its first member, or is loaded from the log
+ * through `apply`.
+ */
 export abstract class HeartbeatGroup<Member extends TimedMember> {
   readonly groupId: string
 
@@ -61,7 +67,10 @@ export abstract class HeartbeatGroup<Member extends TimedMember> {
     return step()
   }
 
-  /** Removes the member whose timer has expired. A rebalance timeout is ignored if the member has completed its revocation. */
+  /**
+   * Removes the member whose timer has expired. A rebalance timeout is ignored if the member has completed its
+   * revocation.
+   */
   protected readonly expired = ({ memberId, purpose, epoch }: Expiry, nowMs: number): Step => {
     const member = this.members.get(memberId)
     if (member === undefined) return step()

@@ -1,4 +1,7 @@
-/** Heartbeat validation that is common to consumer, share and streams groups. Each check throws ProtocolError if it fails. */
+/**
+ * Heartbeat validation that is common to consumer, share and streams groups. Each check throws ProtocolError if it
+ * fails.
+ */
 import { ProtocolError } from '@ottla/protocol'
 import { respondWithError, type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { Caller, GroupKind } from './group.ts'
@@ -45,9 +48,10 @@ export function instanceInUse(holder: { readonly memberId: string }, { memberId,
 }
 
 /**
- * Validates the member epoch. The previous epoch is also accepted, because the response with the new epoch may have been lost. Kafka
- * additionally requires that such a request lists only partitions of the new assignment. Ottla does not, because librdkafka does not always
- * list its partitions, and this validation does not depend on the listed partitions.
+ * Validates the member epoch. The previous epoch is also accepted, because the response with the new epoch may have
+ * been lost. Kafka additionally requires that such a request lists only partitions of the new assignment. Ottla does
+ * not, because librdkafka does not always list its partitions, and this validation does not depend on the listed
+ * partitions.
  */
 export function checkEpoch(
   kind: GroupKind,
@@ -61,7 +65,9 @@ export function checkEpoch(
   throw new ProtocolError('FENCED_MEMBER_EPOCH', message)
 }
 
-/** Whether a static member is rejoining. It replaces its old member id, so it needs no additional capacity in the group. */
+/**
+ * Whether a static member is rejoining. It replaces its old member id, so it needs no additional capacity in the group.
+ */
 export function isReturning(
   { state }: StaticMembers<unknown>,
   memberEpoch: number,
@@ -80,7 +86,9 @@ export function checkCapacity(
   throw new ProtocolError('GROUP_MAX_SIZE_REACHED', message)
 }
 
-/** Turns a thrown ProtocolError into an error response, for APIs whose response has error code and error message fields. */
+/**
+ * Turns a thrown ProtocolError into an error response, for APIs whose response has error code and error message fields.
+ */
 export function withErrorResponse(ticket: Ticket<never>, act: () => Step): Step {
   try {
     return act()
@@ -95,9 +103,10 @@ export class MemberConnections {
   readonly #newest = new Map<string, number>()
 
   /**
-   * Whether the request arrived on an older connection than another request from the same member. A member opens a new connection only when
-   * its old one breaks, so such a request reflects an earlier state. A partition that the request omits had not been assigned yet, and must
-   * not be treated as revoked. Kafka cannot distinguish such a request from a current one.
+   * Whether the request arrived on an older connection than another request from the same member. A member opens a new
+   * connection only when its old one breaks, so such a request reflects an earlier state. A partition that the request
+   * omits had not been assigned yet, and must not be treated as revoked. Kafka cannot distinguish such a request from a
+   * current one.
    */
   isStaleRequest(
     memberId: string,

@@ -1,7 +1,7 @@
 /**
- * The changes that one event makes to the members of a group with server-side assignment: the records, and the members as they will be once
- * the records are applied. Later decisions within the same event see these changes. The group's own state does not change until the records
- * are appended.
+ * The changes that one event makes to the members of a group with server-side assignment: the records, and the members
+ * as they will be once the records are applied. Later decisions within the same event see these changes. The group's
+ * own state does not change until the records are appended.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
@@ -27,8 +27,8 @@ export interface MemberRecords<Member, Target> {
   target(key: MemberKey, target: Target): CoordinatorRecord
   assignment(key: MemberKey, member: Member): CoordinatorRecord
   /**
-   * The tombstones that remove a member. The metadata tombstone comes last, so that a reader of an incomplete log never finds an assignment
-   * without its member.
+   * The tombstones that remove a member. The metadata tombstone comes last, so that a reader of an incomplete log never
+   * finds an assignment without its member.
    */
   tombstones(key: MemberKey): CoordinatorRecord[]
   /** Builds the record that marks the target assignment as complete for the epoch. */
@@ -91,8 +91,8 @@ export class MembersDraft<Member extends AssignedMember, Target> {
   }
 
   /**
-   * Handles a static member that rejoins with a new id. The member inherits the target and the assignment that it had before it left
-   * (KIP-345), and its epoch is reset to 0 so that it receives the full assignment.
+   * Handles a static member that rejoins with a new id. The member inherits the target and the assignment that it had
+   * before it left (KIP-345), and its epoch is reset to 0 so that it receives the full assignment.
    */
   replace(holder: Member, memberId: string): Member {
     const target = this.targetOf(holder.memberId)
@@ -104,7 +104,10 @@ export class MembersDraft<Member extends AssignedMember, Target> {
     return member
   }
 
-  /** Bumps the group epoch. The caller must write the record of the new epoch, because that record differs between group types. */
+  /**
+   * Bumps the group epoch. The caller must write the record of the new epoch, because that record differs between group
+   * types.
+   */
   protected raiseGroupEpoch(): number {
     this.#groupEpoch++
     return this.#groupEpoch

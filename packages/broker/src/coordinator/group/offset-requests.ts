@@ -1,6 +1,6 @@
 /**
- * Handles OffsetCommit, OffsetFetch and OffsetDelete. This file validates the caller against the group; `offsets-of-groups.ts` reads and
- * writes the offsets.
+ * Handles OffsetCommit, OffsetFetch and OffsetDelete. This file validates the caller against the group;
+ * `offsets-of-groups.ts` reads and writes the offsets.
  */
 
 import { type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -62,7 +62,9 @@ type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'topics' | 'unle
   readonly unlessSubscribed?: boolean
 }
 
-/** A TxnOffsetCommit request in which every topic has both a name and an id, regardless of which one the client sent. */
+/**
+ * A TxnOffsetCommit request in which every topic has both a name and an id, regardless of which one the client sent.
+ */
 export type TransactionalCommitCall = Call<
   RequestOf<typeof TxnOffsetCommit> & { readonly guard: StepTransaction['guard'] },
   CommitReply
@@ -98,7 +100,10 @@ interface RequestedCommit {
   readonly producerId?: number
 }
 
-/** Rejects a stale duplicate of a commit, which would rewind the group's offsets. Clients retry a commit that fails with this error. */
+/**
+ * Rejects a stale duplicate of a commit, which would rewind the group's offsets. Clients retry a commit that fails with
+ * this error.
+ */
 function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: RequestedCommit): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
   const wouldRewind = offsets.wouldRewind(groupId, topics, producerId)
@@ -117,7 +122,8 @@ export function commitInTransaction(
   const commitRequest = { ...identity, apiVersion: caller.apiVersion, isTransactional: true }
   const check = checkCommit(owner.groups.get(groupId), commitRequest, nowMs)
   const { error, timers } = check
-  // A tombstone for a deleted topic would also remove the transaction's offset for a new topic with that name. The producer retries.
+  // A tombstone for a deleted topic would also remove the transaction's offset for a new topic with that name. The
+  // producer retries.
   const removal = topics.some(({ name }) => owner.offsets.isRemoving(name)) ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
   const rejection =
     error ?? removal ?? staleCommitError(owner, { groupId, topics, by: [producerId], caller, producerId })
@@ -147,7 +153,10 @@ function commitRequest(request: OffsetCommitRequest, { apiVersion }: Caller): Co
   return { memberId, groupInstanceId, generationOrEpoch, apiVersion, isTransactional: false }
 }
 
-/** Validates an offset commit. A commit without a generation is allowed even if the group does not exist, and creates the group. */
+/**
+ * Validates an offset commit. A commit without a generation is allowed even if the group does not exist, and creates
+ * the group.
+ */
 function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: number): CommitCheck {
   if (group !== undefined) return group.checkCommit(request, nowMs)
   if (request.generationOrEpoch < 0) return { error: null, timers: [] }
@@ -157,7 +166,8 @@ function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: nu
 }
 
 /**
- * Validates an offset commit by a cluster link. Like OffsetDelete, such a commit is allowed only while no member subscribes to the topics.
+ * Validates an offset commit by a cluster link. Like OffsetDelete, such a commit is allowed only while no member
+ * subscribes to the topics.
  */
 function checkUnsubscribed(group: Group | undefined, topics: CommitTopics): CommitCheck {
   if (group === undefined) return { error: null, timers: [] }
@@ -216,7 +226,10 @@ export function deleteOffsets(
   return step({ records, responses, requiredHighWatermark })
 }
 
-/** Returns the group-level error for OffsetDelete. Non-consumer members block the deletion, because their subscriptions are unknown. */
+/**
+ * Returns the group-level error for OffsetDelete. Non-consumer members block the deletion, because their subscriptions
+ * are unknown.
+ */
 function deletionError(group: Group | undefined): ErrorName | null {
   if (group === undefined || group.kind === 'share') return 'GROUP_ID_NOT_FOUND'
   const areTopicsKnown = group.protocolType === 'consumer' || group.kind === 'streams'

@@ -1,6 +1,6 @@
 /**
- * Committed offsets by group, topic and partition. To save memory, a topic name is stored once for all groups, and a topic id once for all
- * partitions of a group. The callers decide when an offset is added or removed.
+ * Committed offsets by group, topic and partition. To save memory, a topic name is stored once for all groups, and a
+ * topic id once for all partitions of a group. The callers decide when an offset is added or removed.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'

@@ -55,8 +55,8 @@ export function fetchError(
   if (memberId === null && memberEpoch < 0) return null
   const member = members.get(memberId ?? '')
   if (member === undefined) return 'UNKNOWN_MEMBER_ID'
-  // Also accept the previous epoch, because the member may not have received the response with its current epoch yet. It then fetches
-  // offsets for partitions that were assigned to it in the previous epoch.
+  // Also accept the previous epoch, because the member may not have received the response with its current epoch yet.
+  // It then fetches offsets for partitions that were assigned to it in the previous epoch.
   const isKnown = memberEpoch === member.epoch || memberEpoch === member.previousEpoch
   return isKnown ? null : staleness(member)
 }

@@ -1,6 +1,7 @@
 /**
- * Two groups commit offsets of two topics, directly and in the transactions of two producers. Topics are recreated, also while there is no
- * coordinator, the log rejects tombstones, and the coordinator fails over. The model is a list of the commits that still count.
+ * Two groups commit offsets of two topics, directly and in the transactions of two producers. Topics are recreated,
+ * also while there is no coordinator, the log rejects tombstones, and the coordinator fails over. The model is a list
+ * of the commits that still count.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,10 +1,10 @@
 /**
- * The offsets of all groups in one state machine: committed and pending transactional offsets, and the records that change them. This file
- * does not decide who may commit, or which groups exist.
+ * The offsets of all groups in one state machine: committed and pending transactional offsets, and the records that
+ * change them. This file does not decide who may commit, or which groups exist.
  *
- * The offsets of a transaction are held separately, by producer id, until the transaction marker arrives. If a partition has both a
- * transactional and a non-transactional commit, the later record in the log wins, regardless of when the marker arrives. A log therefore
- * yields the same state before and after compaction.
+ * The offsets of a transaction are held separately, by producer id, until the transaction marker arrives. If a
+ * partition has both a transactional and a non-transactional commit, the later record in the log wins, regardless of
+ * when the marker arrives. A log therefore yields the same state before and after compaction.
  */
 
 import { assert } from '@ottla/base'
@@ -34,7 +34,9 @@ export interface Commit {
   readonly topics: CommitTopics
   /** The retention time of these offsets, or -1 to use the broker's retention time. */
   readonly retentionTimeMs: number
-  /** The maximum length of offset metadata. It is measured in UTF-16 code units, although the setting's name says bytes. */
+  /**
+   * The maximum length of offset metadata. It is measured in UTF-16 code units, although the setting's name says bytes.
+   */
   readonly metadataLengthMax: number
   /** Identifies the partitions that the member may not commit. */
   readonly check?: Pick<CommitCheck, 'partitionError'>
@@ -68,8 +70,9 @@ export class GroupOffsets {
   readonly #openTransactions = new Map<string, Set<number>>()
   #sequence = 0
   /**
-   * The deleted topics whose offsets have not all been removed yet, by name. Reads already omit those offsets. The value is a commit sequence
-   * number: offsets with that number or a higher one belong to a newer topic of the same name.
+   * The deleted topics whose offsets have not all been removed yet, by name. Reads already omit those offsets. The
+   * value is a commit sequence number: offsets with that number or a higher one belong to a newer topic of the same
+   * name.
    */
   readonly #deletedTopics = new Map<string, number>()
   /** While the log is being loaded: the name of each topic id, and the sequence number that follows its last commit. */
@@ -99,8 +102,9 @@ export class GroupOffsets {
   }
 
   /**
-   * Called when the log has been loaded. Marks the offsets of the topics that were deleted while no coordinator was running, or whose
-   * removal was interrupted, and returns whether there are any. An offset without a topic id proves no deletion.
+   * Called when the log has been loaded. Marks the offsets of the topics that were deleted while no coordinator was
+   * running, or whose removal was interrupted, and returns whether there are any. An offset without a topic id proves
+   * no deletion.
    */
   loaded({ topicsById, topicsByName }: Pick<MetadataImage, 'topicsById' | 'topicsByName'>): boolean {
     for (const [id, { name, sequence }] of this.#loadedTopics ?? []) {
@@ -128,9 +132,9 @@ export class GroupOffsets {
   }
 
   /**
-   * Determines how to read the group's offsets. A consumer sets `requireStable` when it takes over a partition; it then receives the latest
-   * values, and the response waits until their records are committed. Otherwise the response contains the values whose records are already
-   * committed.
+   * Determines how to read the group's offsets. A consumer sets `requireStable` when it takes over a partition; it then
+   * receives the latest values, and the response waits until their records are committed. Otherwise the response
+   * contains the values whose records are already committed.
    */
   reading(groupId: string, requireStable: boolean): OffsetsReading {
     if (requireStable) return { before: null, requiredHighWatermark: this.#uncommitted.endOf(groupId) }
@@ -173,8 +177,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Returns the records and the response for an offset commit. The response lists all partitions, but no record is written for a partition
-   * with an error.
+   * Returns the records and the response for an offset commit. The response lists all partitions, but no record is
+   * written for a partition with an error.
    */
   commit(commit: Commit, nowMs: number): { records: CoordinatorRecord[]; reply: CommitReply } {
     const errorOf = (topic: CommittedTopic, { partitionIndex, committedMetadata }: CommitPartition): ErrorName => {
@@ -199,8 +203,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Whether any of these offsets is lower than the partition's committed offset, or than the pending offset in the producer's open
-   * transaction.
+   * Whether any of these offsets is lower than the partition's committed offset, or than the pending offset in the
+   * producer's open transaction.
    */
   wouldRewind(groupId: string, topics: CommitTopics, producerId = NO_PRODUCER): boolean {
     const table = producerId === NO_PRODUCER ? this.#committed : this.#pending.get(producerId)?.offsets
@@ -229,8 +233,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Returns all offsets of the group, except those of a deleted topic whose name has been reused. `topicIdOf` returns the id of the topic
-   * that currently has the name, or ZERO_UUID if there is none.
+   * Returns all offsets of the group, except those of a deleted topic whose name has been reused. `topicIdOf` returns
+   * the id of the topic that currently has the name, or ZERO_UUID if there is none.
    */
   fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, requireStable: boolean): FetchedTopics {
     return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
@@ -296,8 +300,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Yields tombstones for expired offsets. An offset does not expire while a live member subscribes to its topic, or while an open
-   * transaction may change it.
+   * Yields tombstones for expired offsets. An offset does not expire while a live member subscribes to its topic, or
+   * while an open transaction may change it.
    */
   *expired(
     group: Group,
@@ -388,7 +392,10 @@ export class GroupOffsets {
   }
 }
 
-/** Whether a live member subscribes to the topic. Returns true if the members are consumers whose subscriptions are unknown. */
+/**
+ * Whether a live member subscribes to the topic. Returns true if the members are consumers whose subscriptions are
+ * unknown.
+ */
 export function isSubscribed(group: Group, topic: string): boolean {
   return group.subscribedTopics()?.has(topic) ?? group.protocolType === 'consumer'
 }

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { StaleRequests } from './stale-requests.ts'
 
-/** Sends a request that would revert a change, once on each given connection in order. Returns whether each request was rejected. */
+/**
+ * Sends a request that would revert a change, once on each given connection in order. Returns whether each request was
+ * rejected.
+ */
 function rejections(...connections: number[]): boolean[] {
   const detector = new StaleRequests()
   return connections.map((connectionId) => detector.isRejected('client', { connectionId }, true))

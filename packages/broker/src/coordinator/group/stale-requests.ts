@@ -1,9 +1,10 @@
 /**
- * Detects stale requests. A request is stale if the client considered its connection broken and retried on a newer connection before the
- * original request arrived. The broker tracks the most recent connection of each client; this state is not in the log.
+ * Detects stale requests. A request is stale if the client considered its connection broken and retried on a newer
+ * connection before the original request arrived. The broker tracks the most recent connection of each client; this
+ * state is not in the log.
  *
- * A client may also use several connections at once, so a request on an older connection is rejected only once. If the client still uses
- * that connection, it retries there and the retry is accepted.
+ * A client may also use several connections at once, so a request on an older connection is rejected only once. If the
+ * client still uses that connection, it retries there and the retry is accepted.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Caller } from './group.ts'
@@ -23,8 +24,8 @@ export class StaleRequests {
   readonly #clients = new BoundedMap<string, Client>(CLIENTS_MAX)
 
   /**
-   * Whether to reject the request. `client` identifies the sender and the subject of its request. `wouldUndo` is true if a stale duplicate
-   * would undo a change.
+   * Whether to reject the request. `client` identifies the sender and the subject of its request. `wouldUndo` is true
+   * if a stale duplicate would undo a change.
    */
   isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, wouldUndo: boolean): boolean {
     const known = this.#clients.get(client)
@@ -35,8 +36,8 @@ export class StaleRequests {
 }
 
 /**
- * Returns true the first time that it is called for a connection. Rejections are tracked per connection, because stale duplicates from
- * several connections may arrive in succession.
+ * Returns true the first time that it is called for a connection. Rejections are tracked per connection, because stale
+ * duplicates from several connections may arrive in succession.
  */
 function rejectOnce(rejected: number[], connectionId: number): boolean {
   const at = rejected.indexOf(connectionId)

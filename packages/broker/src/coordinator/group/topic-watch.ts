@@ -1,6 +1,7 @@
 /**
- * Notifies a state machine's groups when their subscribed topics change. Groups are indexed by topic, so that a change costs nothing for
- * unrelated groups. The groups populate the index as records are applied; the index is not stored in the log.
+ * Notifies a state machine's groups when their subscribed topics change. Groups are indexed by topic, so that a change
+ * costs nothing for unrelated groups. The groups populate the index as records are applied; the index is not stored in
+ * the log.
  */
 import type { ImageChange, MetadataImage, TopicChange } from '@ottla/metadata'
 
@@ -19,7 +20,8 @@ export class TopicWatch {
   }
 
   /**
-   * The revision of the last image that added a topic. Regular expressions that were resolved before this revision must be resolved again.
+   * The revision of the last image that added a topic. Regular expressions that were resolved before this revision must
+   * be resolved again.
    */
   get newTopicsVersion(): number {
     return this.#newTopicsVersion

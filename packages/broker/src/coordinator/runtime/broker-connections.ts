@@ -1,7 +1,8 @@
 /**
- * Connections to other brokers for short requests. There is one connection per broker and API, opened on the first request and closed on
- * the first failure. A broker responds to the requests of a connection in order, so on a shared connection a request that waits for a slow
- * replica would block the requests of other APIs. The callers build the requests and handle retries.
+ * Connections to other brokers for short requests. There is one connection per broker and API, opened on the first
+ * request and closed on the first failure. A broker responds to the requests of a connection in order, so on a shared
+ * connection a request that waits for a slow replica would block the requests of other APIs. The callers build the
+ * requests and handle retries.
  */
 
 import type { Network } from '@ottla/base/network'
@@ -23,15 +24,15 @@ interface HostAndPort {
   readonly host: string
   readonly port: number
   /**
-   * Identifies the broker process that listens at this address. This broker must prove its cluster membership to each new process
-   * (peer-network.ts).
+   * Identifies the broker process that listens at this address. This broker must prove its cluster membership to each
+   * new process (peer-network.ts).
    */
   readonly incarnation: string
 }
 
 /**
- * The request timeout. It must exceed `MARKER_TIMEOUT_MS`, the maximum response time of leaders and coordinators, because a timeout closes
- * the connection and fails all other requests in flight on it.
+ * The request timeout. It must exceed `MARKER_TIMEOUT_MS`, the maximum response time of leaders and coordinators,
+ * because a timeout closes the connection and fails all other requests in flight on it.
  */
 const REQUEST_TIMEOUT_MS = MARKER_TIMEOUT_MS + 5_000
 
@@ -89,7 +90,8 @@ export class BrokerConnections implements AsyncDisposable {
       timers,
       clientId,
       signal: end.signal,
-      // Reset the connection on close, because up to transaction version 1 a delayed marker would end the producer's next transaction.
+      // Reset the connection on close, because up to transaction version 1 a delayed marker would end the producer's
+      // next transaction.
       resetsOnClose: true,
     })
     const line = { address, opened, end }
@@ -108,9 +110,9 @@ export class BrokerConnections implements AsyncDisposable {
 }
 
 /**
- * Whether the other broker treated this connection as a client connection. That happens if the connection was opened before this broker
- * learned that the other broker enforces access control, in which case this broker sent no proof of cluster membership (peer-network.ts). A
- * producer that received this response would abandon its transaction.
+ * Whether the other broker treated this connection as a client connection. That happens if the connection was opened
+ * before this broker learned that the other broker enforces access control, in which case this broker sent no proof of
+ * cluster membership (peer-network.ts). A producer that received this response would abandon its transaction.
  */
 function wasTreatedAsClient(response: object): boolean {
   return 'errorCode' in response && response.errorCode === errorCode('CLUSTER_AUTHORIZATION_FAILED')

@@ -1,8 +1,9 @@
 /**
- * Sends a state machine's responses once their state is committed. If this broker has lost its session in the metadata store, another
- * broker may have taken over, and may have members and offsets that this broker's state lacks. A response then waits for a confirmation
- * that this broker was still the leader when it computed the response (partition/leader/leadership-confirmations.ts). Without that
- * confirmation, the request fails, and the client rediscovers the coordinator.
+ * Sends a state machine's responses once their state is committed. If this broker has lost its session in the metadata
+ * store, another broker may have taken over, and may have members and offsets that this broker's state lacks. A
+ * response then waits for a confirmation that this broker was still the leader when it computed the response
+ * (partition/leader/leadership-confirmations.ts). Without that confirmation, the request fails, and the client
+ * rediscovers the coordinator.
  */
 import type { SharedLimit } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -56,8 +57,8 @@ export class CommittedResponses {
   }
 
   /**
-   * A step may have a response for each member of a large group. Each response must be encoded and written to a socket, so only the
-   * first is sent at once. The others are sent even if the state machine is unloaded meanwhile.
+   * A step may have a response for each member of a large group. Each response must be encoded and written to a socket,
+   * so only the first is sent at once. The others are sent even if the state machine is unloaded meanwhile.
    */
   #give(responses: readonly PendingResponse[]): void {
     for (const [index, response] of responses.entries()) {

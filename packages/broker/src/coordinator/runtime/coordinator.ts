@@ -1,17 +1,19 @@
 /**
- * The base of all coordinators. Each type of coordinator has an internal topic, and a state machine for each partition of that topic that
- * this broker leads. Callers pass a key, such as a group id, and `internal-topic.ts` maps it to a partition. This file tracks which
- * partitions are loaded, and since which leader epoch. `replay.ts` loads a machine, and `machine-runner.ts` runs it.
+ * The base of all coordinators. Each type of coordinator has an internal topic, and a state machine for each partition
+ * of that topic that this broker leads. Callers pass a key, such as a group id, and `internal-topic.ts` maps it to a
+ * partition. This file tracks which partitions are loaded, and since which leader epoch. `replay.ts` loads a machine,
+ * and `machine-runner.ts` runs it.
  *
- * A coordinator shard exists while this broker leads a partition without interruption. It is dropped when another broker may have led the
- * partition, or when the topic is deleted. The state is then discarded, and reloaded from the log when this broker is elected again. An
- * existing shard is reloaded in only three cases: after a bug in its state machine, after a failed read of its log, and after a failed or
- * moved log is reopened.
+ * A coordinator shard exists while this broker leads a partition without interruption. It is dropped when another
+ * broker may have led the partition, or when the topic is deleted. The state is then discarded, and reloaded from the
+ * log when this broker is elected again. An existing shard is reloaded in only three cases: after a bug in its state
+ * machine, after a failed read of its log, and after a failed or moved log is reopened.
  *
- * A shard survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another replica was removed.
- * Every election increments the epoch by one, so no other broker has led in between. This broker wrote the log itself, and a
- * leader's log is never truncated, so the machine's state still matches the log. Parked responses may be sent in the new epoch, because its
- * high watermark passes a record only when all in-sync replicas have replicated this log up to that record.
+ * A shard survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another
+ * replica was removed. Every election increments the epoch by one, so no other broker has led in between. This broker
+ * wrote the log itself, and a leader's log is never truncated, so the machine's state still matches the log. Parked
+ * responses may be sent in the new epoch, because its high watermark passes a record only when all in-sync replicas
+ * have replicated this log up to that record.
  */
 
 import { type LimitUse, SampledLimit, Semaphore } from '@ottla/base'
@@ -37,8 +39,8 @@ const RELOAD_DELAY_MS = 1000
 /** The backoff before retrying a failed log read. Each attempt begins at the start of the log. */
 const READ_RETRY_MS = 5000
 /**
- * The maximum number of concurrent partition loads. Each holds a block of its log in memory, and more concurrency would not speed up
- * decoding.
+ * The maximum number of concurrent partition loads. Each holds a block of its log in memory, and more concurrency would
+ * not speed up decoding.
  */
 const LOADS_MAX = 4
 
@@ -56,7 +58,10 @@ export interface CoordinatorOptions<M extends Machine> extends CoordinatorParts 
 }
 
 export interface CoordinatorSettings {
-  /** How long a response waits for the state that it reflects to be committed: `offsets.commit.timeout.ms` or its equivalent. */
+  /**
+   * How long a response waits for the state that it reflects to be committed: `offsets.commit.timeout.ms` or its
+   * equivalent.
+   */
   readonly commitTimeoutMs: number
   /** `offsets.topic.compression.codec` or its equivalent. */
   readonly codec: Codec
@@ -71,8 +76,8 @@ interface CoordinatorShard<M extends Machine> {
   leaderEpoch: number
   readonly ended: AbortController
   /**
-   * `opening`: the log is not open yet. `failed`: requests are rejected. The partition is reloaded when its log is reopened, or when the
-   * disk becomes readable again.
+   * `opening`: the log is not open yet. `failed`: requests are rejected. The partition is reloaded when its log is
+   * reopened, or when the disk becomes readable again.
    */
   state: 'opening' | 'loading' | 'active' | 'failed'
   runner: MachineRunner<M> | null
@@ -103,8 +108,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Applies a new metadata image, after the partitions have applied it. Synchronously unloads partitions whose leadership was lost,
-   * notifies the state machines, and starts loading newly led partitions.
+   * Applies a new metadata image, after the partitions have applied it. Synchronously unloads partitions whose
+   * leadership was lost, notifies the state machines, and starts loading newly led partitions.
    */
   publish(image: MetadataImage): void {
     if (this.#isDisposed) return
@@ -120,8 +125,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Must be called whenever the log of one of this broker's partitions is opened (`onOpened` of Partitions), after the image that contains
-   * the partition was published.
+   * Must be called whenever the log of one of this broker's partitions is opened (`onOpened` of Partitions), after the
+   * image that contains the partition was published.
    */
   opened(partition: Partition): void {
     const shard = this.#shards.get(partition.index)
@@ -131,15 +136,16 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
       this.#end(shard)
       return this.#begin(shard.index, shard.topicId, shard.leaderEpoch)
     }
-    // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new log.
+    // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new
+    // log.
     if (shard.state === 'opening' || shard.state === 'failed') this.#load(shard, partition)
   }
 
   /**
-   * Passes a request to the machine that owns the key, in this event loop turn. Resolves with the response once all state that it reflects
-   * is committed. Rejects with the machine's ProtocolError, or with COORDINATOR_NOT_AVAILABLE (the broker is shutting down, has too many
-   * parked responses, or could not commit in time; the records may still be committed later), NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS
-   * or UNKNOWN_SERVER_ERROR.
+   * Passes a request to the machine that owns the key, in this event loop turn. Resolves with the response once all
+   * state that it reflects is committed. Rejects with the machine's ProtocolError, or with COORDINATOR_NOT_AVAILABLE
+   * (the broker is shutting down, has too many parked responses, or could not commit in time; the records may still be
+   * committed later), NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or UNKNOWN_SERVER_ERROR.
    */
   submit<Reply>(key: string, operation: Operation<M, Reply>): Promise<Reply> {
     const runner = this.#options.probes?.buggify('coordinator.not-coordinator')
@@ -154,8 +160,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Like `read`, but the reply includes everything that any coordinator had committed before the call, even if this coordinator was
-   * deposed.
+   * Like `read`, but the reply includes everything that any coordinator had committed before the call, even if this
+   * coordinator was deposed.
    */
   async readLatest<Reply>(key: string, query: (machine: M) => StateRead<Reply>): Promise<Reply> {
     const runner = this.#runnerOf(key)
@@ -174,9 +180,9 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped, because the client
-   * also queries the new leader. A partition whose log is offline is skipped too, so that its error does not fail the read of the other
-   * partitions.
+   * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped,
+   * because the client also queries the new leader. A partition whose log is offline is skipped too, so that its error
+   * does not fail the read of the other partitions.
    */
   async readAll<Reply>(query: (machine: M) => StateRead<readonly Reply[]>): Promise<Reply[]> {
     const topicId = this.topic.image?.id
@@ -195,8 +201,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Writes the marker that ends a producer's transaction to a partition of the topic, and resolves once the marker is committed. Rejects
-   * with the same errors as `submit`.
+   * Writes the marker that ends a producer's transaction to a partition of the topic, and resolves once the marker is
+   * committed. Rejects with the same errors as `submit`.
    */
   endTransaction(partitionIndex: number, marker: TransactionMarker): Promise<null> {
     const runner = this.#runnerAt(partitionIndex)
@@ -204,8 +210,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Passes an internal event of the broker to the machine that owns the key, even while the partition rejects requests. If no machine is
-   * loaded, the event is dropped, because the next machine rebuilds its state from the log.
+   * Passes an internal event of the broker to the machine that owns the key, even while the partition rejects requests.
+   * If no machine is loaded, the event is dropped, because the next machine rebuilds its state from the log.
    */
   notify(key: string, event: (machine: M, nowMs: number) => Step): void {
     const partition = this.topic.partitionOf(key)
@@ -253,8 +259,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerOf(key: string): MachineRunner<M> | ErrorName {
     const partition = this.topic.partitionOf(key)
-    // If the internal topic does not exist, the client cannot have sent FindCoordinator yet. NOT_COORDINATOR makes the client send that
-    // request.
+    // If the internal topic does not exist, the client cannot have sent FindCoordinator yet. NOT_COORDINATOR makes the
+    // client send that request.
     return partition === undefined ? 'NOT_COORDINATOR' : this.#runnerAt(partition.index)
   }
 
@@ -262,8 +268,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (this.#isDisposed) return 'COORDINATOR_NOT_AVAILABLE'
     const shard = this.#shards.get(index)
     if (shard === undefined || shard.state === 'failed') return 'NOT_COORDINATOR'
-    // Another broker may be the coordinator by now, with members and offsets that this state lacks, so even an "unknown member" error could
-    // be wrong.
+    // Another broker may be the coordinator by now, with members and offsets that this state lacks, so even an "unknown
+    // member" error could be wrong.
     if (shard.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
     return shard.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
@@ -292,7 +298,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const shard: CoordinatorShard<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
     this.#shards.set(index, shard)
     const partition = this.#options.partitions.find(topicId, index)
-    // A partition that is still waiting for a new leader epoch is loaded later, when this broker becomes its leader in that epoch.
+    // A partition that is still waiting for a new leader epoch is loaded later, when this broker becomes its leader in
+    // that epoch.
     if (partition?.isLeader === true) this.#load(shard, partition)
   }
 
@@ -324,8 +331,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
       'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
       { event: 'coordinator.load-failed', ...taskFields('coordinator-load'), error },
     )
-    // Some disk errors are transient, such as too many open files. Retry, because no other broker can serve the groups until the next
-    // election.
+    // Some disk errors are transient, such as too many open files. Retry, because no other broker can serve the groups
+    // until the next election.
     if (error instanceof DiskError && !partition.isOffline) this.#loadLater(shard, partition, READ_RETRY_MS)
   }
 

@@ -1,7 +1,7 @@
 /**
- * Injects crashes, elections and slow disks at random times, and compares the result with a model that records every past state. A crash
- * must never revert state that a response to a write or a read has exposed. The loaded state must always equal some earlier state of the
- * state machine.
+ * Injects crashes, elections and slow disks at random times, and compares the result with a model that records every
+ * past state. A crash must never revert state that a response to a write or a read has exposed. The loaded state must
+ * always equal some earlier state of the state machine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -36,7 +36,9 @@ class Model {
     this.#exposedSteps = Math.max(this.#exposedSteps, steps)
   }
 
-  /** Checks that no step that was exposed to a client is missing, and that the loaded state matches an earlier state. */
+  /**
+   * Checks that no step that was exposed to a client is missing, and that the loaded state matches an earlier state.
+   */
   loaded(text: string, seed: number): void {
     const steps = this.#states.lastIndexOf(text)
     assert.ok(steps >= 0, `seed ${seed}: the machine was never in the state "${text}"`)

@@ -1,20 +1,23 @@
 /**
  * The timers of one state machine: a heap of keyed deadlines that share one real timer.
  *
- * Each heartbeat postpones the member's session deadline, and almost no deadline is ever reached. Postponing a deadline therefore does not
- * touch the heap: the entry keeps its position, and is repositioned when its old time is reached. The real timer is not rescheduled either.
- * It fires early, and is rescheduled if nothing is due.
+ * Each heartbeat postpones the member's session deadline, and almost no deadline is ever reached. Postponing a deadline
+ * therefore does not touch the heap: the entry keeps its position, and is repositioned when its old time is reached.
+ * The real timer is not rescheduled either. It fires early, and is rescheduled if nothing is due.
  *
- * After a process pause (SIGSTOP, a suspended laptop, a blocked event loop), many deadlines have passed, but the heartbeats that would have
- * postponed them are still in the socket buffers. No deadline therefore fires before the input of the event loop turn has been served. If
- * the timer is much too late, no deadline fires for another `GRACE_MS`, so that clients that were also paused, or whose connections
- * broke, can reconnect.
+ * After a process pause (SIGSTOP, a suspended laptop, a blocked event loop), many deadlines have passed, but the
+ * heartbeats that would have postponed them are still in the socket buffers. No deadline therefore fires before the
+ * input of the event loop turn has been served. If the timer is much too late, no deadline fires for another
+ * `GRACE_MS`, so that clients that were also paused, or whose connections broke, can reconnect.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { TimerStart } from './state-machine.ts'
 
-/** If the timer fires more than this many ms late, the process is assumed to have been paused and unable to serve clients. */
+/**
+ * If the timer fires more than this many ms late, the process is assumed to have been paused and unable to serve
+ * clients.
+ */
 const STALL_MS = 1000
 const GRACE_MS = 2000
 
@@ -35,7 +38,10 @@ interface Deadline {
 
 export class Deadlines {
   readonly #options: DeadlinesOptions
-  /** The deadlines by key. Their number is bounded by the state machine's timer keys, and thus by its members and groups. */
+  /**
+   * The deadlines by key. Their number is bounded by the state machine's timer keys, and thus by its members and
+   * groups.
+   */
   readonly #byKey = new Map<string, Deadline>()
   readonly #heap: Deadline[] = []
   #real: Timer | null = null

@@ -1,6 +1,6 @@
 /**
- * The internal topic of a coordinator, and the mapping from a key (a group id or a transactional id) to its partition. The topic is created
- * on first use; concurrent callers share one attempt.
+ * The internal topic of a coordinator, and the mapping from a key (a group id or a transactional id) to its partition.
+ * The topic is created on first use; concurrent callers share one attempt.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -55,8 +55,8 @@ export class InternalTopic {
   }
 
   /**
-   * Like `partitionOf`, but creates the topic if it is missing. Returns undefined if the topic cannot be created now; the reason is logged,
-   * and the client retries.
+   * Like `partitionOf`, but creates the topic if it is missing. Returns undefined if the topic cannot be created now;
+   * the reason is logged, and the client retries.
    */
   async createdPartitionOf(key: string): Promise<PartitionImage | undefined> {
     if (this.image === undefined) {

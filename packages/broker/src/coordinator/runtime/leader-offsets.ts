@@ -1,9 +1,9 @@
 /**
  * Fetches the start or end offsets of partitions from their leaders.
  *
- * The log end is the highest among the replicas that can win a clean election. Until a follower has fetched from a new leader, it may have
- * records that this leader lacks, and the next election would commit them. All replicas must respond in the same leader epoch, in which
- * they get records only from the leader.
+ * The log end is the highest among the replicas that can win a clean election. Until a follower has fetched from a new
+ * leader, it may have records that this leader lacks, and the next election would commit them. All replicas must
+ * respond in the same leader epoch, in which they get records only from the leader.
  */
 
 import { type MetadataImage, NO_LEADER, type PartitionImage, type Uuid } from '@ottla/metadata'
@@ -99,8 +99,8 @@ export class LeaderOffsets {
     const byTopic = [...Map.groupBy(targets, ({ topicId }) => topicId).values()]
     const topics = byTopic.map((ofTopic) => ({
       name: ofTopic[0]!.name,
-      // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in which its log was
-      // shorter.
+      // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in
+      // which its log was shorter.
       partitions: ofTopic.map(({ state }) => ({
         partitionIndex: state.index,
         timestamp,

@@ -1,24 +1,25 @@
 /**
- * Runs one loaded state machine on the partition that stores its state, by executing the steps that it returns. It appends, applies and
- * responds in that order, and owns all pending responses, timers and background work.
+ * Runs one loaded state machine on the partition that stores its state, by executing the steps that it returns. It
+ * appends, applies and responds in that order, and owns all pending responses, timers and background work.
  *
- * A machine's state reflects every appended record, committed or not. Each response, even to a read-only request, therefore waits until the
- * high watermark has reached the end of its own records, or the offset that its step specifies. A response that has to wait is parked until
- * all records appended before the response was computed are committed.
+ * A machine's state reflects every appended record, committed or not. Each response, even to a read-only request,
+ * therefore waits until the high watermark has reached the end of its own records, or the offset that its step
+ * specifies. A response that has to wait is parked until all records appended before the response was computed are
+ * committed.
  *
- * `committed-responses.ts` then sends the responses. Without a live broker session, it first confirms that this broker is still the
- * coordinator.
+ * `committed-responses.ts` then sends the responses. Without a live broker session, it first confirms that this broker
+ * is still the coordinator.
  *
- * After `commitTimeoutMs`, a parked request fails with COORDINATOR_NOT_AVAILABLE. The state is not rolled back. Either the records are
- * committed later, or the log fails, or this broker loses leadership. In the last two cases the machine is unloaded, and the next
- * coordinator recovers only the state in its own log.
+ * After `commitTimeoutMs`, a parked request fails with COORDINATOR_NOT_AVAILABLE. The state is not rolled back. Either
+ * the records are committed later, or the log fails, or this broker loses leadership. In the last two cases the machine
+ * is unloaded, and the next coordinator recovers only the state in its own log.
  *
- * While the partition is under min ISR, nothing is committed. A setting determines what happens to new records then, because Kafka's two
- * coordinators differ:
- * - Groups: the records are appended, but not exposed to any client. Sessions therefore continue, and offsets that clients commit during
- *   this time take effect once the replicas are back in sync.
- * - Transactions: the records are rejected, and so is every request whose response would have to wait. The producer gets the error
- *   immediately, instead of timing out.
+ * While the partition is under min ISR, nothing is committed. A setting determines what happens to new records then,
+ * because Kafka's two coordinators differ:
+ * - Groups: the records are appended, but not exposed to any client. Sessions therefore continue, and offsets that
+ *   clients commit during this time take effect once the replicas are back in sync.
+ * - Transactions: the records are rejected, and so is every request whose response would have to wait. The producer
+ *   gets the error immediately, instead of timing out.
  */
 import { assert, deferred, type SharedLimit } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -49,12 +50,13 @@ import {
 import { isLoss, isStepCommitted, mappedWriteError } from './step-outcomes.ts'
 
 /**
- * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be rejected too, but
- * exceeding this limit indicates a bug.
+ * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be
+ * rejected too, but exceeding this limit indicates a bug.
  */
 const REJECTIONS_MAX = 3
 /**
- * The codec for batches that are too large to append uncompressed. Member records compress well, so groups with thousands of members fit.
+ * The codec for batches that are too large to append uncompressed. Member records compress well, so groups with
+ * thousands of members fit.
  */
 const CODEC_OF_LARGE: Codec = 'zstd'
 /** Kafka's backoff before the coordinator retries one of its own writes. */
@@ -134,9 +136,9 @@ export class MachineRunner<M extends Machine> {
   }
 
   /**
-   * Passes a request to the machine, and executes the step that it returns. The promise resolves when this step or a later one responds to
-   * the ticket, and all state that the response reflects is committed. `key` identifies the state that the response depends on; without a
-   * key, it may depend on the whole state.
+   * Passes a request to the machine, and executes the step that it returns. The promise resolves when this step or a
+   * later one responds to the ticket, and all state that the response reflects is committed. `key` identifies the state
+   * that the response depends on; without a key, it may depend on the whole state.
    */
   submit<Reply>(operation: Operation<M, Reply>, key?: string): Promise<Reply> {
     const { promise, resolve, reject } = deferred<Reply>()
@@ -144,8 +146,8 @@ export class MachineRunner<M extends Machine> {
     const handle = (): Step => {
       const decided = operation(this.machine, ticket, this.#nowMs())
       if (decided.records.length > 0) {
-        // While nothing is committed, parked responses accumulate, so requests are rejected once their number reaches the limit. A member
-        // whose request is rejected still has its session renewed.
+        // While nothing is committed, parked responses accumulate, so requests are rejected once their number reaches
+        // the limit. A member whose request is rejected still has its session renewed.
         return this.#parked.isFull ? rejectionOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
       }
       if (key === undefined || decided.requiredHighWatermark !== null) return decided
@@ -186,7 +188,10 @@ export class MachineRunner<M extends Machine> {
     return null
   }
 
-  /** An error thrown by the state machine is a bug. The state machine is then unloaded, because its state may be incomplete. */
+  /**
+   * An error thrown by the state machine is a bug. The state machine is then unloaded, because its state may be
+   * incomplete.
+   */
   #handle(trigger: string, handle: () => Step, ticket: Pick<Ticket<never>, 'reject'> | null = null): void {
     if (this.#hasEnded) return
     try {
@@ -203,8 +208,8 @@ export class MachineRunner<M extends Machine> {
   }
 
   /**
-   * Appends the records of the step, or of the fallback steps that the machine returns on rejection. Then starts timers and sends
-   * responses.
+   * Appends the records of the step, or of the fallback steps that the machine returns on rejection. Then starts timers
+   * and sends responses.
    */
   #execute(first: Step): void {
     let next = first
@@ -242,7 +247,8 @@ export class MachineRunner<M extends Machine> {
     if (rejection !== null) return rejection
     const range = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
-    // `internal` requests an fsync, as `acks=all` does, but does not wait for it: `wake` is called when the records are committed.
+    // `internal` requests an fsync, as `acks=all` does, but does not wait for it: `wake` is called when the records are
+    // committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
     const result = this.#partition.append({ ...range, acks, timeoutMs: Infinity, ...guard })
     if (result.kind === 'rejected') {
@@ -270,12 +276,12 @@ export class MachineRunner<M extends Machine> {
   }
 
   /**
-   * Called when the log has rejected the records permanently. This step's tickets are rejected here; the machine completes its other
-   * tickets when it is unloaded.
+   * Called when the log has rejected the records permanently. This step's tickets are rejected here; the machine
+   * completes its other tickets when it is unloaded.
    */
   #lose(rejected: Step): void {
-    // If the log failed during the append, the failure has already stopped this runner. The unloaded state machine must not be called
-    // again.
+    // If the log failed during the append, the failure has already stopped this runner. The unloaded state machine must
+    // not be called again.
     const last = (this.#hasEnded ? null : rejected.rejected?.('NOT_COORDINATOR')) ?? step()
     for (const { ticket } of [...rejected.responses, ...last.responses])
       ticket.reject(new ProtocolError('NOT_COORDINATOR'))
@@ -322,13 +328,17 @@ export class MachineRunner<M extends Machine> {
     this.#work.set(key, job)
   }
 
-  /** Called by the partition when its high watermark has advanced or when it has stopped, possibly in the middle of an append. */
+  /**
+   * Called by the partition when its high watermark has advanced or when it has stopped, possibly in the middle of an
+   * append.
+   */
   wake(): void {
     const { isLeader, isOffline, highWatermark, leaderRole } = this.#partition
     if (!isLeader || isOffline) return this.end('lost')
     for (const timer of this.#parkedTimers.passed(highWatermark)) this.#deadlines.start(timer)
     this.#parked.passed(highWatermark)
-    // The followers have left for a leader that this broker may not learn of, so the parked requests could only time out.
+    // The followers have left for a leader that this broker may not learn of, so the parked requests could only time
+    // out.
     if (leaderRole?.isAbandoned === true) this.#parked.rejectAll('COORDINATOR_NOT_AVAILABLE')
   }
 
@@ -388,8 +398,8 @@ export class MachineRunner<M extends Machine> {
 }
 
 /**
- * Retries a timer's event until the log accepts its records, because no client retries a timer event. Otherwise, a member whose session
- * expires while the partition is under min ISR would keep its partitions indefinitely.
+ * Retries a timer's event until the log accepts its records, because no client retries a timer event. Otherwise, a
+ * member whose session expires while the partition is under min ISR would keep its partitions indefinitely.
  */
 export function retryTimerOnRejection(due: Step, timer: TimerStart): Step {
   if (due.records.length === 0 || due.rejected !== null) return due
@@ -420,7 +430,10 @@ class ReusableBatchBuilder {
   #builder: BatchBuilder | null = null
   #codec: Codec = 'none'
 
-  /** Builds one batch from all records. The buffer is valid until the next call. Returns null if the records do not fit into one batch. */
+  /**
+   * Builds one batch from all records. The buffer is valid until the next call. Returns null if the records do not fit
+   * into one batch.
+   */
   build(records: readonly CoordinatorRecord[], { timestampMs, codec, transaction }: BatchOptions): Buffer | null {
     const builder = this.#empty(codec)
     for (const { key, value } of records) if (!builder.append({ timestampMs, key, value })) return this.#tooLarge()

@@ -1,13 +1,17 @@
 /**
- * Holds a state machine's responses until the state that they reflect is committed. The responses are parked in increasing order of both
- * offset and deadline, so the queue is sorted by both, and one timer for its head is enough. Committed responses are passed to `send`.
+ * Holds a state machine's responses until the state that they reflect is committed. The responses are parked in
+ * increasing order of both offset and deadline, so the queue is sorted by both, and one timer for its head is enough.
+ * Committed responses are passed to `send`.
  */
 import { assert, type SharedLimit } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { PendingResponse } from './state-machine.ts'
 
-/** The maximum number of steps with parked responses per partition. A step has at most one response for each member of a group. */
+/**
+ * The maximum number of steps with parked responses per partition. A step has at most one response for each member of a
+ * group.
+ */
 export const PARKED_STEPS_MAX = 50_000
 /** The maximum for all partitions of a coordinator. */
 export const ALL_PARKED_STEPS_MAX = 200_000
@@ -50,8 +54,8 @@ export class ParkedResponses {
   }
 
   /**
-   * The responses are sent when `passed` is called with an offset of at least `endOffset`, or fail after `timeoutMs`. They fail immediately
-   * if too many steps are parked.
+   * The responses are sent when `passed` is called with an offset of at least `endOffset`, or fail after `timeoutMs`.
+   * They fail immediately if too many steps are parked.
    */
   park(responses: readonly PendingResponse[], endOffset: number, timeoutMs: number): void {
     if (this.isFull) return rejectResponses(responses, 'COORDINATOR_NOT_AVAILABLE')
@@ -87,14 +91,17 @@ export class ParkedResponses {
     return parked
   }
 
-  /** The timer is not rescheduled when responses are sent. It may fire at the deadline of a removed entry, and is then set again. */
+  /**
+   * The timer is not rescheduled when responses are sent. It may fire at the deadline of a removed entry, and is then
+   * set again.
+   */
   #setTimer(): void {
     if (this.#timer !== null || this.count === 0) return
     const { clock, timers } = this.#options
     const afterMs = Math.ceil(this.#queue[this.#head]!.deadlineMs - clock.monotonicMs())
     this.#timer = timers.after(Math.max(0, afterMs), () => {
-      // After a process pause, timers fire before I/O callbacks. Wait until the end of the event loop turn, when completed fsyncs have been
-      // reported too.
+      // After a process pause, timers fire before I/O callbacks. Wait until the end of the event loop turn, when
+      // completed fsyncs have been reported too.
       timers.endOfTurn(() => this.#expire())
     })
   }

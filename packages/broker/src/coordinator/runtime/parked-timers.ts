@@ -1,7 +1,7 @@
 /**
- * Defers a state machine's timers until the responses of the step that set them may be sent. A member's timeout must not start
- * before the member has received the response that requires an action. Like the responses, the timers are parked in increasing offset
- * order.
+ * Defers a state machine's timers until the responses of the step that set them may be sent. A member's timeout must
+ * not start before the member has received the response that requires an action. Like the responses, the timers are
+ * parked in increasing offset order.
  */
 import type { TimerStart } from './state-machine.ts'
 

@@ -1,10 +1,11 @@
 /**
- * Loads a state machine from its partition's log by applying, in order, all records that were in the log at election time. Decoding is
- * done in time slices, so that a long log does not block other clients.
+ * Loads a state machine from its partition's log by applying, in order, all records that were in the log at election
+ * time. Decoding is done in time slices, so that a long log does not block other clients.
  *
- * A load either completes or fails: the machine is discarded at the first unreadable record. Records above the high watermark are loaded
- * too. They can be lost only if this broker also loses leadership, and they are not exposed to clients before they are committed. If this
- * broker was elected while it was truncating its log, the load waits for the truncation to finish.
+ * A load either completes or fails: the machine is discarded at the first unreadable record. Records above the high
+ * watermark are loaded too. They can be lost only if this broker also loses leadership, and they are not exposed to
+ * clients before they are committed. If this broker was elected while it was truncating its log, the load waits for the
+ * truncation to finish.
  */
 
 import { assert, deferred, type Semaphore } from '@ottla/base'
@@ -28,7 +29,10 @@ import type { PartitionListener } from '../../partition/leader/partition-request
 import type { Partition } from '../../partition/partition.ts'
 import type { Machine } from './state-machine.ts'
 
-/** The maximum size of one read. It is chosen so that a read, plus the extra bytes that an index lookup adds, fits into one log block. */
+/**
+ * The maximum size of one read. It is chosen so that a read, plus the extra bytes that an index lookup adds, fits into
+ * one log block.
+ */
 const READ_BYTES_MAX = 1000 * 1024
 /** The number of records per time slice; applying them takes tens of microseconds. */
 const SLICE_RECORDS = 64
@@ -90,8 +94,8 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
 }
 
 /**
- * Resolves when the log accepts appends, or has become permanently unusable. In the latter case, the next read throws the underlying
- * error.
+ * Resolves when the log accepts appends, or has become permanently unusable. In the latter case, the next read throws
+ * the underlying error.
  */
 async function usable(partition: Partition, signal: AbortSignal): Promise<void> {
   const { promise, resolve } = deferred<void>()

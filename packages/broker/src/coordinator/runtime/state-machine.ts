@@ -1,25 +1,29 @@
 /**
- * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). A machine receives an event
- * and returns a Step. It uses no clock, socket, disk or timer. This file defines the types and the few functions that construct their
- * values.
+ * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). A machine
+ * receives an event and returns a Step. It uses no clock, socket, disk or timer. This file defines the types and the
+ * few functions that construct their values.
  *
- * The runtime appends the records of a step as one batch, and then calls `apply` for each record; the same `apply` replays the log after a
- * failover. The step's responses are sent when the batch is committed. A step without records waits too, because its responses may reflect
- * uncommitted records of earlier steps. A failover therefore never reverts state that a client has seen. The exception is a classic group
- * in a rebalance, whose members rejoin.
+ * The runtime appends the records of a step as one batch, and then calls `apply` for each record; the same `apply`
+ * replays the log after a failover. The step's responses are sent when the batch is committed. A step without records
+ * waits too, because its responses may reflect uncommitted records of earlier steps. A failover therefore never reverts
+ * state that a client has seen. The exception is a classic group in a rebalance, whose members rejoin.
  *
- * The log may reject the records of a step. Then nothing is applied, and `rejected` returns the step to execute instead. For example, the
- * first member joins a new group, and the log rejects the group's first record. `rejected` returns a step that sends the error to the
- * member. The group was never applied, so it does not exist.
+ * The log may reject the records of a step. Then nothing is applied, and `rejected` returns the step to execute
+ * instead. For example, the first member joins a new group, and the log rejects the group's first record. `rejected`
+ * returns a step that sends the error to the member. The group was never applied, so it does not exist.
  *
- * All offsets here are offsets in the partition. A batch is committed when the high watermark has reached its `endOffset`.
+ * All offsets here are offsets in the partition. A batch is committed when the high watermark has reached its
+ * `endOffset`.
  */
 
 import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 
-/** A record for an internal topic, before it is appended. The key starts with an int16 type, and the value with an int16 version. */
+/**
+ * A record for an internal topic, before it is appended. The key starts with an int16 type, and the value with an int16
+ * version.
+ */
 export interface CoordinatorRecord {
   readonly key: Buffer
   /** Null for a tombstone. */
@@ -64,15 +68,18 @@ export interface TimerStart {
   readonly key: string
   readonly afterMs: number
   /**
-   * If true, the timer starts only when the step's responses may be sent. A member's timeout must not start before the member has received
-   * the response that requires an action.
+   * If true, the timer starts only when the step's responses may be sent. A member's timeout must not start before the
+   * member has received the response that requires an action.
    */
   readonly startsOnceCommitted?: boolean
   /** Called when the timer expires. The runner executes the returned step in the same way as a request's step. */
   readonly fire: (nowMs: number) => Step
 }
 
-/** Background work that takes too long for one event loop turn. It runs in time slices, and its completion is an event for the machine. */
+/**
+ * Background work that takes too long for one event loop turn. It runs in time slices, and its completion is an event
+ * for the machine.
+ */
 export interface BackgroundWork {
   /** The key of the work. New work replaces older work with the same key. */
   readonly key: string
@@ -84,13 +91,18 @@ export interface BackgroundWork {
 export interface StepTransaction {
   readonly producerId: number
   readonly epoch: number
-  /** The verification guard required to append the transaction's first records. See partition/leader/transaction-guards.ts. */
+  /**
+   * The verification guard required to append the transaction's first records. See
+   * partition/leader/transaction-guards.ts.
+   */
   readonly guard: TransactionGuard | 'none needed' | undefined
 }
 
 export interface Step {
   readonly records: readonly CoordinatorRecord[]
-  /** If true, the records do not trigger an fsync, because the state machine can regenerate them after a power failure. */
+  /**
+   * If true, the records do not trigger an fsync, because the state machine can regenerate them after a power failure.
+   */
   readonly areRecordsRepeatable: boolean
   readonly transaction: StepTransaction | null
   readonly responses: readonly PendingResponse[]
@@ -99,39 +111,44 @@ export interface Step {
   readonly cancelled: readonly string[]
   readonly work: readonly BackgroundWork[]
   /**
-   * Called if the log rejects the records. Nothing was applied, and the responses, timers and work of this step are discarded. If null,
-   * every ticket in `responses` is rejected with the error.
+   * Called if the log rejects the records. Nothing was applied, and the responses, timers and work of this step are
+   * discarded. If null, every ticket in `responses` is rejected with the error.
    */
   readonly rejected: ((error: ErrorName) => Step) | null
   /**
-   * For a step without records, the high watermark that its responses and its `startsOnceCommitted` timers wait for. If null, they wait
-   * until everything that the machine has applied is committed.
+   * For a step without records, the high watermark that its responses and its `startsOnceCommitted` timers wait for. If
+   * null, they wait until everything that the machine has applied is committed.
    */
   readonly requiredHighWatermark: number | null
 }
 
 /**
- * The response to a read-only request. It is sent when the high watermark has reached `requiredHighWatermark` or, if that is null, when
- * everything that the machine has applied is committed.
+ * The response to a read-only request. It is sent when the high watermark has reached `requiredHighWatermark` or, if
+ * that is null, when everything that the machine has applied is committed.
  */
 export interface StateRead<Reply> {
   readonly reply: Reply
   readonly requiredHighWatermark: number | null
 }
 
-/** Handles one request in the state machine, which responds through `ticket`, in the returned step or in a later one. */
+/**
+ * Handles one request in the state machine, which responds through `ticket`, in the returned step or in a later one.
+ */
 export type Operation<M, Reply> = (machine: M, ticket: Ticket<Reply>, nowMs: number) => Step
 
 /** A replicated state machine over one partition of an internal topic. */
 export interface Machine {
-  /** Called for every record, both during replay and right after the records of a step are appended. Ignores unknown record types. */
+  /**
+   * Called for every record, both during replay and right after the records of a step are appended. Ignores unknown
+   * record types.
+   */
   apply(record: CoordinatorRecord, origin: RecordOrigin): void
   markerAppended(end: TransactionEnd): void
   /** Notifies the state machine of the high watermark. The runtime calls this before every event. */
   highWatermarkMoved(offset: number): void
   /**
-   * Called when replay has finished and this broker is the coordinator. The step starts the timers for all loaded state, so all sessions
-   * restart.
+   * Called when replay has finished and this broker is the coordinator. The step starts the timers for all loaded
+   * state, so all sessions restart.
    */
   loaded(nowMs: number): Step
   /** Called when this broker is no longer the coordinator. The step fails all pending requests with NOT_COORDINATOR. */
@@ -139,9 +156,9 @@ export interface Machine {
   /** Called when the broker has a new metadata image. */
   imageChanged(change: ImageChange, nowMs: number): Step
   /**
-   * Returns the high watermark that responses for this key must wait for, so that they expose only committed state. This applies
-   * to steps that have no records and do not set `requiredHighWatermark`. If a state machine omits this method, responses wait until its
-   * whole state is committed.
+   * Returns the high watermark that responses for this key must wait for, so that they expose only committed state.
+   * This applies to steps that have no records and do not set `requiredHighWatermark`. If a state machine omits this
+   * method, responses wait until its whole state is committed.
    */
   requiredHighWatermark?(key: string): number
   /** For tests and the simulator: asserts the invariants that hold between events. May scan the whole state. */
@@ -175,8 +192,8 @@ export function respondWithError(ticket: Ticket<never>, error: ProtocolError): P
 }
 
 /**
- * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request shows that the member
- * is alive.
+ * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request
+ * shows that the member is alive.
  */
 export function rejectAndStartTimers(
   { responses }: Pick<Step, 'responses'>,
@@ -187,8 +204,9 @@ export function rejectAndStartTimers(
 }
 
 /**
- * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `rejected` comes from the first step
- * that sets it. The parameter is an array, because a machine may have more groups than the maximum number of function arguments.
+ * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `rejected` comes
+ * from the first step that sets it. The parameter is an array, because a machine may have more groups than the maximum
+ * number of function arguments.
  */
 export function together(steps: readonly Step[]): Step {
   if (steps.length === 1) return steps[0]!

@@ -1,8 +1,14 @@
-/** Pure functions that decide when the responses of a step may be sent, and which error they become if the log rejects its records. */
+/**
+ * Pure functions that decide when the responses of a step may be sent, and which error they become if the log rejects
+ * its records.
+ */
 import type { ErrorName } from '@ottla/protocol'
 import type { Step } from './state-machine.ts'
 
-/** Whether all state that the step's responses reflect is committed. The machine has applied all records below `stateEndOffset`. */
+/**
+ * Whether all state that the step's responses reflect is committed. The machine has applied all records below
+ * `stateEndOffset`.
+ */
 export function isStepCommitted(
   { records, requiredHighWatermark }: Step,
   { highWatermark, stateEndOffset }: { readonly highWatermark: number; readonly stateEndOffset: number },

@@ -1,6 +1,6 @@
 /**
- * Collects the records of a step, up to a size that is well below the batch size limit. The remaining records are written by another step,
- * which follows immediately.
+ * Collects the records of a step, up to a size that is well below the batch size limit. The remaining records are
+ * written by another step, which follows immediately.
  */
 import type { CoordinatorRecord } from './state-machine.ts'
 

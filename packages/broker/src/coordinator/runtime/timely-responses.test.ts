@@ -1,6 +1,6 @@
 /**
- * A coordinator that rejects appends while under min ISR, such as the transaction coordinator, must respond immediately regardless of ISR
- * changes. A commit may wait for 30 seconds, which exceeds the timeout of its clients.
+ * A coordinator that rejects appends while under min ISR, such as the transaction coordinator, must respond immediately
+ * regardless of ISR changes. A commit may wait for 30 seconds, which exceeds the timeout of its clients.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

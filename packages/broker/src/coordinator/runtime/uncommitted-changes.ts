@@ -1,7 +1,7 @@
 /**
- * Tracks, by key, the previous values of state that records above the high watermark have changed. A reader can then read the committed
- * value, or wait only until that key's records are committed. Only these previous values are stored: at most one entry per key, however
- * long the high watermark stalls.
+ * Tracks, by key, the previous values of state that records above the high watermark have changed. A reader can then
+ * read the committed value, or wait only until that key's records are committed. Only these previous values are stored:
+ * at most one entry per key, however long the high watermark stalls.
  */
 import { assert } from '@ottla/base'
 
@@ -13,7 +13,8 @@ interface Change<Before> {
 }
 
 /**
- * How to read a key: either use the value `before`, or use the current value once the high watermark has reached `requiredHighWatermark`.
+ * How to read a key: either use the value `before`, or use the current value once the high watermark has reached
+ * `requiredHighWatermark`.
  */
 export type Reading<Before> =
   | { readonly before: Before }
@@ -41,17 +42,17 @@ export class Uncommitted<Before extends object> {
   }
 
   /**
-   * Must be called after replay. The previous coordinator may have committed the replayed records and exposed them to clients, so readers
-   * must no longer receive the values from before those records.
+   * Must be called after replay. The previous coordinator may have committed the replayed records and exposed them to
+   * clients, so readers must no longer receive the values from before those records.
    */
   takeOver(): void {
     for (const change of this.#changes.values()) change.firstEndOffset = COMMITTED
   }
 
   /**
-   * Must be called before a record changes the key; `endOffset` is the offset after the record's batch. Returns the key's value from before
-   * its first uncommitted change, which is captured by calling `capture` at that first change. Returns null if the record is already
-   * committed, as most records are during replay.
+   * Must be called before a record changes the key; `endOffset` is the offset after the record's batch. Returns the
+   * key's value from before its first uncommitted change, which is captured by calling `capture` at that first change.
+   * Returns null if the record is already committed, as most records are during replay.
    */
   changing(key: string, endOffset: number, capture: () => Before): Before | null {
     if (endOffset <= this.#committedOffset) return null
@@ -64,7 +65,10 @@ export class Uncommitted<Before extends object> {
     return change.before
   }
 
-  /** If only some of the changes are committed, the intermediate value is unknown, so the reader has to wait for all of them. */
+  /**
+   * If only some of the changes are committed, the intermediate value is unknown, so the reader has to wait for all of
+   * them.
+   */
   read(key: string): Reading<Before> {
     const change = this.#changes.get(key)
     if (change === undefined) return { before: null, requiredHighWatermark: COMMITTED }

@@ -1,6 +1,6 @@
 /**
- * The share coordinator, which persists share-partition state in `__share_group_state`. Brokers reach it through ShareStates
- * (share-states.ts). It also prunes the records that the state machines no longer need.
+ * The share coordinator, which persists share-partition state in `__share_group_state`. Brokers reach it through
+ * ShareStates (share-states.ts). It also prunes the records that the state machines no longer need.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -40,7 +40,8 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
       settings: () => ({
         commitTimeoutMs: config().int('share.coordinator.write.timeout.ms'),
         codec: codecOf(config().int('share.coordinator.state.topic.compression.codec')) ?? 'none',
-        // Reject writes below min.insync.replicas. The leader keeps the records locked, and consumers retry their acknowledgements.
+        // Reject writes below min.insync.replicas. The leader keeps the records locked, and consumers retry their
+        // acknowledgements.
         appendsUnderMinIsr: false,
       }),
     })

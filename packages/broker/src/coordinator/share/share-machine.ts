@@ -1,13 +1,13 @@
 /**
- * The state machine of one `__share_group_state` partition, which stores the share-partitions that hash to it. It defines the rules for
- * reading and writing their state.
+ * The state machine of one `__share_group_state` partition, which stores the share-partitions that hash to it. It
+ * defines the rules for reading and writing their state.
  *
- * Two epochs fence stale writers. The leader of the topic partition sends its leader epoch when it reads the state; from then on, writes
- * with a lower leader epoch are rejected. The group coordinator bumps the state epoch when it reinitializes the state; the leader must then
- * read the state again before it can write.
+ * Two epochs fence stale writers. The leader of the topic partition sends its leader epoch when it reads the state;
+ * from then on, writes with a lower leader epoch are rejected. The group coordinator bumps the state epoch when it
+ * reinitializes the state; the leader must then read the state again before it can write.
  *
- * The topic is not compacted. Instead, records before the oldest required snapshot are deleted. Cold snapshots are rewritten, so that an
- * idle share-partition does not prevent the deletion of other share-partitions' records.
+ * The topic is not compacted. Instead, records before the oldest required snapshot are deleted. Cold snapshots are
+ * rewritten, so that an idle share-partition does not prevent the deletion of other share-partitions' records.
  */
 import { assert } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -74,14 +74,17 @@ export interface InitializeRequest {
 interface Entry {
   readonly id: SharePartitionId
   state: SharePartitionState
-  /** The highest leader epoch and state epoch in the log. Reinitialization resets `state.leaderEpoch`, but not this field. */
+  /**
+   * The highest leader epoch and state epoch in the log. Reinitialization resets `state.leaderEpoch`, but not this
+   * field.
+   */
   leaderEpoch: number
   stateEpoch: number
   /** The number of updates since the last snapshot. */
   updates: number
   /**
-   * The offset at which replay must start to rebuild the state. It points to the last snapshot or, if the state is split into slices, to
-   * the first snapshot in the last complete round of slices.
+   * The offset at which replay must start to rebuild the state. It points to the last snapshot or, if the state is
+   * split into slices, to the first snapshot in the last complete round of slices.
    */
   snapshotOffset: number
   /** The offset of the first snapshot in the current sequence of sliced snapshots. */
@@ -177,7 +180,8 @@ export class ShareMachine implements Machine {
     const known = this.#entries.get(coordinatorKey(id))
     if (known !== undefined && stateEpoch < known.stateEpoch) return rejected(ticket, 'FENCED_STATE_EPOCH')
     if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
-    // Treat a retried initialization as a no-op, so that it does not reset a start offset that a leader has set in the meantime.
+    // Treat a retried initialization as a no-op, so that it does not reset a start offset that a leader has set in the
+    // meantime.
     const isDuplicate = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
     if (isDuplicate) return step({ responses: [respond(ticket, null)] })
     const record = snapshotRecord(id, {
@@ -262,9 +266,9 @@ export class ShareMachine implements Machine {
   }
 
   /**
-   * Returns the log records for a state update. When a snapshot is due, it replaces the update record. If the snapshot contains only one
-   * slice of the state, both the snapshot and the update are written, because the update may complete the delivery of records in other
-   * slices.
+   * Returns the log records for a state update. When a snapshot is due, it replaces the update record. If the snapshot
+   * contains only one slice of the state, both the snapshot and the update are written, because the update may complete
+   * the delivery of records in other slices.
    */
   #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
     if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]
@@ -296,7 +300,9 @@ export class ShareMachine implements Machine {
     return { key: 'cold snapshots', afterMs, fire: (nowMs) => this.#writeColdSnapshots(nowMs) }
   }
 
-  /** Rewrites the snapshots of idle share-partitions, if the unpruned log has at least two records per share-partition. */
+  /**
+   * Rewrites the snapshots of idle share-partitions, if the unpruned log has at least two records per share-partition.
+   */
   #writeColdSnapshots(nowMs: number): Step {
     const records = new StepRecords()
     const hasMuchToDelete = this.#endOffset - this.#neededOffset >= 2 * this.#entries.size
@@ -322,8 +328,8 @@ export class ShareMachine implements Machine {
   #nextDeletion(): TimerStart {
     const fire = (): Step => {
       const neededOffset = this.#neededOffset
-      // The notification is modelled as a response, so that it is delivered only once the snapshots that supersede the old records are
-      // replicated.
+      // The notification is modelled as a response, so that it is delivered only once the snapshots that supersede the
+      // old records are replicated.
       const notification = { resolve: () => this.#options.onOldRecords(neededOffset), reject: () => undefined }
       return step({ responses: [respond(notification, null)], timers: [this.#nextDeletion()] })
     }

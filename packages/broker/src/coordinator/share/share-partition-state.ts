@@ -1,11 +1,11 @@
 /**
- * The persistent state of a share-partition (one share group's view of a topic partition), and its records in `__share_group_state`, in
- * Kafka's formats. A snapshot contains the whole state, and an update contains changes since the last snapshot. A snapshot tombstone
- * deletes the state. All functions are pure.
+ * The persistent state of a share-partition (one share group's view of a topic partition), and its records in
+ * `__share_group_state`, in Kafka's formats. A snapshot contains the whole state, and an update contains changes since
+ * the last snapshot. A snapshot tombstone deletes the state. All functions are pure.
  *
- * If the set of finished records does not fit into one snapshot, it is split into slices, and each snapshot contains the next slice. A
- * round is a sequence of snapshots that covers all slices. Finished records stay finished, so the state is the union of one round of slices
- * and the updates since the first slice of that round.
+ * If the set of finished records does not fit into one snapshot, it is split into slices, and each snapshot contains
+ * the next slice. A round is a sequence of snapshots that covers all slices. Finished records stay finished, so the
+ * state is the union of one round of slices and the updates since the first slice of that round.
  */
 import { OffsetSet } from '@ottla/base'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -33,8 +33,8 @@ export function coordinatorKey({ groupId, topicId, partition }: SharePartitionId
 /** Sentinel value for an unknown offset or count. */
 export const UNKNOWN = -1
 /**
- * The maximum number of offset ranges of finished records in a snapshot in Kafka's format. That many ranges take 570 KB as state batches,
- * which fits into a 1 MB record together with the other fields.
+ * The maximum number of offset ranges of finished records in a snapshot in Kafka's format. That many ranges take 570 KB
+ * as state batches, which fits into a 1 MB record together with the other fields.
  */
 export const PLAIN_RUNS_MAX = 30_000
 /** The size limit of a snapshot slice, in bytes per offset range allowed in an unsliced snapshot. */
@@ -48,19 +48,26 @@ export interface SharePartitionState extends StoredRecords {
   /** The epoch of the leader that last read the state. */
   readonly leaderEpoch: number
   /**
-   * The offset of the first record whose delivery is not complete; UNKNOWN until a leader has initialized the share-partition start offset.
+   * The offset of the first record whose delivery is not complete; UNKNOWN until a leader has initialized the
+   * share-partition start offset.
    */
   readonly startOffset: number
-  /** The number of records after the start offset whose delivery is complete, or UNKNOWN if the writer did not provide it. */
+  /**
+   * The number of records after the start offset whose delivery is complete, or UNKNOWN if the writer did not provide
+   * it.
+   */
   readonly deliveryCompleteCount: number
   /**
-   * The epoch of the leader that wrote the start offset. UNKNOWN if no leader has written it since the state was initialized, or in records
-   * of earlier versions. A later leader uses it to check whether its log still contains the earlier leader's records.
+   * The epoch of the leader that wrote the start offset. UNKNOWN if no leader has written it since the state was
+   * initialized, or in records of earlier versions. A later leader uses it to check whether its log still contains the
+   * earlier leader's records.
    */
   readonly writerEpoch: number
   /** The partition leader's serialized index of records with delayed delivery. */
   readonly dueIndex: Buffer | null
-  /** The start offset of the slice that the next snapshot will contain, or UNKNOWN to start again with the first slice. */
+  /**
+   * The start offset of the slice that the next snapshot will contain, or UNKNOWN to start again with the first slice.
+   */
   readonly nextSliceOffset: number
   /** Wall-clock time of the last snapshot triggered by a write or an initialization. */
   readonly createdMs: number
@@ -96,8 +103,8 @@ export interface StateUpdate {
 }
 
 /**
- * Applies an update to the state. A stale write with a lower start offset changes neither the start offset nor the fields that depend on
- * it.
+ * Applies an update to the state. A stale write with a lower start offset changes neither the start offset nor the
+ * fields that depend on it.
  */
 export function updated(
   state: SharePartitionState,

@@ -100,8 +100,8 @@ function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteC
 }
 
 /**
- * Handles each partition of a request. As in Kafka, a request with an empty group id returns no results at all. `none` contains the
- * placeholder field values for a partition that fails.
+ * Handles each partition of a request. As in Kafka, a request with an empty group id returns no results at all. `none`
+ * contains the placeholder field values for a partition that fails.
  */
 async function eachPartition<Asked extends { readonly partition: number }, Fields extends object>(
   { groupId, topics }: StatesRequest<Asked>,

@@ -1,4 +1,7 @@
-/** Two groups write the states of four partitions through shared requests, while their two coordinators change, and responses are lost. */
+/**
+ * Two groups write the states of four partitions through shared requests, while their two coordinators change, and
+ * responses are lost.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

@@ -1,11 +1,13 @@
 /**
- * The share coordinator client. Partition leaders and group coordinators use it to read and write share-partition state on
- * whichever broker coordinates it. Requests to the local broker bypass the network.
+ * The share coordinator client. Partition leaders and group coordinators use it to read and write share-partition state
+ * on whichever broker coordinates it. Requests to the local broker bypass the network.
  *
- * A group's operations for the same broker within one event loop turn are batched into one request. A consumer that acknowledges records in
- * many partitions thus waits for one request, and the coordinator writes and fsyncs the request's updates together.
+ * A group's operations for the same broker within one event loop turn are batched into one request. A consumer that
+ * acknowledges records in many partitions thus waits for one request, and the coordinator writes and fsyncs the
+ * request's updates together.
  *
- * Requests are retried during a coordinator failover. A write may then be executed twice, which is idempotent: see state-batches.ts.
+ * Requests are retried during a coordinator failover. A write may then be executed twice, which is idempotent: see
+ * state-batches.ts.
  */
 import { deferred, getOrInsert, OffsetSet } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -38,8 +40,8 @@ export interface ShareStatesOptions extends WithProbes {
 }
 
 /**
- * The initial retry backoff, which doubles with each attempt. All attempts together take at least 15 s, which is longer than a leader
- * election.
+ * The initial retry backoff, which doubles with each attempt. All attempts together take at least 15 s, which is longer
+ * than a leader election.
  */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 1000
@@ -67,7 +69,9 @@ interface RequestBatch {
   readonly response: Promise<StatesResponse<unknown>>
 }
 
-/** Methods reject with the coordinator's ProtocolError, or with COORDINATOR_NOT_AVAILABLE if no coordinator responds. */
+/**
+ * Methods reject with the coordinator's ProtocolError, or with COORDINATOR_NOT_AVAILABLE if no coordinator responds.
+ */
 export class ShareStates implements Disposable {
   readonly #options: ShareStatesOptions
   readonly #stopped = new AbortController()
@@ -113,7 +117,9 @@ export class ShareStates implements Disposable {
     await this.#request({ api: DeleteShareGroupState, handle: deleteStates }, id, {})
   }
 
-  /** Reads the state summary without side effects. The start offset and the delivery complete count are -1 if unknown. */
+  /**
+   * Reads the state summary without side effects. The start offset and the delivery complete count are -1 if unknown.
+   */
   summary(
     id: SharePartitionId,
   ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'>> {
@@ -126,8 +132,8 @@ export class ShareStates implements Disposable {
   }
 
   /**
-   * A deleted topic takes its states with it. Like Kafka's, the coordinator then rejects a read or a write as invalid, which consumers would
-   * see as UNKNOWN_SERVER_ERROR. Only a summary is rejected with UNKNOWN_TOPIC_OR_PARTITION.
+   * A deleted topic takes its states with it. Like Kafka's, the coordinator then rejects a read or a write as invalid,
+   * which consumers would see as UNKNOWN_SERVER_ERROR. Only a summary is rejected with UNKNOWN_TOPIC_OR_PARTITION.
    */
   async #requestAsLeader<A extends AnyApi, Fields>(
     how: { readonly api: A; readonly handle: LocalHandler<A, Fields> },

@@ -1,10 +1,10 @@
 /**
- * The stored delivery states of a share-partition's records, as offset ranges (`StateBatch`), and pure functions that merge a later write
- * into the stored state.
+ * The stored delivery states of a share-partition's records, as offset ranges (`StateBatch`), and pure functions that
+ * merge a later write into the stored state.
  *
- * Where ranges overlap, the higher delivery count wins, and then the higher state, so a stale or duplicate write cannot make a finished
- * record available again. Kafka's PersisterStateBatchCombiner yields the same state for every offset, but sometimes does not coalesce
- * adjacent ranges that are coalesced here.
+ * Where ranges overlap, the higher delivery count wins, and then the higher state, so a stale or duplicate write cannot
+ * make a finished record available again. Kafka's PersisterStateBatchCombiner yields the same state for every offset,
+ * but sometimes does not coalesce adjacent ranges that are coalesced here.
  */
 
 export interface StateBatch {
@@ -17,8 +17,8 @@ export interface StateBatch {
 }
 
 /**
- * Merges the batches of both lists from `startOffset` on into a sorted list without overlaps. `startOffset` is -1 if there is no start
- * offset yet. The input lists need not be sorted.
+ * Merges the batches of both lists from `startOffset` on into a sorted list without overlaps. `startOffset` is -1 if
+ * there is no start offset yet. The input lists need not be sorted.
  */
 export function mergedBatches(
   known: readonly StateBatch[],

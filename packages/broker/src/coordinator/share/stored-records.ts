@@ -1,10 +1,11 @@
 /**
- * The share coordinator's per-record state of a share-partition. While there are few state batches, all state is held as Kafka's state
- * batches. When there are more, the finished records move into a packed offset set, without their delivery counts, and no later write
- * removes them from that set. All functions are pure.
+ * The share coordinator's per-record state of a share-partition. While there are few state batches, all state is held
+ * as Kafka's state batches. When there are more, the finished records move into a packed offset set, without their
+ * delivery counts, and no later write removes them from that set. All functions are pure.
  *
- * Log records and responses use Kafka's format as long as the state fits into one record. Only larger states, which earlier releases could
- * not store, use the tagged field with the packed set. A broker that ignores that field redelivers finished records, but loses no records.
+ * Log records and responses use Kafka's format as long as the state fits into one record. Only larger states, which
+ * earlier releases could not store, use the tagged field with the packed set. A broker that ignores that field
+ * redelivers finished records, but loses no records.
  */
 import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
@@ -21,8 +22,8 @@ export const NO_RECORDS: StoredRecords = { batches: [], finished: new OffsetSet(
 /** The maximum number of unpacked batches. Each write merges all batches, so this limit bounds the cost of a write. */
 const BATCHES_MAX = 1_000
 /**
- * The state that is reported for records in a packed set: acknowledged, with the maximum delivery count. Kafka's merge compares delivery
- * counts first, so this state takes precedence there too.
+ * The state that is reported for records in a packed set: acknowledged, with the maximum delivery count. Kafka's merge
+ * compares delivery counts first, so this state takes precedence there too.
  */
 const PACKED = { deliveryState: 2, deliveryCount: 0x7fff } as const
 
@@ -42,8 +43,8 @@ export function withBatches(
 }
 
 /**
- * Returns the state after applying a snapshot that contains only one slice of the finished records. `before` contains the finished records
- * of the other slices.
+ * Returns the state after applying a snapshot that contains only one slice of the finished records. `before` contains
+ * the finished records of the other slices.
  */
 export function withSlice(
   { batches, startOffset }: StoredRecords & { readonly startOffset: number },
@@ -62,7 +63,9 @@ function packedWith(set: OffsetSet, batches: readonly StateBatch[]): OffsetSet {
   return packed
 }
 
-/** Returns the state as Kafka's state batches, or null if the packed offset set has more than `runsMax` offset ranges. */
+/**
+ * Returns the state as Kafka's state batches, or null if the packed offset set has more than `runsMax` offset ranges.
+ */
 export function plainBatches({ batches, finished }: StoredRecords, runsMax: number): readonly StateBatch[] | null {
   if (finished.size === 0) return batches
   if (finished.runCount > runsMax) return null
@@ -71,9 +74,9 @@ export function plainBatches({ batches, finished }: StoredRecords, runsMax: numb
 }
 
 /**
- * Returns the batches to send along with a packed set. They include the set's last offset, because a leader that ignores the set must
- * still detect that an unclean election has truncated the log below that offset. Otherwise the new records at these offsets would be
- * treated as finished.
+ * Returns the batches to send along with a packed set. They include the set's last offset, because a leader that
+ * ignores the set must still detect that an unclean election has truncated the log below that offset. Otherwise the new
+ * records at these offsets would be treated as finished.
  */
 export function batchesWithPacked({ batches, finished }: StoredRecords): readonly StateBatch[] {
   return mergedBatches(batches, [{ firstOffset: finished.end - 1, lastOffset: finished.end - 1, ...PACKED }], -1)

@@ -1,10 +1,11 @@
 /**
- * Sends requests from partition leaders to transaction coordinators. A leader verifies that its partition is in a producer's transaction
- * or, with transaction version 2 (KIP-890), asks the coordinator to add the partition. A few requests can be in flight to each coordinator,
- * so that a producer does not wait for another producer's fsyncs. Further checks are queued, and batched into the next request.
+ * Sends requests from partition leaders to transaction coordinators. A leader verifies that its partition is in a
+ * producer's transaction or, with transaction version 2 (KIP-890), asks the coordinator to add the partition. A few
+ * requests can be in flight to each coordinator, so that a producer does not wait for another producer's fsyncs.
+ * Further checks are queued, and batched into the next request.
  *
- * If a check for a producer is already queued, a retry shares its result. Kafka fails the earlier check instead, and the producer must
- * retry.
+ * If a check for a producer is already queued, a retry shares its result. Kafka fails the earlier check instead, and
+ * the producer must retry.
  */
 import { deferred } from '@ottla/base'
 import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -60,7 +61,8 @@ export class AddPartitionsManager {
   }
 
   /**
-   * Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if no result is received. Never rejects.
+   * Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if no result is
+   * received. Never rejects.
    */
   send(check: PartitionCheck): Promise<ErrorName> {
     const coordinator = this.#options.coordinatorOf(check.transactionalId)
@@ -107,8 +109,8 @@ export class AddPartitionsManager {
 }
 
 /**
- * Takes queued entries with distinct transactional ids. A request may contain each id only once, because the response identifies a
- * transaction only by its transactional id.
+ * Takes queued entries with distinct transactional ids. A request may contain each id only once, because the response
+ * identifies a transaction only by its transactional id.
  */
 function takeDistinct(waiting: Map<string, Entry>): Entry[] {
   const taken = new Map<string, Entry>()

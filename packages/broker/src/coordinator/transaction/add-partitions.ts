@@ -1,7 +1,7 @@
 /**
- * Handles AddPartitionsToTxn from other brokers (version 4 and later), which adds partitions to several transactions or only verifies that
- * they are included. A partition that is unknown to this broker, for example because its topic is new, is rejected individually. Kafka
- * rejects all partitions of the transaction in that case, and the producer fails.
+ * Handles AddPartitionsToTxn from other brokers (version 4 and later), which adds partitions to several transactions or
+ * only verifies that they are included. A partition that is unknown to this broker, for example because its topic is
+ * new, is rejected individually. Kafka rejects all partitions of the transaction in that case, and the producer fails.
  */
 
 import type { MetadataImage } from '@ottla/metadata'

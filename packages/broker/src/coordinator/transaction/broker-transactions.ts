@@ -1,6 +1,6 @@
 /**
- * Connects a broker's two roles in transactions: it coordinates its own transactional ids, and as a partition leader it sends requests to
- * other coordinators. Requests to the local broker bypass the network.
+ * Connects a broker's two roles in transactions: it coordinates its own transactional ids, and as a partition leader it
+ * sends requests to other coordinators. Requests to the local broker bypass the network.
  */
 
 import type { Logger } from '@ottla/base/logging'

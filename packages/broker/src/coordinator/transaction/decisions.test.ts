@@ -43,7 +43,9 @@ function transaction(parts: Partial<Transaction> = {}): Transaction {
   }
 }
 
-/** Summarizes a decision: the error, or the next state with its producer id and epoch, and the response to the client. */
+/**
+ * Summarizes a decision: the error, or the next state with its producer id and epoch, and the response to the client.
+ */
 function outcome<Reply>(decision: Decision<Reply>): string {
   if (decision.kind === 'rejected') return decision.error
   if (decision.kind === 'needs producer id' || decision.kind === 'markers in flight') return decision.kind

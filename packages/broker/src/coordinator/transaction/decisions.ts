@@ -1,12 +1,13 @@
 /**
- * Pure functions that validate the requests for one transactional id and compute its next state. The checks run in the same order as in
- * Kafka.
+ * Pure functions that validate the requests for one transactional id and compute its next state. The checks run in the
+ * same order as in Kafka.
  *
- * Kafka keeps a transition pending while its record is replicated, and meanwhile rejects every other request for the id. Ottla applies a
- * record as soon as it is appended, and delays responses until it is replicated, so requests that arrive in the meantime are evaluated
- * against the new state. From the decision to end a transaction until all its markers are written, requests with the current producer id
- * and epoch fail with CONCURRENT_TRANSACTIONS, as in Kafka. Only a retried EndTxn succeeds, because a partition may be unavailable for a
- * long time, during which the producer would not know whether its transaction has committed.
+ * Kafka keeps a transition pending while its record is replicated, and meanwhile rejects every other request for the
+ * id. Ottla applies a record as soon as it is appended, and delays responses until it is replicated, so requests that
+ * arrive in the meantime are evaluated against the new state. From the decision to end a transaction until all its
+ * markers are written, requests with the current producer id and epoch fail with CONCURRENT_TRANSACTIONS, as in Kafka.
+ * Only a retried EndTxn succeeds, because a partition may be unavailable for a long time, during which the producer
+ * would not know whether its transaction has committed.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -107,9 +108,9 @@ function nextProducer(
   if (isRetry && expected.epoch !== lastEpoch) return rejected('PRODUCER_FENCED')
   // The epoch above EPOCH_MAX is used only to fence a producer. It is never issued to a client, not even on a retry.
   if (isRetry && epoch <= EPOCH_MAX) {
-    // Either the response to the request that bumped the epoch was lost, or this is a stale duplicate of that request and the producer has
-    // committed since. Keep the CompleteCommit state. Kafka discards that state, and then returns INVALID_TXN_STATE when the producer
-    // retries its commit.
+    // Either the response to the request that bumped the epoch was lost, or this is a stale duplicate of that request
+    // and the producer has committed since. Keep the CompleteCommit state. Kafka discards that state, and then returns
+    // INVALID_TXN_STATE when the producer retries its commit.
     if (present.state === 'CompleteCommit') return { kind: 'answered', reply: identityOf(present) }
     const next = { ...empty, previousProducerId: present.previousProducerId }
     return { kind: 'changed', next, reply: identityOf(next) }
@@ -125,8 +126,9 @@ function nextProducer(
 }
 
 /**
- * Fences the producer and aborts its open transaction. The caller of InitProducerId retries, and receives its epoch once the transaction
- * has ended. Unlike Ottla, Kafka also allows a fenced producer to abort its successor's transaction by sending its old epoch.
+ * Fences the producer and aborts its open transaction. The caller of InitProducerId retries, and receives its epoch
+ * once the transaction has ended. Unlike Ottla, Kafka also allows a fenced producer to abort its successor's
+ * transaction by sending its old epoch.
  */
 function fenceAndAbort(
   present: Transaction,
@@ -140,14 +142,17 @@ function fenceAndAbort(
 }
 
 /**
- * Aborts a transaction that has timed out. With transaction version 2 the producer may continue: its abort request with the previous epoch
- * is treated as a retry and returns the new epoch.
+ * Aborts a transaction that has timed out. With transaction version 2 the producer may continue: its abort request with
+ * the previous epoch is treated as a retry and returns the new epoch.
  */
 export function timedOut(present: Transaction, context: Pick<DecisionContext, 'nowMs' | 'finalized'>): Transaction {
   return abortWithEpochBump(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
 }
 
-/** Aborts on the coordinator's initiative. A producer at `lastEpoch` may obtain the bumped epoch; with NO_EPOCH, it is fenced. */
+/**
+ * Aborts on the coordinator's initiative. A producer at `lastEpoch` may obtain the bumped epoch; with NO_EPOCH, it is
+ * fenced.
+ */
 function abortWithEpochBump(
   present: Transaction,
   { nowMs, finalized, lastEpoch }: Pick<DecisionContext, 'nowMs' | 'finalized'> & { readonly lastEpoch: number },
@@ -165,7 +170,10 @@ function abortWithEpochBump(
 
 export interface AddPartitionsRequest extends ProducerIdAndEpoch {
   readonly partitions: TransactionPartitions
-  /** The client's transaction version. It is 2 if a partition leader sends the request for a client that does not add partitions itself. */
+  /**
+   * The client's transaction version. It is 2 if a partition leader sends the request for a client that does not add
+   * partitions itself.
+   */
   readonly version: TransactionVersion
 }
 
@@ -175,7 +183,8 @@ export function decideAddPartitions(
   { nowMs }: Pick<DecisionContext, 'nowMs'>,
 ): Decision<null> {
   if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
-  // Check the state before the producer id, because after epoch exhaustion the client already uses its next producer id.
+  // Check the state before the producer id, because after epoch exhaustion the client already uses its next producer
+  // id.
   if (isPrepared(present)) return { kind: 'markers in flight' }
   if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
@@ -198,7 +207,10 @@ export interface TopicPartition {
   readonly index: number
 }
 
-/** Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all partitions. */
+/**
+ * Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all
+ * partitions.
+ */
 export function verifyPartitions(
   present: Transaction | undefined,
   { producerId, epoch }: ProducerIdAndEpoch,
@@ -216,8 +228,8 @@ export interface EndRequest extends ProducerIdAndEpoch {
 }
 
 /**
- * Decides an EndTxn request. The response contains the producer id and epoch of the next transaction, which only clients with transaction
- * version 2 receive.
+ * Decides an EndTxn request. The response contains the producer id and epoch of the next transaction, which only
+ * clients with transaction version 2 receive.
  */
 export function decideEnd(
   present: Transaction | undefined,
@@ -252,7 +264,10 @@ function decideEndByState(
   return { kind: 'changed', next, reply: nextIdentity(next) }
 }
 
-/** In transaction version 2, each EndTxn bumps the epoch, so a request's epoch shows whether it is a retry or ends the next transaction. */
+/**
+ * In transaction version 2, each EndTxn bumps the epoch, so a request's epoch shows whether it is a retry or ends the
+ * next transaction.
+ */
 function decideEndByEpoch(
   present: Transaction,
   { producerId, epoch, outcome }: EndRequest,
@@ -261,9 +276,9 @@ function decideEndByEpoch(
   if (isPrepared(present)) return decidePreparedRetry(present, { producerId, epoch }, outcome)
   const hasRotated = producerId === present.previousProducerId && epoch === EPOCH_MAX && present.epoch === 0
   if (producerId !== present.producerId && !hasRotated) return rejected('INVALID_PRODUCER_ID_MAPPING')
-  // Compare with `lastEpoch`, because the epoch just below the current one may belong to a fenced producer. Kafka treats such a producer's
-  // abort as a retry, and returns the successor's epoch to the fenced producer. Below transaction version 2, ending a transaction does not
-  // bump the epoch, so a retry never uses the previous epoch.
+  // Compare with `lastEpoch`, because the epoch just below the current one may belong to a fenced producer. Kafka
+  // treats such a producer's abort as a retry, and returns the successor's epoch to the fenced producer. Below
+  // transaction version 2, ending a transaction does not bump the epoch, so a retry never uses the previous epoch.
   const isRetry = epoch === present.lastEpoch && present.version === 2
   if (isRetry && isComplete(present)) return decideRetry(present, outcome, context)
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
@@ -278,7 +293,8 @@ function decidePreparedRetry(
 ): Decision<ProducerIdAndEpoch> {
   const isRetry = producerId === present.producerId && epoch === present.lastEpoch && present.version === 2
   const next = nextIdentity(present)
-  // The epoch above EPOCH_MAX is used only to fence a producer and is never issued to a client, so `decideRetry` obtains a new producer id.
+  // The epoch above EPOCH_MAX is used only to fence a producer and is never issued to a client, so `decideRetry`
+  // obtains a new producer id.
   if (!isRetry || next.epoch > EPOCH_MAX) return rejected('CONCURRENT_TRANSACTIONS')
   return present.state === prepared(outcome)
     ? { kind: 'answered', reply: next }
@@ -294,7 +310,8 @@ function decideRetry(
     return rejected(conflictingOutcomeError(outcome))
   }
   if (present.epoch <= EPOCH_MAX) return { kind: 'answered', reply: identityOf(present) }
-  // The epoch that fenced the producer is never issued to a client (KAFKA-20090), so the next transaction needs a new producer id.
+  // The epoch that fenced the producer is never issued to a client (KAFKA-20090), so the next transaction needs a new
+  // producer id.
   if (newProducerId === null) return { kind: 'needs producer id' }
   const next: Transaction = {
     ...present,
@@ -308,8 +325,8 @@ function decideRetry(
 }
 
 /**
- * Returns the error for an EndTxn that conflicts with the transaction's outcome. A commit after a timeout abort gets PRODUCER_FENCED, as in
- * Kafka since KAFKA-20785, because INVALID_TXN_STATE permanently stops a Kafka Streams thread.
+ * Returns the error for an EndTxn that conflicts with the transaction's outcome. A commit after a timeout abort gets
+ * PRODUCER_FENCED, as in Kafka since KAFKA-20785, because INVALID_TXN_STATE permanently stops a Kafka Streams thread.
  */
 function conflictingOutcomeError(wanted: EndRequest['outcome']): ErrorName {
   return wanted === 'commit' ? 'PRODUCER_FENCED' : 'INVALID_TXN_STATE'

@@ -1,13 +1,14 @@
 /**
- * Aborts the transactions in this broker's partitions that no coordinator knows. They come from an imported log, a restore, or an unclean
- * election, and would block `read_committed` consumers, compaction and tiering forever.
+ * Aborts the transactions in this broker's partitions that no coordinator knows. They come from an imported log, a
+ * restore, or an unclean election, and would block `read_committed` consumers, compaction and tiering forever.
  *
- * Invariant: a transaction is aborted only if every partition of `__transaction_state` has confirmed that it will send no marker for it,
- * and its producer has appended nothing since the question. A coordinator records a partition before the first batch is appended there, and
- * forgets it only after the marker is committed. An unavailable coordinator is never taken to know nothing.
+ * Invariant: a transaction is aborted only if every partition of `__transaction_state` has confirmed that it will send
+ * no marker for it, and its producer has appended nothing since the question. A coordinator records a partition before
+ * the first batch is appended there, and forgets it only after the marker is committed. An unavailable coordinator is
+ * never taken to know nothing.
  *
- * The leader asks once a transaction has been open for `transaction.max.timeout.ms`. It measures that time itself, because the timestamps
- * of records are the producer's choice.
+ * The leader asks once a transaction has been open for `transaction.max.timeout.ms`. It measures that time itself,
+ * because the timestamps of records are the producer's choice.
  */
 import { util } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'

@@ -1,7 +1,7 @@
 /**
- * Verifies that a partition is part of a transaction before the leader appends the producer's first batch or the group's first offsets. It
- * acquires a verification guard on the partition, queries the transaction coordinator, and maps the result to an error that the producer
- * supports.
+ * Verifies that a partition is part of a transaction before the leader appends the producer's first batch or the
+ * group's first offsets. It acquires a verification guard on the partition, queries the transaction coordinator, and
+ * maps the result to an error that the producer supports.
  */
 import { exponentialBackoffMs, type Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -11,7 +11,8 @@ import type { AddPartitionsManager, PartitionCheck } from './add-partitions-mana
 
 /**
  * The client's transaction protocol, as derived from its request:
- * - `added`: the producer has added the partition at the coordinator itself, and does not support TRANSACTION_ABORTABLE.
+ * - `added`: the producer has added the partition at the coordinator itself, and does not support
+ *   TRANSACTION_ABORTABLE.
  * - `added, abortable`: the producer has added the partition itself, and supports TRANSACTION_ABORTABLE.
  * - `by leader`: the partition leader adds the partition (KIP-890).
  */
@@ -28,7 +29,10 @@ export interface TransactionalWrite {
 
 export interface LeaderTransactionsOptions {
   readonly addPartitionsManager: Pick<AddPartitionsManager, 'send'>
-  /** Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the partition. */
+  /**
+   * Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the
+   * partition.
+   */
   readonly isKnownIn: (check: PartitionCheck) => boolean
   /** The epoch of the transaction's coordinator, according to this broker's metadata. */
   readonly coordinatorEpochOf: (transactionalId: string) => number
@@ -53,8 +57,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * The synchronous form of `addOrVerify`. Returns null if a request to the coordinator is needed. On this path, one connection's batches
-   * for several partitions are appended in one event loop turn, and fsynced together.
+   * The synchronous form of `addOrVerify`. Returns null if a request to the coordinator is needed. On this path, one
+   * connection's batches for several partitions are appended in one event loop turn, and fsynced together.
    */
   addOrVerifyAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
     if (this.#skipsVerification(write)) return 'none needed'
@@ -65,8 +69,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * Resolves with the verification guard that allows the append. Call this before awaiting anything else, so that the guard detects a
-   * transaction that ends in the meantime. Rejects with the ProtocolError to return to the producer.
+   * Resolves with the verification guard that allows the append. Call this before awaiting anything else, so that the
+   * guard detects a transaction that ends in the meantime. Rejects with the ProtocolError to return to the producer.
    */
   async addOrVerify(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {
     if (this.#skipsVerification(write)) return 'none needed'
@@ -89,9 +93,9 @@ export class LeaderTransactions {
   }
 
   /**
-   * Whether the partition has received a marker from a coordinator newer than the coordinator in this broker's metadata. The old
-   * coordinator may still report that the transaction is open, and a delayed batch would then reopen the completed transaction. Kafka
-   * queries the old coordinator anyway.
+   * Whether the partition has received a marker from a coordinator newer than the coordinator in this broker's
+   * metadata. The old coordinator may still report that the transaction is open, and a delayed batch would then reopen
+   * the completed transaction. Kafka queries the old coordinator anyway.
    */
   #hasNewerCoordinator(partition: Partition, { producerId, transactionalId }: TransactionalWrite): boolean {
     return partition.transactions.markerEpochOf(producerId) > this.#options.coordinatorEpochOf(transactionalId)
@@ -114,8 +118,8 @@ function partitionCheckOf(
 }
 
 /**
- * Maps coordinator errors, which producers do not expect in a Produce response, to an error meaning that the partition cannot accept
- * the batch yet.
+ * Maps coordinator errors, which producers do not expect in a Produce response, to an error meaning that the partition
+ * cannot accept the batch yet.
  */
 function forProducer(error: ErrorName, protocol: ClientProtocol): ErrorName {
   switch (error) {

@@ -1,11 +1,11 @@
 /**
- * Sends the markers of ended transactions to the leaders of their partitions. A few requests can be in flight to each broker, so that a
- * transaction does not wait for another transaction's fsyncs. Further markers are queued, and batched into the next request. Each marker is
- * retried until the partition's current leader has written it.
+ * Sends the markers of ended transactions to the leaders of their partitions. A few requests can be in flight to each
+ * broker, so that a transaction does not wait for another transaction's fsyncs. Further markers are queued, and batched
+ * into the next request. Each marker is retried until the partition's current leader has written it.
  *
- * A partition that no longer exists needs no marker. Markers for a leaderless partition are held back. A partition that returns
- * INVALID_PRODUCER_EPOCH has committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka abandons
- * the delivery in this case, and the transaction stays prepared.
+ * A partition that no longer exists needs no marker. Markers for a leaderless partition are held back. A partition that
+ * returns INVALID_PRODUCER_EPOCH has committed a newer epoch of the producer (write-markers.ts), and will never accept
+ * the marker. Kafka abandons the delivery in this case, and the transaction stays prepared.
  */
 
 import { assert, deferred, getOrInsert } from '@ottla/base'
@@ -86,8 +86,8 @@ export class MarkerDelivery implements Disposable {
     assert(isPrepared(transaction), 'Markers may be sent only for a prepared transaction')
     const known = this.#deliveries.get(transaction.transactionalId)
     if (known !== undefined) {
-      // Skip only an identical delivery. A state that was reloaded from the log does not reflect the partitions' earlier responses, so its
-      // markers are sent again.
+      // Skip only an identical delivery. A state that was reloaded from the log does not reflect the partitions'
+      // earlier responses, so its markers are sent again.
       if (known.transaction === transaction && known.coordinatorEpoch === coordinatorEpoch) return
       this.#remove(known)
     }
@@ -102,15 +102,18 @@ export class MarkerDelivery implements Disposable {
     this.#route(delivery, [...left.values()])
   }
 
-  /** Returns the partitions whose marker is still pending, or null if no markers are being sent for the transactional id. */
+  /**
+   * Returns the partitions whose marker is still pending, or null if no markers are being sent for the transactional
+   * id.
+   */
   pendingPartitionsOf(transactionalId: string): TransactionPartitions | null {
     const delivery = this.#deliveries.get(transactionalId)
     return delivery === undefined ? null : byTopic(delivery.left.values())
   }
 
   /**
-   * Waits until no markers are being sent for the transactional id. Resolves with false if the delivery has not finished within `withinMs`
-   * of its start.
+   * Waits until no markers are being sent for the transactional id. Resolves with false if the delivery has not
+   * finished within `withinMs` of its start.
    */
   async delivered(transactionalId: string, withinMs: number): Promise<boolean> {
     const delivery = this.#deliveries.get(transactionalId)
@@ -149,8 +152,8 @@ export class MarkerDelivery implements Disposable {
   #routeLater(delivery: Delivery, partitions: readonly TopicPartition[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
-      // Check locally whether this broker is still the coordinator. The partition leaders would report a coordinator change, but they may
-      // be unavailable for a long time.
+      // Check locally whether this broker is still the coordinator. The partition leaders would report a coordinator
+      // change, but they may be unavailable for a long time.
       if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#abandon(delivery)
       this.#route(delivery, partitions)
     })

@@ -1,6 +1,7 @@
 /**
- * The transaction coordinator's interface for request handlers. Callers pass a transactional id, not a `__transaction_state` partition.
- * This class retries requests that a state machine cannot decide yet, and delivers the markers.
+ * The transaction coordinator's interface for request handlers. Callers pass a transactional id, not a
+ * `__transaction_state` partition. This class retries requests that a state machine cannot decide yet, and delivers the
+ * markers.
  *
  * Methods resolve when the state that the response reflects is replicated. They reject with ProtocolError.
  */
@@ -47,9 +48,9 @@ const COMMIT_TIMEOUT_MS = 30_000
 /** The maximum time that a new transaction waits for the markers of the previous one. */
 const NEXT_TRANSACTION_WAIT_MS = 20
 /**
- * The maximum time that a new producer waits for the markers of the previous transaction. This timeout is longer, because the new producer
- * cannot proceed anyway. If the producer had to retry while another producer runs back-to-back transactions, it could find markers in
- * flight on every attempt.
+ * The maximum time that a new producer waits for the markers of the previous transaction. This timeout is longer,
+ * because the new producer cannot proceed anyway. If the producer had to retry while another producer runs back-to-back
+ * transactions, it could find markers in flight on every attempt.
  */
 const NEW_PRODUCER_WAIT_MS = 500
 /** The maximum number of attempts to process one request. */
@@ -118,15 +119,17 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 
   /**
-   * Whether the partition is known to be in the producer's transaction, without waiting. If this returns false, call `verifyPartitions`,
-   * which waits and returns the reason.
+   * Whether the partition is known to be in the producer's transaction, without waiting. If this returns false, call
+   * `verifyPartitions`, which waits and returns the reason.
    */
   isKnownIn(identity: Identified<ProducerIdAndEpoch>, topic: string, index: number): boolean {
     const isIn = this.committedMachine(identity.transactionalId)?.verifyPartitions(identity)
     return typeof isIn === 'function' && isIn(topic, index)
   }
 
-  /** Resolves with the producer id and epoch of the next transaction, as soon as the commit or abort decision is stored. */
+  /**
+   * Resolves with the producer id and epoch of the next transaction, as soon as the commit or abort decision is stored.
+   */
   end(request: Identified<EndRequest>): Promise<ProducerIdAndEpoch> {
     return this.#decided(
       { ...request, waitMs: NEXT_TRANSACTION_WAIT_MS },
@@ -134,7 +137,10 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     )
   }
 
-  /** Resolves with undefined for an unknown id. For an ended transaction, only the partitions with a pending marker are listed. */
+  /**
+   * Resolves with undefined for an unknown id. For an ended transaction, only the partitions with a pending marker are
+   * listed.
+   */
   async describe(transactionalId: string): Promise<Transaction | undefined> {
     const transaction = await this.read(transactionalId, ({ transactions }) =>
       stored(transactions.get(transactionalId)),
@@ -144,8 +150,8 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 
   /**
-   * The transactions of all partitions that this broker coordinates. Rejects with COORDINATOR_LOAD_IN_PROGRESS while one of
-   * them is being loaded.
+   * The transactions of all partitions that this broker coordinates. Rejects with COORDINATOR_LOAD_IN_PROGRESS while
+   * one of them is being loaded.
    */
   async list(): Promise<Transaction[]> {
     if (this.ledPartitions().some((index) => this.isLoading(index)))
@@ -154,8 +160,8 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 
   /**
-   * Returns the partitions of the producers' unfinished transactions, including all that were added before the call. Rejects unless this
-   * broker coordinates each of the state partitions.
+   * Returns the partitions of the producers' unfinished transactions, including all that were added before the call.
+   * Rejects unless this broker coordinates each of the state partitions.
    */
   async find({ producerIds, statePartitions }: TransactionSearch): Promise<AwaitedMarkers[]> {
     const wanted = new Set(producerIds)
@@ -177,9 +183,10 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 
   /**
-   * Runs the operation until it reaches a decision. If the operation needs a new producer id, this obtains one and retries. If the markers
-   * of the previous transaction are in flight, this waits for them, which usually takes a few milliseconds. Kafka instead rejects the
-   * request immediately, and the producer retries later; by then, the markers of the old producer's next transaction may be in flight.
+   * Runs the operation until it reaches a decision. If the operation needs a new producer id, this obtains one and
+   * retries. If the markers of the previous transaction are in flight, this waits for them, which usually takes a few
+   * milliseconds. Kafka instead rejects the request immediately, and the producer retries later; by then, the markers
+   * of the old producer's next transaction may be in flight.
    */
   async #decided<Reply>(
     { transactionalId, waitMs }: { readonly transactionalId: string; readonly waitMs: number },

@@ -1,14 +1,14 @@
 /**
- * The state machine of one `__transaction_state` partition, which stores the transactional ids that hash to it. decisions.ts contains the
- * rules for one id. This file turns those decisions into records, responses and timers.
+ * The state machine of one `__transaction_state` partition, which stores the transactional ids that hash to it.
+ * decisions.ts contains the rules for one id. This file turns those decisions into records, responses and timers.
  *
- * A transaction ends in two steps. First the decision is stored (PrepareCommit or PrepareAbort), and the producer receives its response.
- * Then a marker is written to each partition: `onPrepared` starts the delivery, and `markersWritten` completes the transaction. The
- * progress of the markers is not stored. A new coordinator resends all markers of a prepared transaction, and a duplicate marker has no
- * effect on a partition.
+ * A transaction ends in two steps. First the decision is stored (PrepareCommit or PrepareAbort), and the producer
+ * receives its response. Then a marker is written to each partition: `onPrepared` starts the delivery, and
+ * `markersWritten` completes the transaction. The progress of the markers is not stored. A new coordinator resends all
+ * markers of a prepared transaction, and a duplicate marker has no effect on a partition.
  *
- * The record that completes a transaction is therefore not needed for safety. It is written `COMPLETION_DELAY_MS` later, or not at all if
- * the next transaction has written its own record by then.
+ * The record that completes a transaction is therefore not needed for safety. It is written `COMPLETION_DELAY_MS`
+ * later, or not at all if the next transaction has written its own record by then.
  */
 
 import { assert } from '@ottla/base'
@@ -69,8 +69,8 @@ export interface TransactionMachineOptions extends WithProbes {
   /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
   readonly deletionMs?: () => number
   /**
-   * Called when the decision to end the transaction is replicated, to start the delivery of its markers. May be called again while the
-   * markers are being sent.
+   * Called when the decision to end the transaction is replicated, to start the delivery of its markers. May be called
+   * again while the markers are being sent.
    */
   readonly onPrepared: (transaction: Transaction) => void
 }
@@ -79,13 +79,14 @@ export interface TransactionMachineOptions extends WithProbes {
 export type RetryReason = 'needs producer id' | 'markers in flight'
 
 /**
- * The interval at which marker delivery is restarted for a prepared transaction. The first attempt fails if the decision is not committed
- * in time, or if the partition is under min ISR. Consumers are blocked until the markers are written.
+ * The interval at which marker delivery is restarted for a prepared transaction. The first attempt fails if the
+ * decision is not committed in time, or if the partition is under min ISR. Consumers are blocked until the markers are
+ * written.
  */
 const MARKER_RETRY_MS = 1_000
 /**
- * The delay before the completion record of a transaction is written. Once that record is stored, the transaction's markers are never
- * resent.
+ * The delay before the completion record of a transaction is written. Once that record is stored, the transaction's
+ * markers are never resent.
  */
 const COMPLETION_DELAY_MS = 500
 /** The `transaction.timeout.ms` of a two-phase commit, which the coordinator never aborts. */
@@ -173,7 +174,10 @@ export class TransactionMachine implements Machine {
     return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket)
   }
 
-  /** Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all partitions. */
+  /**
+   * Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to
+   * all partitions.
+   */
   verifyPartitions(
     request: ProducerIdAndEpoch & { readonly transactionalId: string },
   ): ReturnType<typeof verifyPartitions> {
@@ -190,8 +194,9 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Called when all markers of this transaction are committed. Does nothing if this state object is no longer the current state of its
-   * transactional id, because a reloaded state has its own delivery. For `nextOpenAt`, see `unrecordedNext`.
+   * Called when all markers of this transaction are committed. Does nothing if this state object is no longer the
+   * current state of its transactional id, because a reloaded state has its own delivery. For `nextOpenAt`, see
+   * `unrecordedNext`.
    */
   markersWritten(transaction: Transaction, nextOpenAt: TransactionPartitions, nowMs: number): Step {
     if (!this.#isPresent(transaction)) return step()
@@ -236,9 +241,9 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Starts marker delivery. This is modelled as a response, so that it runs only once the step's records are replicated. By then, an
-   * earlier response may already have started the delivery. The markers must not be written again, because that would end the next
-   * transaction of a producer whose epoch does not change.
+   * Starts marker delivery. This is modelled as a response, so that it runs only once the step's records are
+   * replicated. By then, an earlier response may already have started the delivery. The markers must not be written
+   * again, because that would end the next transaction of a producer whose epoch does not change.
    */
   #startMarkerDelivery({ transactionalId, producerId, epoch, startMs }: Transaction): PendingResponse {
     const resolve = (): void => {
@@ -262,8 +267,8 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record becomes the latest record
-   * again, and the markers are resent.
+   * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record
+   * becomes the latest record again, and the markers are resent.
    */
   #completionTimer(completed: Transaction): TimerStart {
     const fire = (): Step =>
@@ -283,8 +288,8 @@ export class TransactionMachine implements Machine {
     for (const transaction of this.#transactions.values()) {
       const { state, startMs, timeoutMs } = transaction
       if (state !== 'Ongoing' || timeoutMs === NO_TIMEOUT_MS) continue
-      // A start time in the future means that the clock was set back. Reset the start time, or the timeout would be delayed until the clock
-      // catches up.
+      // A start time in the future means that the clock was set back. Reset the start time, or the timeout would be
+      // delayed until the clock catches up.
       const isFromFuture = startMs > nowMs
       if (!isFromFuture && startMs + timeoutMs >= nowMs) continue
       const next = isFromFuture ? { ...transaction, startMs: nowMs } : timedOut(transaction, { nowMs, finalized })

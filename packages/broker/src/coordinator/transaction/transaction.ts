@@ -1,13 +1,13 @@
 /**
  * The state of one transactional id, and its record in `__transaction_state`.
  *
- * A producer id and epoch belong to one producer at a time. The coordinator bumps the epoch to fence the previous producer. `EPOCH_MAX` is
- * the last epoch that is issued to a client; the epoch above it is reserved for the abort that fences a producer at EPOCH_MAX. The next
- * producer then receives a new producer id with epoch 0.
+ * A producer id and epoch belong to one producer at a time. The coordinator bumps the epoch to fence the previous
+ * producer. `EPOCH_MAX` is the last epoch that is issued to a client; the epoch above it is reserved for the abort that
+ * fences a producer at EPOCH_MAX. The next producer then receives a new producer id with epoch 0.
  *
- * The record is Kafka's TransactionLogValue. It has two tagged fields that Kafka 4.2 does not write, and that its readers accept or skip:
- * the previous and next producer ids (KAFKA-20310), and the previous epoch (KAFKA-20357). Without them, a producer that retries a request
- * after a lost response and a failover would be fenced.
+ * The record is Kafka's TransactionLogValue. It has two tagged fields that Kafka 4.2 does not write, and that its
+ * readers accept or skip: the previous and next producer ids (KAFKA-20310), and the previous epoch (KAFKA-20357).
+ * Without them, a producer that retries a request after a lost response and a failover would be fenced.
  */
 import { assert } from '@ottla/base'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -18,7 +18,10 @@ export const NO_PRODUCER_ID = -1
 export const NO_EPOCH = -1
 export const EPOCH_MAX = 32_766
 
-/** The transaction states, indexed by their code in the log record. Kafka's codes 6 and 7 (Dead, PrepareEpochFence) are never stored. */
+/**
+ * The transaction states, indexed by their code in the log record. Kafka's codes 6 and 7 (Dead, PrepareEpochFence) are
+ * never stored.
+ */
 export const TRANSACTION_STATES = [
   'Empty',
   'Ongoing',
@@ -36,8 +39,8 @@ export type TransactionPartitions = ReadonlyMap<string, ReadonlySet<number>>
 export const NO_PARTITIONS: TransactionPartitions = new Map()
 
 /**
- * The transaction version. Versions 0 and 1 keep the epoch from one transaction to the next. Version 2 (KIP-890) bumps it at the end of
- * each transaction, so that a delayed request of one transaction cannot affect the next.
+ * The transaction version. Versions 0 and 1 keep the epoch from one transaction to the next. Version 2 (KIP-890) bumps
+ * it at the end of each transaction, so that a delayed request of one transaction cannot affect the next.
  */
 export type TransactionVersion = 0 | 1 | 2
 
@@ -50,8 +53,8 @@ export interface Transaction {
   readonly nextProducerId: number
   readonly epoch: number
   /**
-   * The epoch before the last bump, which the producer may still use to retry the request that caused the bump. NO_EPOCH if no retry is
-   * allowed.
+   * The epoch before the last bump, which the producer may still use to retry the request that caused the bump.
+   * NO_EPOCH if no retry is allowed.
    */
   readonly lastEpoch: number
   readonly timeoutMs: number
@@ -84,7 +87,10 @@ const VALID_PREVIOUS_STATES: Readonly<Record<TransactionState, readonly Transact
   CompleteAbort: ['PrepareAbort', 'CompleteAbort'],
 }
 
-/** Asserts the invariants of every transition that this coordinator decides. `present` may come from a log written by another version. */
+/**
+ * Asserts the invariants of every transition that this coordinator decides. `present` may come from a log written by
+ * another version.
+ */
 export function assertChange(present: Transaction | undefined, next: Transaction): void {
   const { transactionalId, state, producerId, epoch, partitions } = next
   assert(epoch >= 0 && epoch <= EPOCH_MAX + 1, `The epoch of transaction "${transactionalId}" is out of range`)
@@ -141,7 +147,10 @@ export type TransactionRecord =
   | { readonly transactionalId: string; readonly transaction: Transaction }
   | { readonly transactionalId: string; readonly transaction: null }
 
-/** Decodes a transaction log record. Returns null for an unknown record type, and throws DecodeError for malformed bytes. */
+/**
+ * Decodes a transaction log record. Returns null for an unknown record type, and throws DecodeError for malformed
+ * bytes.
+ */
 export function decodeTransactionRecord({ key, value }: CoordinatorRecord): TransactionRecord | null {
   if (keyTypeOf(key) !== TransactionLogKey.type) return null
   const { transactionalId } = decodeKey(TransactionLogKey, key)
@@ -168,9 +177,9 @@ export function decodeTransactionRecord({ key, value }: CoordinatorRecord): Tran
 }
 
 /**
- * Fills in the last epoch for a record of Apache Kafka 4.2, which stores neither the previous producer id nor the last epoch. If a version
- * 2 transaction has ended, the last epoch is the current epoch minus one. A producer whose response was lost before the data was migrated
- * can then still retry its request.
+ * Fills in the last epoch for a record of Apache Kafka 4.2, which stores neither the previous producer id nor the last
+ * epoch. If a version 2 transaction has ended, the last epoch is the current epoch minus one. A producer whose response
+ * was lost before the data was migrated can then still retry its request.
  */
 function withLastEpoch(stored: Transaction): Transaction {
   const { previousProducerId, lastEpoch, epoch, version } = stored

@@ -1,6 +1,7 @@
 /**
- * Handles WriteTxnMarkers from coordinators by writing markers to the partitions that this broker leads. For a `__consumer_offsets`
- * partition, the group coordinator appends the marker, and the transaction's offsets take effect from then on.
+ * Handles WriteTxnMarkers from coordinators by writing markers to the partitions that this broker leads. For a
+ * `__consumer_offsets` partition, the group coordinator appends the marker, and the transaction's offsets take effect
+ * from then on.
  */
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
@@ -18,7 +19,9 @@ export interface MarkingParts {
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
 }
 
-/** Writes the markers, and returns the results in request order. All markers are appended before the function returns. */
+/**
+ * Writes the markers, and returns the results in request order. All markers are appended before the function returns.
+ */
 export async function appendMarkers(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
   const waiting: Promise<unknown>[] = []
   const rows = markers.map((requested) => {
@@ -58,9 +61,9 @@ async function resultAt(parts: MarkingParts, { topic, index }: TopicPartition, m
 }
 
 /**
- * Writes the marker, and resolves when it is committed. The coordinator treats INVALID_PRODUCER_EPOCH as final, like a success, so that
- * error is also returned only once the state that causes it is committed. The group coordinator already waits in this way for all of its
- * responses.
+ * Writes the marker, and resolves when it is committed. The coordinator treats INVALID_PRODUCER_EPOCH as final, like a
+ * success, so that error is also returned only once the state that causes it is committed. The group coordinator
+ * already waits in this way for all of its responses.
  */
 async function writeMarker(
   { groups }: MarkingParts,
@@ -77,8 +80,8 @@ async function writeMarker(
 }
 
 /**
- * Maps an error to a partition-level error code, because the transaction coordinator handles no other errors. Log failures must be mapped,
- * because they are not thrown as a ProtocolError.
+ * Maps an error to a partition-level error code, because the transaction coordinator handles no other errors. Log
+ * failures must be mapped, because they are not thrown as a ProtocolError.
  */
 function forCoordinator(error: unknown): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'

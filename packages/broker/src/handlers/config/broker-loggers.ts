@@ -1,4 +1,7 @@
-/** Changes the log levels of this broker (KIP-412), with Kafka's checks. They are not stored, so a restart of the process resets them. */
+/**
+ * Changes the log levels of this broker (KIP-412), with Kafka's checks. They are not stored, so a restart of the
+ * process resets them.
+ */
 
 import { LEVEL_NAMES, type LevelName, LOGGER_NAMES, type Logger, ROOT_LOGGER } from '@ottla/base/logging'
 import { ProtocolError } from '@ottla/protocol'

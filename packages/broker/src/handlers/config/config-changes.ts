@@ -1,4 +1,7 @@
-/** Code shared by AlterConfigs and IncrementalAlterConfigs. Validates each resource, and then calls the controller once. Log levels are changed without the controller. */
+/**
+ * Code shared by AlterConfigs and IncrementalAlterConfigs. Validates each resource, and then calls the controller once.
+ * Log levels are changed without the controller.
+ */
 
 import { isListenerSetting, KERBEROS_RULES } from '@ottla/config'
 import { ProtocolError } from '@ottla/protocol'
@@ -60,7 +63,8 @@ export async function changeConfigs(
   const outcomes = others.length === 0 ? [] : await store(others)
   const outcomeOf = new Map(others.map((command, i) => [command, outcomes[i]]))
   for (const command of listeners) {
-    // Kafka requires only AlterConfigs, which thereby leads to every other permission. Alter already does, because it can create ACLs.
+    // Kafka requires only AlterConfigs, which thereby leads to every other permission. Alter already does, because it
+    // can create ACLs.
     const mayAlterAccess = mayOnCluster(context, 'alter')
     let isSent = false
     const send: typeof store = (some) => {
@@ -86,7 +90,10 @@ export async function changeConfigs(
   })
 }
 
-/** Whether the command may change this broker's own listener settings. One that replaces all settings also removes those that it omits. */
+/**
+ * Whether the command may change this broker's own listener settings. One that replaces all settings also removes those
+ * that it omits.
+ */
 function altersListeners({ config }: ChangeParts, { type, name, complete, changes }: AlterConfig): boolean {
   if (type !== 'broker' || name === '') return false
   const isNamed = changes.some(({ key }) => isListenerSetting(key) || key === KERBEROS_RULES)

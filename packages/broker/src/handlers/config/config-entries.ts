@@ -1,4 +1,7 @@
-/** Builds the config entries of a resource for DescribeConfigs and CreateTopics. Each entry has a value, a source and synonyms. */
+/**
+ * Builds the config entries of a resource for DescribeConfigs and CreateTopics. Each entry has a value, a source and
+ * synonyms.
+ */
 
 import { LOGGER_NAMES, type Logger } from '@ottla/base/logging'
 import {
@@ -62,7 +65,10 @@ export function brokerEntries(config: BrokerConfig, image: MetadataImage): Confi
   return [...changing, ...dynamicOnlyEntries(config), ...listenerEntries(config)]
 }
 
-/** Returns the listener-specific settings, as Kafka does. Unknown settings, such as those of Java plugins, are treated as sensitive. */
+/**
+ * Returns the listener-specific settings, as Kafka does. Unknown settings, such as those of Java plugins, are treated
+ * as sensitive.
+ */
 function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   const unknown = { ...BROKER_KEYS.get('sasl.jaas.config')!, type: 'string' } as const
   return config.listenerSettings.map((name) => {
@@ -72,7 +78,10 @@ function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   })
 }
 
-/** As in Kafka, the two synonyms both report the broker's id, whichever of them is set. An id that the broker has chosen is a default. */
+/**
+ * As in Kafka, the two synonyms both report the broker's id, whichever of them is set. An id that the broker has chosen
+ * is a default.
+ */
 function withNodeId(entry: ConfigEntry, config: BrokerConfig): ConfigEntry {
   const { name } = entry.key
   if ((name !== 'node.id' && name !== 'broker.id') || config.isSet(name)) return entry
@@ -82,7 +91,10 @@ function withNodeId(entry: ConfigEntry, config: BrokerConfig): ConfigEntry {
   return { ...entry, value, source, settings: [{ name, value, source }, ...entry.settings] }
 }
 
-/** Reports the replication factor that a new topic would get now, because its default depends on the machines in the cluster. */
+/**
+ * Reports the replication factor that a new topic would get now, because its default depends on the machines in the
+ * cluster.
+ */
 function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: MetadataImage): ConfigEntry {
   const { name } = entry.key
   if (name !== 'default.replication.factor' || config.isSet(name)) return entry

@@ -1,6 +1,6 @@
 /**
- * The resources whose settings can be described and altered: their type codes, the required permissions, and the valid names of a broker
- * resource.
+ * The resources whose settings can be described and altered: their type codes, the required permissions, and the valid
+ * names of a broker resource.
  */
 
 import { errorWithoutStack, type ProtocolError } from '@ottla/protocol'
@@ -34,8 +34,8 @@ export function resourceKind(code: number): ResourceKind | undefined {
 }
 
 /**
- * A single error instance is reused, because a request may list thousands of resources, and capturing a stack trace would dominate the cost
- * per resource.
+ * A single error instance is reused, because a request may list thousands of resources, and capturing a stack trace
+ * would dominate the cost per resource.
  */
 const TOPIC_DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const GROUP_DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
@@ -59,7 +59,10 @@ export function unauthorized(
   }
 }
 
-/** Returns an error if the resource names another broker. `name` must not be empty, because an empty name means all brokers. */
+/**
+ * Returns an error if the resource names another broker. `name` must not be empty, because an empty name means all
+ * brokers.
+ */
 export function wrongBroker(name: string, brokerId: number): ProtocolError | null {
   if (!/^-?\d{1,10}$/.test(name)) return invalidRequest(`Broker id must be an integer, but it is: ${name}`)
   if (Number(name) === brokerId) return null

@@ -1,6 +1,7 @@
 /**
- * Connects the audit trail to requests. It records denials, and the changes that a broker makes without the controller: to logs, groups and
- * its own state. audit/controller-changes.ts records all other changes. Only the handlers of the APIs in `CHANGES` are wrapped.
+ * Connects the audit trail to requests. It records denials, and the changes that a broker makes without the controller:
+ * to logs, groups and its own state. audit/controller-changes.ts records all other changes. Only the handlers of the
+ * APIs in `CHANGES` are wrapped.
  */
 import type { MetadataImage } from '@ottla/metadata'
 import {
@@ -236,7 +237,10 @@ export class AuditedRequests {
     })
   }
 
-  /** Records a change of settings that this broker has rejected itself, as if the controller had. A denial is recorded from the response. */
+  /**
+   * Records a change of settings that this broker has rejected itself, as if the controller had. A denial is recorded
+   * from the response.
+   */
   readonly failedChange = async (
     context: RequestContext,
     command: AlterConfig,
@@ -262,8 +266,8 @@ export class AuditedRequests {
   }
 
   /**
-   * Records what a request was denied. A failed check alone is no denial, because handlers also filter and try alternatives, so the response
-   * decides. It is null if the connection is closed instead.
+   * Records what a request was denied. A failed check alone is no denial, because handlers also filter and try
+   * alternatives, so the response decides. It is null if the connection is closed instead.
    */
   denied(api: string, context: ClientRequestContext, reply: object | null): void {
     // This is how the schema registry finds out whether the cluster has an authorizer.
@@ -332,7 +336,10 @@ function actorOf({ principal, groups, clientAddress, clientPort, clientId, liste
   }
 }
 
-/** Returns a function that finds the check behind an error. The subject of a partition's error is TOPIC-INDEX, also if the group or the cluster was denied. */
+/**
+ * Returns a function that finds the check behind an error. The subject of a partition's error is TOPIC-INDEX, also if
+ * the group or the cluster was denied.
+ */
 function checkFinder(checks: readonly Denial[]): (type: ResourceType, subject: string) => Denial | undefined {
   const byType = Map.groupBy(checks, ({ type }) => type)
   const byName = Map.groupBy(checks, ({ type, name }) => `${type} ${name}`)

@@ -1,7 +1,7 @@
 /**
- * Logs one line for each request that has changed topics, settings, ACLs, users, quotas, groups or the cluster, so that an operator can
- * find, for example, the client that deleted a topic. The line contains the names of settings but not their values, because some are
- * secret.
+ * Logs one line for each request that has changed topics, settings, ACLs, users, quotas, groups or the cluster, so that
+ * an operator can find, for example, the client that deleted a topic. The line contains the names of settings but not
+ * their values, because some are secret.
  */
 
 import { shortened } from '@ottla/base'
@@ -120,7 +120,10 @@ export class ChangeLog {
     })
   }
 
-  /** Logs the topics that are created as a side effect of a request, such as Metadata, whose response does not show the change. */
+  /**
+   * Logs the topics that are created as a side effect of a request, such as Metadata, whose response does not show the
+   * change.
+   */
   withAutoCreations(
     creator: TopicCreator,
     { clientAddress: address, principal, clientId }: RequestContext,

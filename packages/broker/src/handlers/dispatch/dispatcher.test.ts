@@ -76,7 +76,9 @@ function header(apiKey: number, version: number): Buffer {
   return bytes
 }
 
-/** Collects the error codes at all nesting levels of a response. Fields that the version does not have are read as 0. */
+/**
+ * Collects the error codes at all nesting levels of a response. Fields that the version does not have are read as 0.
+ */
 function errorsIn(reply: unknown): Set<number> {
   return new Set(errorCodesIn(reply).filter((code) => code !== 0))
 }

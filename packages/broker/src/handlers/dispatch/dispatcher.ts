@@ -1,9 +1,10 @@
 /**
- * Dispatches each request: parses the header, checks the version, decodes the body, calls the handler and encodes the response. `served.ts`
- * lists the supported APIs. A request for any other API or version closes the connection, as in Kafka.
+ * Dispatches each request: parses the header, checks the version, decodes the body, calls the handler and encodes the
+ * response. `served.ts` lists the supported APIs. A request for any other API or version closes the connection, as in
+ * Kafka.
  *
- * If a handler throws a ProtocolError, the client receives the API's error response with that error code. Any other error is logged, and
- * the client receives UNKNOWN_SERVER_ERROR.
+ * If a handler throws a ProtocolError, the client receives the API's error response with that error code. Any other
+ * error is logged, and the client receives UNKNOWN_SERVER_ERROR.
  */
 import { Counter, Histogram, type LimitUse } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -61,7 +62,10 @@ export interface Dispatched {
   readonly admitsNext?: boolean
   /** No further request starts until this promise has settled. */
   readonly hold?: Promise<unknown> | null
-  /** The response, or null if Kafka would send no response. Rejects with ConnectionCloseError if Kafka would close the connection. */
+  /**
+   * The response, or null if Kafka would send no response. Rejects with ConnectionCloseError if Kafka would close the
+   * connection.
+   */
   readonly reply: Promise<EncodedReply | null> | EncodedReply | null
 }
 
@@ -112,7 +116,8 @@ interface Call {
   /** The monotonic time in ms at which throttling under the producer byte rate quota ends. */
   readonly throttledUntilMs: number
   /**
-   * The event loop time spent until the handler returned, or 0 if no quota was configured at that time. Null while the handler is running.
+   * The event loop time spent until the handler returned, or 0 if no quota was configured at that time. Null while the
+   * handler is running.
    */
   busyMs: number | null
   /** Whether this request has already been logged, to avoid a second log line. */
@@ -137,7 +142,9 @@ export class RequestDispatcher {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #rejections: RejectionLog
-  /** Logs unexpected errors. The log is rate-limited, because a client can trigger such errors with malformed requests. */
+  /**
+   * Logs unexpected errors. The log is rate-limited, because a client can trigger such errors with malformed requests.
+   */
   readonly #errorLog: RateLimitedLog
   readonly #outdated: OutdatedClients
   readonly #changes: ChangeLog
@@ -189,7 +196,8 @@ export class RequestDispatcher {
   }
 
   /**
-   * Handles one request. Throws in the cases where Kafka closes the connection without a response, and the error message gives the reason.
+   * Handles one request. Throws in the cases where Kafka closes the connection without a response, and the error
+   * message gives the reason.
    */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const reader = this.#reader
@@ -240,7 +248,8 @@ export class RequestDispatcher {
   }
 
   /**
-   * Handles a request after its API is loaded. This is separate from `handle`, so that V8 does not allocate a closure context per request.
+   * Handles a request after its API is loaded. This is separate from `handle`, so that V8 does not allocate a closure
+   * context per request.
    */
   #handleOnceLoaded(
     route: Route,
@@ -285,7 +294,10 @@ export class RequestDispatcher {
     }
   }
 
-  /** Decodes the request body. If it exceeds the base element limit, it is decoded again with a limit based on the cluster size. */
+  /**
+   * Decodes the request body. If it exceeds the base element limit, it is decoded again with a limit based on the
+   * cluster size.
+   */
   #read(api: AnyApi, version: number, reader: Reader): RequestOf<AnyApi> {
     const codec = api.request.at(version)
     const { buffer, at, end } = reader
@@ -327,7 +339,10 @@ export class RequestDispatcher {
     throw new DecodeError(problem)
   }
 
-  /** Responds to an ApiVersions request in a version that this broker does not support. Only its correlation id can be read (KIP-511). */
+  /**
+   * Responds to an ApiVersions request in a version that this broker does not support. Only its correlation id can be
+   * read (KIP-511).
+   */
   #unknownApiVersions(reader: Reader): Dispatched | null {
     const start = reader.at
     const [key, version] = [reader.int16(), reader.int16()]
@@ -345,7 +360,8 @@ export class RequestDispatcher {
     let reply: Handled<Reply>
     let admitsNext = false
     try {
-      // Split a very large request into chunks. This returns null for almost all requests, which are small enough to handle at once.
+      // Split a very large request into chunks. This returns null for almost all requests, which are small enough to
+      // handle at once.
       const divided = this.#splitter.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
@@ -361,8 +377,8 @@ export class RequestDispatcher {
         return this.#encode(call, this.#failed(call, error), null)
       },
     )
-    // The response may be encoded much later. The broker does no work for the client while the request waits, so only the time spent so far
-    // is charged to the quota.
+    // The response may be encoded much later. The broker does no work for the client while the request waits, so only
+    // the time spent so far is charged to the quota.
     call.busyMs = this.#quotas?.areAny ? this.#clock.monotonicMs() - context.receivedMs : 0
     return { admitsNext, hold, reply: encoded }
   }
@@ -371,7 +387,8 @@ export class RequestDispatcher {
     const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
     route.latencyMs.record(nowMs - context.receivedMs)
-    // The connection releases memory only after it sends a response. This request has no response, so release the memory here.
+    // The connection releases memory only after it sends a response. This request has no response, so release the
+    // memory here.
     if (reply === null) {
       this.#chargeCompleted(call, { replyBytes: 0, nowMs })
       release?.()
@@ -415,7 +432,10 @@ export class RequestDispatcher {
     return nowMs + pauseMs
   }
 
-  /** Charges the request to the client's quotas. If the client exceeds a quota, its connection is throttled for the returned time. */
+  /**
+   * Charges the request to the client's quotas. If the client exceeds a quota, its connection is throttled for the
+   * returned time.
+   */
   #chargeCompleted(
     { route, context, client, request, throttledUntilMs, busyMs }: Call,
     { replyBytes, nowMs }: { replyBytes: number; nowMs: number },
@@ -484,12 +504,14 @@ function isLoaded(route: Route): route is LoadedRoute {
 }
 
 /**
- * Defines which requests may be pipelined on a connection. As in Kafka, a request normally starts only when all earlier requests on its
- * connection have completed (network/connection.ts), so a later response never shows an older state. A request may start while
- * earlier requests are in flight only if its API is in this table, and only if the earlier requests use the same API.
+ * Defines which requests may be pipelined on a connection. As in Kafka, a request normally starts only when all earlier
+ * requests on its connection have completed (network/connection.ts), so a later response never shows an older state. A
+ * request may start while earlier requests are in flight only if its API is in this table, and only if the earlier
+ * requests use the same API.
  *
- * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the client cannot be misled when the later response
- * contains older state than the earlier response. The API's handler must apply requests in order, or call `holdNext`.
+ * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the client cannot be misled when
+ * the later response contains older state than the earlier response. The API's handler must apply requests in order, or
+ * call `holdNext`.
  */
 interface Pipelining<A extends AnyApi = AnyApi> {
   /** Whether the next request of this API may start while this one is in flight. */
@@ -513,14 +535,15 @@ const ADD_PARTITIONS_TO_TXN: Pipelining<typeof AddPartitionsToTxn> = {
 
 /** The pipelining rules, keyed by API name. */
 const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
-  // Pipelined batches share an fsync. They are appended in order, so their offsets increase. A stale leader hint is harmless, because
-  // clients compare leader epochs (KIP-951).
+  // Pipelined batches share an fsync. They are appended in order, so their offsets increase. A stale leader hint is
+  // harmless, because clients compare leader epochs (KIP-951).
   Produce: ALWAYS,
-  // A follower sends a second request to add partitions to its waiting incremental fetch, because producers are waiting for the follower's
-  // fetch offsets in those partitions. The response to that request is empty.
+  // A follower sends a second request to add partitions to its waiting incremental fetch, because producers are waiting
+  // for the follower's fetch offsets in those partitions. The response to that request is empty.
   Fetch: FETCH,
-  // A broker sends the following requests on one connection per API, on behalf of many independent transactions, share-partitions or
-  // callers. Each response contains only its own outcome, and the requests share fsyncs and commits.
+  // A broker sends the following requests on one connection per API, on behalf of many independent transactions,
+  // share-partitions or callers. Each response contains only its own outcome, and the requests share fsyncs and
+  // commits.
   AddPartitionsToTxn: ADD_PARTITIONS_TO_TXN,
   WriteTxnMarkers: ALWAYS,
   InitializeShareGroupState: ALWAYS,

@@ -1,6 +1,6 @@
 /**
- * The broker components that are created on the first request that needs them, because most brokers never need them and their code takes
- * time to load.
+ * The broker components that are created on the first request that needs them, because most brokers never need them and
+ * their code takes time to load.
  */
 
 import type { ShareDelivery, ShareDeliveryOptions } from '../../share-partition/share-delivery.ts'

@@ -1,4 +1,7 @@
-/** Reports clients whose requests are too old as a problem of the broker, because a producer with acks=0 never learns of its loss. */
+/**
+ * Reports clients whose requests are too old as a problem of the broker, because a producer with acks=0 never learns of
+ * its loss.
+ */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { DecodeError } from '@ottla/protocol'

@@ -1,4 +1,6 @@
-/** Rate-limits log lines that clients can trigger. Lines beyond the limit are counted, and the count is logged later. */
+/**
+ * Rate-limits log lines that clients can trigger. Lines beyond the limit are counted, and the count is logged later.
+ */
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 

@@ -1,6 +1,7 @@
 /**
- * Logs one line for each request that was rejected in whole or in part, so that an operator can see what a client is doing wrong. Errors
- * that are a normal step of the protocol are logged at the debug level, so the log of a healthy broker is quiet.
+ * Logs one line for each request that was rejected in whole or in part, so that an operator can see what a client is
+ * doing wrong. Errors that are a normal step of the protocol are logged at the debug level, so the log of a healthy
+ * broker is quiet.
  */
 
 import { shortened } from '@ottla/base'
@@ -11,21 +12,27 @@ import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 
 /**
- * Limits on the errors collected and on the objects visited when a response is scanned, because a request may list thousands of
- * topics.
+ * Limits on the errors collected and on the objects visited when a response is scanned, because a request may list
+ * thousands of topics.
  */
 const REJECTIONS_MAX = 100
 const PARTS_MAX = 10_000
 /** The maximum logged length of a client-supplied name. Kafka's topic names are never longer. */
 const NAME_LENGTH_MAX = 249
-/** The maximum nesting depth when a response is scanned for errors: topics, their partitions, and one more level of fields. */
+/**
+ * The maximum nesting depth when a response is scanned for errors: topics, their partitions, and one more level of
+ * fields.
+ */
 const DEPTH_MAX = 4
 /** The fields that identify the subject of an error, in order of preference. */
 const SUBJECT_FIELDS = ['name', 'topic', 'resourceName', 'topicId', 'key', 'groupId'] as const
 const INDEX_FIELDS = ['index', 'partitionIndex', 'partition'] as const
 const MESSAGE_FIELDS = ['errorMessage', 'message'] as const
 
-/** The errors that well-behaved clients receive from a healthy cluster, or whose cause the broker logs once when it occurs. */
+/**
+ * The errors that well-behaved clients receive from a healthy cluster, or whose cause the broker logs once when it
+ * occurs.
+ */
 const ROUTINE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   // The client's metadata is stale, or a leader or coordinator is taking over.
   'NOT_LEADER_OR_FOLLOWER',
@@ -88,7 +95,10 @@ export class RejectionLog {
   }
 }
 
-/** A producer never probes for a topic with a Produce request, so an unknown topic means that its records are being rejected. */
+/**
+ * A producer never probes for a topic with a Produce request, so an unknown topic means that its records are being
+ * rejected.
+ */
 function isRoutine(api: string, error: ErrorName): boolean {
   // This is how the schema registry finds out whether the cluster has an authorizer.
   if (error === 'SECURITY_DISABLED') return api === 'DescribeAcls'

@@ -1,9 +1,10 @@
 /**
- * Charges each request to its client's quotas, and returns the throttle time. As in Kafka, the request that violates a quota is served, and
- * the client is throttled afterwards.
+ * Charges each request to its client's quotas, and returns the throttle time. As in Kafka, the request that violates a
+ * quota is served, and the client is throttled afterwards.
  *
- * A producer's bytes are charged as soon as the request arrives. Many pipelined requests can be waiting for the disk at once, and no
- * further request may be accepted after the request that violates the quota. Everything else is charged when the response is sent.
+ * A producer's bytes are charged as soon as the request arrives. Many pipelined requests can be waiting for the disk at
+ * once, and no further request may be accepted after the request that violates the quota. Everything else is charged
+ * when the response is sent.
  */
 
 import type { AnyApi, RequestOf } from '@ottla/protocol'
@@ -22,7 +23,10 @@ export interface CompletedRequest extends Omit<ArrivedRequest, 'requestBytes'> {
   readonly replyBytes: number
   /** The time that the request took on the event loop. */
   readonly busyMs: number
-  /** The remaining throttle time from the producer byte rate or controller mutation quota, which are charged before the response. */
+  /**
+   * The remaining throttle time from the producer byte rate or controller mutation quota, which are charged before the
+   * response.
+   */
   readonly owedMs: number
 }
 
@@ -49,9 +53,9 @@ export class RequestQuotas {
   }
 
   /**
-   * Charges a completed request, and returns the throttle time. Other brokers are exempt from quotas, and as in Kafka, so are requests
-   * before authentication. Without access control, brokers do not prove their identity, so they are recognized by the kind of request that
-   * they send.
+   * Charges a completed request, and returns the throttle time. Other brokers are exempt from quotas, and as in Kafka,
+   * so are requests before authentication. Without access control, brokers do not prove their identity, so they are
+   * recognized by the kind of request that they send.
    */
   charge(client: ClientIdentity, completed: CompletedRequest, nowMs: number): number {
     const name = completed.served.bytesQuota?.(completed.request)

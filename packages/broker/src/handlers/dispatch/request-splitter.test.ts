@@ -18,8 +18,8 @@ import { RequestDispatcher } from './dispatcher.ts'
 /** The maximum number of items (names and partition numbers, in any array) that a handler may receive in one call. */
 const AT_ONCE_MAX = 4_000
 /**
- * The handlers of these APIs may receive more items in one call, because each item takes at most a microsecond, or because the API requires
- * a cluster permission.
+ * The handlers of these APIs may receive more items in one call, because each item takes at most a microsecond, or
+ * because the API requires a cluster permission.
  */
 const CHEAP = new Set([
   'OffsetFetch groups.topics',
@@ -42,7 +42,10 @@ const CHEAP = new Set([
 
 const APIS = await loadedApis()
 
-/** Creates stub handlers that succeed immediately. `turns` records how many items they received in each event loop iteration. */
+/**
+ * Creates stub handlers that succeed immediately. `turns` records how many items they received in each event loop
+ * iteration.
+ */
 function fixture({ partitions = 0 } = {}) {
   const time = new FakeTime()
   const turns: number[] = []

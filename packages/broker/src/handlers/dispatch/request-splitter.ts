@@ -1,10 +1,11 @@
 /**
- * Splits requests with a very large number of items into chunks, so that the event loop can serve other clients between the chunks. The
- * handler receives each chunk as a separate request in its own event loop turn, and the client receives one merged response. Later requests
- * on the connection wait for that response. An item that occurs in two chunks gets two results.
+ * Splits requests with a very large number of items into chunks, so that the event loop can serve other clients between
+ * the chunks. The handler receives each chunk as a separate request in its own event loop turn, and the client receives
+ * one merged response. Later requests on the connection wait for that response. An item that occurs in two chunks gets
+ * two results.
  *
- * Requests that contain records or come from a group member cannot be split. Most of these requests list existing partitions, so their size
- * is bounded by the size of the cluster.
+ * Requests that contain records or come from a group member cannot be split. Most of these requests list existing
+ * partitions, so their size is bounded by the size of the cluster.
  */
 import type { LimitUse } from '@ottla/base'
 import type { Clock, Scheduler, Timers } from '@ottla/base/time'
@@ -24,23 +25,27 @@ import { ConnectionCloseError, type ServedApi } from '../request/handler.ts'
 const PIECE_MAX = 1000
 /** The chunk size for expensive items, such as creating a topic or processing all of a topic's settings. */
 const SLOW_PIECE_MAX = 100
-/** The maximum total number of array elements in all requests that are being handled in chunks. Each element takes about 100 bytes. */
+/**
+ * The maximum total number of array elements in all requests that are being handled in chunks. Each element takes about
+ * 100 bytes.
+ */
 const WAITING_ELEMENTS_MAX = 2_000_000
 
 /**
- * The base limit on the number of array elements in a request that can be split, and the additional allowance per partition of the cluster.
- * The base limit is generous, because a client may create thousands of topics at once, or list topics and groups that no longer exist.
+ * The base limit on the number of array elements in a request that can be split, and the additional allowance per
+ * partition of the cluster. The base limit is generous, because a client may create thousands of topics at once, or
+ * list topics and groups that no longer exist.
  */
 const DIVIDED_MAX = 100_000
 const DIVIDED_PER_PARTITION = 8
 /**
- * The APIs whose requests list the members of a group, or the records that a share consumer holds. These may outnumber the partitions, but
- * each element takes only a microsecond to handle.
+ * The APIs whose requests list the members of a group, or the records that a share consumer holds. These may outnumber
+ * the partitions, but each element takes only a microsecond to handle.
  */
 const OF_MEMBERS: ReadonlySet<string> = new Set(['SyncGroup', 'LeaveGroup', 'ShareFetch', 'ShareAcknowledge'])
 /**
- * The base limit and the allowance per partition for a request that is handled in one event loop turn. A fetch lists each partition at most
- * twice: once in the fetched topics and once in the forgotten topics.
+ * The base limit and the allowance per partition for a request that is handled in one event loop turn. A fetch lists
+ * each partition at most twice: once in the fetched topics and once in the forgotten topics.
  */
 export const WHOLE_MAX = 4_000
 const WHOLE_PER_PARTITION = 4
@@ -57,13 +62,14 @@ interface SplitRule {
 }
 
 /**
- * How the requests of each API are split. `topics.partitions` means that both the list of topics and the partitions of each topic are
- * split.
+ * How the requests of each API are split. `topics.partitions` means that both the list of topics and the partitions of
+ * each topic are split.
  */
 const SPLIT_RULES: { readonly [api: string]: SplitRule } = {
   ListOffsets: splitRule(['topics.partitions'], 'topics.partitions'),
   Metadata: splitRule(['topics'], 'topics'),
-  // Never split the offsets of one group, because a partial result followed by an error could be mistaken for a complete result.
+  // Never split the offsets of one group, because a partial result followed by an error could be mistaken for a
+  // complete result.
   OffsetFetch: splitRule(['groups'], 'groups'),
   FindCoordinator: splitRule(['coordinatorKeys'], 'coordinators'),
   DescribeGroups: splitRule(['groups'], 'groups'),
@@ -151,8 +157,8 @@ export class RequestSplitter {
   }
 
   /**
-   * Handles a request in chunks, or returns null if the request needs no splitting. Throws if the broker already has too many large
-   * requests in progress.
+   * Handles a request in chunks, or returns null if the request needs no splitting. Throws if the broker already has
+   * too many large requests in progress.
    */
   handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large
@@ -176,7 +182,8 @@ export class RequestSplitter {
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
         join(results, (reply[splitRule.resultsField] ?? []) as readonly Struct[], splitRule.innerResults)
-        // Stop after a top-level error, such as a missing cluster permission, because the next chunk would fail in the same way.
+        // Stop after a top-level error, such as a missing cluster permission, because the next chunk would fail in the
+        // same way.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
       return { ...reply, [splitRule.resultsField]: results }

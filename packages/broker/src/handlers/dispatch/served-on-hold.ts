@@ -1,6 +1,7 @@
 /**
- * The APIs of a broker whose cluster is on hold. It describes the cluster, and closes the connection for any other request, which every
- * client treats as a broker that is down. It still advertises all APIs, because clients remember what a broker supports.
+ * The APIs of a broker whose cluster is on hold. It describes the cluster, and closes the connection for any other
+ * request, which every client treats as a broker that is down. It still advertises all APIs, because clients remember
+ * what a broker supports.
  */
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import type { Metadata } from '@ottla/protocol/apis/03-metadata.ts'

@@ -1,10 +1,11 @@
 /**
- * The list of APIs that this broker serves. To add an API, create a file next to the other handlers, and add an import and one line here.
- * The new file must contain the handler, and the function that builds the response if the whole request fails. The API also needs a row
- * in docs/reference/permissions.md, from which its authorization is tested.
+ * The list of APIs that this broker serves. To add an API, create a file next to the other handlers, and add an import
+ * and one line here. The new file must contain the handler, and the function that builds the response if the whole
+ * request fails. The API also needs a row in docs/reference/permissions.md, from which its authorization is tested.
  *
- * The handlers that producers, consumers and followers need are imported eagerly. The other handlers are loaded on the first request to
- * their API, because most brokers never receive most of these requests, and each module costs startup time and memory.
+ * The handlers that producers, consumers and followers need are imported eagerly. The other handlers are loaded on the
+ * first request to their API, because most brokers never receive most of these requests, and each module costs startup
+ * time and memory.
  */
 
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'

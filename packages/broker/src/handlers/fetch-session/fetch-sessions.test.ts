@@ -204,7 +204,8 @@ test('a follower session can evict the smallest consumer session, but cannot be 
   assert.equal(rejection(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const third = follow(0, 1, 2)
   assert.equal(rejection(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
-  // A follower does not evict another follower's recently created session. Its session is created beyond the slot limit instead.
+  // A follower does not evict another follower's recently created session. Its session is created beyond the slot limit
+  // instead.
   start(follow(0, 1, 2, 3).sessionId, -1)
   for (const epoch of [1, 2]) {
     time.advance(70_000)

@@ -1,6 +1,7 @@
 /**
- * Fetch sessions (KIP-227). The broker caches the partitions that a client fetches, so that subsequent requests and responses contain only
- * what has changed. This file manages the sessions and their epochs, and does not read any records.
+ * Fetch sessions (KIP-227). The broker caches the partitions that a client fetches, so that subsequent requests and
+ * responses contain only what has changed. This file manages the sessions and their epochs, and does not read any
+ * records.
  *
  * Losing a session is harmless, because the client receives FETCH_SESSION_ID_NOT_FOUND and creates a new session.
  */
@@ -40,14 +41,15 @@ export type SessionStart =
     }
 
 /**
- * Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS. A session younger than this is not evicted for another session of the same kind
- * (consumer or follower).
+ * Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS. A session younger than this is not evicted for another session of
+ * the same kind (consumer or follower).
  */
 const EVICTION_MS = 120_000
 
 /**
- * Below this number of sessions, a follower is granted a session even if the configured slots are full. Followers need sessions
- * because a coordinator that has lost its broker session relies on the order of their fetches to confirm its leadership.
+ * Below this number of sessions, a follower is granted a session even if the configured slots are full. Followers need
+ * sessions because a coordinator that has lost its broker session relies on the order of their fetches to confirm its
+ * leadership.
  */
 const FOLLOWER_SLOTS_MIN = 100
 
@@ -194,9 +196,9 @@ export class FetchSessions {
   }
 
   /**
-   * Evicts sessions while all slots are in use or the sessions hold too many partitions. The least recently used session is evicted if it
-   * has been idle for a long time. Otherwise the session with the lowest priority is evicted, if the new session has a higher priority.
-   * Returns false if no session can be evicted.
+   * Evicts sessions while all slots are in use or the sessions hold too many partitions. The least recently used
+   * session is evicted if it has been idle for a long time. Otherwise the session with the lowest priority is evicted,
+   * if the new session has a higher priority. Returns false if no session can be evicted.
    */
   #evictFor(request: FetchSessionRequest): boolean {
     while (!this.#hasCapacityFor(request, this.#options.slotsMax)) {
@@ -214,9 +216,9 @@ export class FetchSessions {
   }
 
   /**
-   * Returns the session to evict for the new session, or null. A follower's session evicts a consumer's session immediately, and is never
-   * evicted for a consumer. Among sessions of the same kind, the session with more partitions has priority, and a recently created session
-   * is not evicted.
+   * Returns the session to evict for the new session, or null. A follower's session evicts a consumer's session
+   * immediately, and is never evicted for a consumer. Among sessions of the same kind, the session with more partitions
+   * has priority, and a recently created session is not evicted.
    */
   #leastImportantFor({ isFollower, partitions }: FetchSessionRequest): Session | null {
     let least: Session | null = null
@@ -247,7 +249,10 @@ export class FetchSessions {
   }
 }
 
-/** No session keeps a name that is too long for a topic. `SessionCapacity` counts only entries, and a name in a request may have 32 KB. */
+/**
+ * No session keeps a name that is too long for a topic. `SessionCapacity` counts only entries, and a name in a request
+ * may have 32 KB.
+ */
 function hasOverlongName(partitions: readonly FetchPartition[]): boolean {
   return partitions.some(({ topicName }) => topicName.length > TOPIC_NAME_LENGTH_MAX)
 }
@@ -274,8 +279,8 @@ interface FetchConnection {
 }
 
 /**
- * A connection that has opened this many sessions in a row without using one gets an implicit session instead. Some clients request a new
- * session with every fetch, and would otherwise fill the session cache.
+ * A connection that has opened this many sessions in a row without using one gets an implicit session instead. Some
+ * clients request a new session with every fetch, and would otherwise fill the session cache.
  */
 const UNUSED_SESSIONS_MAX = 8
 
@@ -285,13 +290,14 @@ interface ConnectionState {
 }
 
 /**
- * Keeps the partitions of each connection's last sessionless fetch, so that the next one reads only the partitions that have changed.
- * librdkafka uses no fetch sessions, and lists all its partitions in every request. Kafka has no such cache. Nothing changes on the wire:
- * the response still contains every partition.
+ * Keeps the partitions of each connection's last sessionless fetch, so that the next one reads only the partitions that
+ * have changed. librdkafka uses no fetch sessions, and lists all its partitions in every request. Kafka has no such
+ * cache. Nothing changes on the wire: the response still contains every partition.
  *
- * Invariant: the stored response of an idle partition equals the result of reading it again. As in a real session, a partition stops being
- * idle when it reports a change (`PartitionListener`), when the request for it changes, or when the reader does (`FetchReader`).
- * A leader whose session has expired reports that only with its next periodic check (`LeaderRole.sessionExpired`).
+ * Invariant: the stored response of an idle partition equals the result of reading it again. As in a real session, a
+ * partition stops being idle when it reports a change (`PartitionListener`), when the request for it changes, or when
+ * the reader does (`FetchReader`). A leader whose session has expired reports that only with its next periodic check
+ * (`LeaderRole.sessionExpired`).
  */
 class ImplicitSessions {
   readonly uncached = new Counter()
@@ -303,7 +309,9 @@ class ImplicitSessions {
     this.capacity = capacity
   }
 
-  /** Returns the partitions for a consumer's sessionless fetch. If they cannot be kept, they last only for this fetch. */
+  /**
+   * Returns the partitions for a consumer's sessionless fetch. If they cannot be kept, they last only for this fetch.
+   */
   list(connection: FetchConnection, requested: readonly FetchPartition[]): SessionPartitions {
     const state = this.#stateOf(connection)
     if (state === null || state.partitions?.isFetching === true) return SessionPartitions.ofOneFetch(requested)
@@ -325,7 +333,10 @@ class ImplicitSessions {
     return (this.#connections.get(connectionId)?.unusedSessions ?? 0) < UNUSED_SESSIONS_MAX
   }
 
-  /** Called when a consumer was granted a session. A request that a full cache has refused does not count as an unused session. */
+  /**
+   * Called when a consumer was granted a session. A request that a full cache has refused does not count as an unused
+   * session.
+   */
   openedSession(connection: FetchConnection): void {
     const state = this.#stateOf(connection)
     if (state !== null) state.unusedSessions++

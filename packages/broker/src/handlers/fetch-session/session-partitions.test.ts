@@ -23,7 +23,9 @@ function requested(index: number): FetchPartition {
   return { topicId: ZERO_UUID, topicName: 't', partition: index, maxBytes: 100, ...offsets, ...epochs }
 }
 
-/** Creates fetch sessions in which every entry is backed by the same real partition, whose listener count is exposed. */
+/**
+ * Creates fetch sessions in which every entry is backed by the same real partition, whose listener count is exposed.
+ */
 async function fixture() {
   const { partition } = await FetchFixture.open()
   const time = new FakeTime()

@@ -1,13 +1,14 @@
 /**
- * Tracks the partitions of one fetch session, which may be implicit: the order in which they are served, and which of them the next
- * fetch has to read. This file does not read any records.
+ * Tracks the partitions of one fetch session, which may be implicit: the order in which they are served, and which of
+ * them the next fetch has to read. This file does not read any records.
  *
- * A partition is idle while the fetcher is caught up and has received the partition's current offsets. Fetches skip an idle partition until
- * it reports a change, so the cost of a fetch depends on what has changed, not on the number of partitions in the session.
+ * A partition is idle while the fetcher is caught up and has received the partition's current offsets. Fetches skip an
+ * idle partition until it reports a change, so the cost of a fetch depends on what has changed, not on the number of
+ * partitions in the session.
  *
- * An idle partition, like a partition whose fetch is waiting, listens only for the first change, because the next fetch then reads the
- * partition anyway. The session of a client that has disconnected therefore receives at most one more notification from each of its
- * partitions.
+ * An idle partition, like a partition whose fetch is waiting, listens only for the first change, because the next fetch
+ * then reads the partition anyway. The session of a client that has disconnected therefore receives at most one more
+ * notification from each of its partitions.
  */
 
 import { assert, renewedIfEmpty } from '@ottla/base'
@@ -71,7 +72,8 @@ interface Fetching {
 export class SessionPartition implements PartitionListener, ImpliedProgress {
   requested: FetchPartition
   /**
-   * The values that were sent in the last response. An incremental response includes the partition again only if one of them has changed.
+   * The values that were sent in the last response. An incremental response includes the partition again only if one of
+   * them has changed.
    */
   highWatermark = -1
   logStartOffset = -1
@@ -113,7 +115,9 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
     return this.#isListening
   }
 
-  /** The last time the reader was caught up. While the partition is idle, every fetch in the session advances this time. */
+  /**
+   * The last time the reader was caught up. While the partition is idle, every fetch in the session advances this time.
+   */
   get caughtUpMs(): number {
     return this.#isIdle ? this.#session.lastFetchMs : this.#caughtUpMs
   }
@@ -123,8 +127,8 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   }
 
   /**
-   * Updates the requested values. If the leader epoch has changed, the next response must include all values again, because a follower
-   * ignores a response that arrives after it has moved to another epoch.
+   * Updates the requested values. If the leader epoch has changed, the next response must include all values again,
+   * because a follower ignores a response that arrives after it has moved to another epoch.
    */
   update(requested: FetchPartition): void {
     if (requested.currentLeaderEpoch !== this.requested.currentLeaderEpoch) {
@@ -204,8 +208,8 @@ export class SessionPartitions {
   #nextReadOrder = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
   /**
-   * The time at which the second-to-last fetch ended. A follower continues a session only after it has received the previous response, so
-   * the follower must have sent the latest fetch after this time.
+   * The time at which the second-to-last fetch ended. A follower continues a session only after it has received the
+   * previous response, so the follower must have sent the latest fetch after this time.
    */
   sentAfterMs = Number.NEGATIVE_INFINITY
   #endedMs = Number.NEGATIVE_INFINITY
@@ -242,8 +246,8 @@ export class SessionPartitions {
   }
 
   /**
-   * Replaces the partitions with those of a sessionless request. A partition stays idle if the request for it is unchanged. As in Kafka, a
-   * partition that is listed twice has its first position and its last values.
+   * Replaces the partitions with those of a sessionless request. A partition stays idle if the request for it is
+   * unchanged. As in Kafka, a partition that is listed twice has its first position and its last values.
    */
   list(request: readonly FetchPartition[]): void {
     assert(!this.isFetching, 'The partitions of a waiting sessionless fetch must not be replaced')

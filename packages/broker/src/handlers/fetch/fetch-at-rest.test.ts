@@ -1,4 +1,7 @@
-/** Tests fetch sessions with idle partitions. A fetch skips those partitions, but must still report every change to them. */
+/**
+ * Tests fetch sessions with idle partitions. A fetch skips those partitions, but must still report every change to
+ * them.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
@@ -180,7 +183,8 @@ test('a partition that is truncated while the fetch waits for memory does not be
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
   await fixture.fetch({ ...FOLLOWER, offset: 1 }).then(({ release }) => release())
   await fixture.publish({ ...NOT_LEADER_ERRORS, leaderEpoch: 1, partitionEpoch: 1 })
-  // The first partition needs a file read. The second is ahead of the high watermark, so the truncation does not change its offsets.
+  // The first partition needs a file read. The second is ahead of the high watermark, so the truncation does not change
+  // its offsets.
   const { response, release } = await fixture.fetch({ ...CONSUMER, partitions: 2, offsets: [0, 3], sessionEpoch: 0 })
   release()
   const next = (sessionEpoch: number) =>

@@ -117,8 +117,8 @@ test('the response for a disconnected client is dropped, and its memory released
   await fixture.log.time.settle()
   fixture.close()
   await fixture.log.time.settle()
-  // The broker is shutting down but the connection is still open. If this response were omitted, the client would mistake the next
-  // response for this one.
+  // The broker is shutting down but the connection is still open. If this response were omitted, the client would
+  // mistake the next response for this one.
   assert.ok(running.error instanceof ConnectionCloseError)
   // Release the memory, as the dispatcher does when there is no response.
   running.release()

@@ -1,13 +1,14 @@
 /**
- * Runs one fetch, from the first read to the response. The operation reads its partitions in order, within the byte limits
- * (partition-read.ts reads a single partition). If there is too little data for a response, it waits for these partitions to change. It is
- * woken at most once per event loop turn, and uses a single timer. It never waits for the object store: a partition whose download is
- * pending has no records, and wakes the operation later, as an append does.
+ * Runs one fetch, from the first read to the response. The operation reads its partitions in order, within the byte
+ * limits (partition-read.ts reads a single partition). If there is too little data for a response, it waits for these
+ * partitions to change. It is woken at most once per event loop turn, and uses a single timer. It never waits for the
+ * object store: a partition whose download is pending has no records, and wakes the operation later, as an append does.
  *
- * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the broker's response
- * budget, so a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is
- * reserved from the budget before it is allocated. If no memory is free, the operation waits for memory, but only while it holds none
- * itself, because operations could otherwise deadlock. A lease on a range of a file needs no memory.
+ * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the
+ * broker's response budget, so a client that fetches but does not read its socket holds a bounded part of that budget.
+ * Memory for records from files is reserved from the budget before it is allocated. If no memory is free, the operation
+ * waits for memory, but only while it holds none itself, because operations could otherwise deadlock. A lease on a
+ * range of a file needs no memory.
  */
 
 import { assert, deferred } from '@ottla/base'
@@ -65,8 +66,8 @@ export class FetchOperation implements PartitionFetch {
   /** The number of bytes that are reserved for the pending file reads. */
   #reservedBytes = 0
   /**
-   * The bytes read from the empty batches that mark the end of a mirrored log. They do not complete a delayed fetch, because
-   * KafkaJS does not advance past an empty batch, and would fetch in a tight loop.
+   * The bytes read from the empty batches that mark the end of a mirrored log. They do not complete a delayed fetch,
+   * because KafkaJS does not advance past an empty batch, and would fetch in a tight loop.
    */
   #mirrorEndBytes = 0
   /** Whether some records were skipped because no memory was free. */
@@ -85,7 +86,10 @@ export class FetchOperation implements PartitionFetch {
   #foundBytes = 0
   /** Whether a partition has changed since the round began. */
   #hasChanged = false
-  /** The partitions that have changed since they were last read. Null unless a sessionless consumer waits for more than one byte. */
+  /**
+   * The partitions that have changed since they were last read. Null unless a sessionless consumer waits for more than
+   * one byte.
+   */
   readonly #changed: Set<SessionPartition> | null
   /** Ends the current wait. Null unless the operation is waiting. */
   #wakeUp: (() => void) | null = null
@@ -114,7 +118,10 @@ export class FetchOperation implements PartitionFetch {
     return this.isFollower && !this.selectsNearestReplica
   }
 
-  /** Rejects with ConnectionCloseError if the connection has closed in the meantime, or is closing because the broker shuts down. */
+  /**
+   * Rejects with ConnectionCloseError if the connection has closed in the meantime, or is closing because the broker
+   * shuts down.
+   */
   async run(): Promise<FetchResponse> {
     const { context, session } = this.request
     session.partitions.begin(this, { reader: this.request, nowMs: this.parts.clock.monotonicMs() })
@@ -123,12 +130,16 @@ export class FetchOperation implements PartitionFetch {
     } finally {
       session.partitions.end(this, this.parts.clock.monotonicMs())
     }
-    // Close the connection rather than omit this response, because the client would mistake the next response for this one.
+    // Close the connection rather than omit this response, because the client would mistake the next response for this
+    // one.
     if (context.closed.aborted) throw new ConnectionCloseError('The connection is closing')
     return this.#respond()
   }
 
-  /** Called instead of `run`: adds the partitions to the follower's last fetch, which is still waiting or has just completed. */
+  /**
+   * Called instead of `run`: adds the partitions to the follower's last fetch, which is still waiting or has just
+   * completed.
+   */
   extendLast(names: readonly FetchPartitionName[]): FetchResponse {
     const { session } = this.request
     for (const name of names) {
@@ -158,7 +169,8 @@ export class FetchOperation implements PartitionFetch {
     let deadlineMs = context.receivedMs + maxWaitMs
     const remainingMs = () => (context.closed.aborted ? 0 : deadlineMs - this.parts.clock.monotonicMs())
     while (!(await this.#readRound())) {
-      // As in Kafka, the wait for a download has its own limit, so that a client with a short wait does not poll in a tight loop.
+      // As in Kafka, the wait for a download has its own limit, so that a client with a short wait does not poll in a
+      // tight loop.
       if (this.#isDownloading)
         deadlineMs = Math.max(deadlineMs, context.receivedMs + this.parts.config().int('remote.fetch.max.wait.ms'))
       if (remainingMs() <= 0) return
@@ -170,8 +182,8 @@ export class FetchOperation implements PartitionFetch {
   // One round of reads.
 
   /**
-   * Reads all due partitions, and returns whether the response can be sent. If it cannot, the partitions notify the operation when they
-   * change.
+   * Reads all due partitions, and returns whether the response can be sent. If it cannot, the partitions notify the
+   * operation when they change.
    */
   async #readRound(): Promise<boolean> {
     const { partitions } = this.request.session
@@ -212,7 +224,10 @@ export class FetchOperation implements PartitionFetch {
     return isEnough
   }
 
-  /** Returns the byte limit for a round of reads. While the budget cannot grant a large block, all fetches use small blocks. */
+  /**
+   * Returns the byte limit for a round of reads. While the budget cannot grant a large block, all fetches use small
+   * blocks.
+   */
   #roundLimit(): number {
     const quarter = Math.floor(this.parts.replyBytes.freeBytes / GRANT_DIVISOR)
     return Math.max(0, Math.min(this.request.maxBytes, quarter < LARGE_BLOCK_BYTES ? SMALL_BLOCK_BYTES : quarter))
@@ -234,8 +249,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Waits for the reads and stores their results in request order. If one read fails, the results of the other reads are still stored, so
-   * that their leases are released.
+   * Waits for the reads and stores their results in request order. If one read fails, the results of the other reads
+   * are still stored, so that their leases are released.
    */
   async #awaitFileReads(reading: readonly Reading[], due: readonly SessionPartition[]): Promise<void> {
     for (const target of due) target.listen()
@@ -251,9 +266,10 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Only the first partition with records may exceed its byte limit. While a file read is in flight, the partition being read is assumed to
-   * be that first partition. If the read returns nothing, this method reads the following partitions again until one of them has records.
-   * Otherwise a corrupt log or a pending download would starve the partitions whose batches are larger than their limit.
+   * Only the first partition with records may exceed its byte limit. While a file read is in flight, the partition
+   * being read is assumed to be that first partition. If the read returns nothing, this method reads the following
+   * partitions again until one of them has records. Otherwise a corrupt log or a pending download would starve the
+   * partitions whose batches are larger than their limit.
    */
   async #readOversized(firstFileRead: number): Promise<void> {
     const results = this.#results
@@ -273,7 +289,10 @@ export class FetchOperation implements PartitionFetch {
     }
   }
 
-  /** Drops the records of later partitions that no longer fit, because the first batch may be larger than its reserved space. */
+  /**
+   * Drops the records of later partitions that no longer fit, because the first batch may be larger than its reserved
+   * space.
+   */
   #dropExcess(): void {
     let bytes = 0
     for (const [index, result] of this.#results.entries()) {
@@ -289,8 +308,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * If the first partition with records could not get memory, this releases the other partitions' records and then waits until the memory
-   * is available. Otherwise a partition with large batches could be starved.
+   * If the first partition with records could not get memory, this releases the other partitions' records and then
+   * waits until the memory is available. Otherwise a partition with large batches could be starved.
    */
   async #readSkipped(): Promise<void> {
     const index = this.#results.findIndex(hasRecords)
@@ -338,8 +357,8 @@ export class FetchOperation implements PartitionFetch {
     if (this.#isReleased || recordBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
     // Respond now, because waiting for a partition to change would not produce the skipped records.
     if (this.#hasSkipped) return true
-    // As in Kafka, the error for an unknown or unauthorized partition does not complete the delayed fetch. Otherwise the client would fetch
-    // in a tight loop.
+    // As in Kafka, the error for an unknown or unauthorized partition does not complete the delayed fetch. Otherwise
+    // the client would fetch in a tight loop.
     const known = this.#results.filter(isKnownPartition)
     const isAnyIdle = this.#results.length < this.request.session.partitions.count
     if (known.length === 0 && !isAnyIdle) return true
@@ -357,8 +376,9 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the partition has more records than this fetch can return, because the read stopped at the end of a segment or the response is
-   * full. Waiting would not add any of those records to the response. As in Kafka, the same is assumed of downloaded records.
+   * Whether the partition has more records than this fetch can return, because the read stopped at the end of a segment
+   * or the response is full. Waiting would not add any of those records to the response. As in Kafka, the same is
+   * assumed of downloaded records.
    */
   #hasMore({ target, partition, response, lease }: PartitionResult): boolean {
     if (lease.bytes === 0) {
@@ -372,9 +392,10 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the follower must receive a new high watermark immediately, rather than with the next records. This applies if consumers fetch
-   * from followers, because a follower serves records only up to its own high watermark. Each high watermark
-   * triggers an immediate response only once, because a follower whose log cannot reach that offset would otherwise fetch in a tight loop.
+   * Whether the follower must receive a new high watermark immediately, rather than with the next records. This applies
+   * if consumers fetch from followers, because a follower serves records only up to its own high watermark. Each high
+   * watermark triggers an immediate response only once, because a follower whose log cannot reach that offset would
+   * otherwise fetch in a tight loop.
    */
   #mustSendHighWatermark({ target, response }: PartitionResult): boolean {
     if (!this.isFollower || target.requested.knownHighWatermark < 0 || !this.selectsNearestReplica) return false
@@ -413,8 +434,9 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the changes since the last call may satisfy the fetch. This checks only the partitions that have changed, and retains no
-   * records. Without this check, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
+   * Whether the changes since the last call may satisfy the fetch. This checks only the partitions that have changed,
+   * and retains no records. Without this check, a fetch of a thousand partitions that waits for many bytes would read
+   * all of them after each append.
    */
   async #mayBeSatisfied(changed: Set<SessionPartition>): Promise<boolean> {
     const targets = [...changed]
@@ -453,7 +475,9 @@ export class FetchOperation implements PartitionFetch {
     return response
   }
 
-  /** A sessionless response has every requested partition, so it repeats the stored responses of those that were idle. */
+  /**
+   * A sessionless response has every requested partition, so it repeats the stored responses of those that were idle.
+   */
   #responsesOf(included: readonly PartitionResult[]): FetchResponse['responses'] {
     const { sessionId, partitions } = this.request.session
     if (sessionId !== 0 || this.#isReleased) {
@@ -482,7 +506,8 @@ export class FetchOperation implements PartitionFetch {
 
   /** Records what the response sends for one partition: in the session, and in the counters of traffic and quotas. */
   #noteSent({ target, partition, response, lease }: PartitionResult): void {
-    // Store −1 (unknown) after an error, or if the reader has to truncate its log first, so that the next response includes the value again.
+    // Store −1 (unknown) after an error, or if the reader has to truncate its log first, so that the next response
+    // includes the value again.
     target.highWatermark = response.divergingEpoch ? -1 : response.highWatermark
     target.logStartOffset = response.logStartOffset ?? -1
     if (lease.bytes === 0) return

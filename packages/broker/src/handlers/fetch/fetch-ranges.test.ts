@@ -1,4 +1,7 @@
-/** Tests fetches whose records are lent as ranges of a file: they show each reader what a read would, and give every range back. */
+/**
+ * Tests fetches whose records are lent as ranges of a file: they show each reader what a read would, and give every
+ * range back.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isFileRange, type MessagePart } from '@ottla/base/sending'

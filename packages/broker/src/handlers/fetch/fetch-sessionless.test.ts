@@ -154,7 +154,8 @@ test('a sessionless fetch does not repeat the last stable offset of a log whose 
     const { errorCode, lastStableOffset, highWatermark } = await fetchOne(client, { offset: 1, isolationLevel: 1 })
     return [errorName(errorCode), lastStableOffset, highWatermark]
   }
-  // After a clean restart, the first read_committed fetch loads the producer snapshot. If that fails, the log goes offline.
+  // After a clean restart, the first read_committed fetch loads the producer snapshot. If that fails, the log goes
+  // offline.
   for (let count = 0; count < 10; count++) fixture.disk.failNext({ operation: 'read', code: 'EIO' })
   assert.deepEqual(await offsets(), ['NONE', 0, 1])
   fixture.disk.forgetFaults()
@@ -205,7 +206,8 @@ test('after any sequence of changes, a connection with an implicit session gets 
   ]
   for (let step = 0; step < 300; step++) {
     await changes[random.below(2 * changes.length)]?.(random.below(PARTITIONS))
-    // As librdkafka does, rotate the order and omit some partitions. One partition does not exist, and one may be listed twice.
+    // As librdkafka does, rotate the order and omit some partitions. One partition does not exist, and one may be
+    // listed twice.
     const indexes = offsets.map((_, at) => (at + step) % offsets.length).filter(() => random.below(8) > 0)
     const positions = [...indexes, random.below(PARTITIONS)].map((index): Position => [index, offsets[index]])
     const response = await fetchAt(consumer, positions, { isolationLevel })

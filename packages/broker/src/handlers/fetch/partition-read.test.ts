@@ -60,8 +60,8 @@ const leaderUnregistered: Event = ({ parts }) => (parts.image().brokers as Map<n
 const recovering = tiered('partition', 'recovery', { isBrief: false, blocksRequest: () => true })
 
 /**
- * The log has batches of two records: 0 and 2 in epoch 1, 4 in epoch 3, and 6 and 8 in epoch 5. It starts at 2. The batch at 6 begins a
- * transaction, and the high watermark is 8. Broker 2 is in rack b.
+ * The log has batches of two records: 0 and 2 in epoch 1, 4 in epoch 3, and 6 and 8 in epoch 5. It starts at 2. The
+ * batch at 6 begins a transaction, and the high watermark is 8. Broker 2 is in rack b.
  */
 async function prepared(given: Case, { isCached = true } = {}) {
   const brokers = [broker(1, { rack: 'a' }), broker(2, { rack: 'b' })]
@@ -432,7 +432,8 @@ const IDLE: [what: string, Case, isIdle: boolean][] = [
     },
     false,
   ],
-  // The last stable offset is also lower if this read has failed to load the producer state. The next fetch must report the error.
+  // The last stable offset is also lower if this read has failed to load the producer state. The next fetch must report
+  // the error.
   ['a sessionless consumer above the last stable offset', { fetchOffset: 8 }, false],
   ['a sessionless follower', { ...DONE, ...FOLLOWER }, false],
   ['the full response of a new session', { ...DONE, sessionId: 3 }, false],

@@ -1,9 +1,11 @@
 /**
- * Handles one partition of a fetch: finds the partition, checks that the reader may read it on this broker, and reads records up to the
- * limits. The fetch operation (fetch-operation.ts) decides how much may be read, and whether the result is enough for a response.
+ * Handles one partition of a fetch: finds the partition, checks that the reader may read it on this broker, and reads
+ * records up to the limits. The fetch operation (fetch-operation.ts) decides how much may be read, and whether the
+ * result is enough for a response.
  *
- * Most functions take the same three arguments, so that a fetch allocates no additional object per partition: `fetch` is the operation,
- * `target` is the session's entry with what the reader has requested, and `partition` is this broker's replica.
+ * Most functions take the same three arguments, so that a fetch allocates no additional object per partition: `fetch`
+ * is the operation, `target` is the session's entry with what the reader has requested, and `partition` is this
+ * broker's replica.
  */
 import type { MetadataImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
@@ -62,20 +64,21 @@ export interface PartitionFetch {
 export type Reading = PartitionResult | Promise<PartitionResult>
 
 export function readPartition(fetch: PartitionFetch, target: SessionPartition, bytesLeft: number): Reading {
-  // The session does not listen to the partition until the read has ended, because changes that this fetch itself causes must not wake the
-  // fetch.
+  // The session does not listen to the partition until the read has ended, because changes that this fetch itself
+  // causes must not wake the fetch.
   target.found(null)
   const partition = findAuthorized(fetch, target.requested)
   if (typeof partition === 'string') return resultWithoutPartition(fetch, target, partition)
   const reading = (fetch.isFollower ? readForFollower : checkAndRead)(fetch, target, partition, bytesLeft)
-  // Do not listen to a throttled partition, because each append would needlessly wake the fetch. The fetch waits for `maxWaitMs` instead.
+  // Do not listen to a throttled partition, because each append would needlessly wake the fetch. The fetch waits for
+  // `maxWaitMs` instead.
   if (fetch.throttle?.hasHeldBack(partition) !== true) target.found(partition)
   return reading
 }
 
 /**
- * Adds a partition to the follower's waiting fetch, or updates it, after an fsync of the follower. The offset is reported to the leader
- * immediately, so that producers need not wait for the next fetch.
+ * Adds a partition to the follower's waiting fetch, or updates it, after an fsync of the follower. The offset is
+ * reported to the leader immediately, so that producers need not wait for the next fetch.
  */
 export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
   const partition = findAuthorized(fetch, target.requested)
@@ -106,8 +109,9 @@ function storageError(fetch: PartitionFetch): ErrorName {
 }
 
 /**
- * Returns the error, unless a follower asks for a log that is closed for a move. An error would make the follower back off, while producers
- * wait for it. Its incremental response therefore reports no change, and the partition is read again when the log has been reopened.
+ * Returns the error, unless a follower asks for a log that is closed for a move. An error would make the follower back
+ * off, while producers wait for it. Its incremental response therefore reports no change, and the partition is read
+ * again when the log has been reopened.
  */
 function resultWithoutPartition(fetch: PartitionFetch, target: SessionPartition, error: ErrorName): PartitionResult {
   const { requested, highWatermark, logStartOffset } = target
@@ -163,7 +167,8 @@ function checkAndRead(
 // The checks before a read.
 
 /**
- * Returns a result without records if the reader may not read from this replica or from this offset. Returns null if the read may proceed.
+ * Returns a result without records if the reader may not read from this replica or from this offset. Returns null if
+ * the read may proceed.
  */
 function resultWithoutRead(
   fetch: PartitionFetch,
@@ -180,8 +185,8 @@ function resultWithoutRead(
   const diverging = divergence(partition, requested)
   if (diverging && partition.isLeader)
     return resultOf(fetch, target, partition, noRecords('end'), { divergingEpoch: diverging })
-  // A follower of a compacted log lacks the epochs whose records were all compacted away. That is not a divergence, because
-  // the follower still has everything that the consumer has read.
+  // A follower of a compacted log lacks the epochs whose records were all compacted away. That is not a divergence,
+  // because the follower still has everything that the consumer has read.
   const isBehindReader = diverging !== null && diverging.endOffset < requested.fetchOffset
   if (isBehindReader || isOutOfRange(partition, requested))
     return failedResult(target, partition, rangeError(partition))
@@ -197,7 +202,8 @@ function accessError(fetch: PartitionFetch, partition: Partition, requested: Fet
   const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
   if (!mayRead || isUnknownReplica(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return storageError(fetch)
-  // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
+  // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation
+  // has finished.
   if (!partition.log.isUsable || partition.storage.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (partition.recovery.blocksRequest() && (follower !== null || !isAtEmptyStart(partition, requested)))
@@ -215,8 +221,9 @@ function isUnknownReplica(fetch: PartitionFetch, partition: Partition): boolean 
 }
 
 /**
- * A recovering leader rejects fetches, because the recovery may replace its last records and its high watermark. Consumers at offset 0 of
- * an empty log are exempt. They have no position to lose, and would otherwise retry without backoff for as long as the recovery is blocked.
+ * A recovering leader rejects fetches, because the recovery may replace its last records and its high watermark.
+ * Consumers at offset 0 of an empty log are exempt. They have no position to lose, and would otherwise retry without
+ * backoff for as long as the recovery is blocked.
  */
 function isAtEmptyStart(partition: Partition, { fetchOffset }: FetchPartition): boolean {
   return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.recovery.isBrief
@@ -241,8 +248,9 @@ interface RackClient {
 }
 
 /**
- * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the consumer's rack, if the
- * leader is in another rack. Returns null if the consumer should keep fetching from this broker.
+ * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the
+ * consumer's rack, if the leader is in another rack. Returns null if the consumer should keep fetching from this
+ * broker.
  */
 function nearerReplica(
   partition: Pick<Partition, 'image' | 'leaderRole'>,
@@ -264,7 +272,10 @@ function redirected(
   return { ...result, response: { ...result.response, preferredReadReplica, abortedTransactions: null } }
 }
 
-/** Whether a leader whose session has expired must send this consumer away. It never makes a consumer truncate or reset its position. */
+/**
+ * Whether a leader whose session has expired must send this consumer away. It never makes a consumer truncate or reset
+ * its position.
+ */
 function needsNewLeader(partition: Partition, requested: FetchPartition): boolean {
   const { leaderRole } = partition
   if (leaderRole?.mayHaveNewLeader !== true) return false
@@ -292,10 +303,10 @@ function isOutOfRange(partition: Partition, requested: FetchPartition): boolean 
 }
 
 /**
- * Returns the error for an offset that is out of range on this replica. Only the leader can determine which offsets exist, because a
- * follower may be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises
- * that follower as the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka
- * returns OFFSET_OUT_OF_RANGE.
+ * Returns the error for an offset that is out of range on this replica. Only the leader can determine which offsets
+ * exist, because a follower may be lagging. A consumer may also mistake a follower for the leader, because a leader
+ * whose session has expired advertises that follower as the leader (partitions/topic-partitions.ts). A follower
+ * therefore redirects the consumer to the leader, whereas Kafka returns OFFSET_OUT_OF_RANGE.
  */
 function rangeError({ isLeader }: Partition): ErrorName {
   return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
@@ -304,8 +315,8 @@ function rangeError({ isLeader }: Partition): ErrorName {
 // The read.
 
 /**
- * Reports the follower's fsynced offset to the leader, which may advance the high watermark. This happens before the read, and only once
- * per request, even if the partition is read repeatedly.
+ * Reports the follower's fsynced offset to the leader, which may advance the high watermark. This happens before the
+ * read, and only once per request, even if the partition is read repeatedly.
  */
 function reportProgress(fetch: PartitionFetch, target: SessionPartition, partition: Partition): void {
   const { follower } = fetch.request
@@ -364,9 +375,9 @@ function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Par
 }
 
 /**
- * Validates the partition again after a file read, because the partition may have changed during the read. If another leader was elected
- * and the log was truncated, the records may come from the new leader and diverge from the reader's position (KAFKA-18723). If a
- * DeleteRecords request has completed, the deleted records must not be returned.
+ * Validates the partition again after a file read, because the partition may have changed during the read. If another
+ * leader was elected and the log was truncated, the records may come from the new leader and diverge from the reader's
+ * position (KAFKA-18723). If a DeleteRecords request has completed, the deleted records must not be returned.
  */
 function revalidateAfterRead(
   fetch: PartitionFetch,
@@ -385,9 +396,9 @@ function errorAfterWait(fetch: PartitionFetch, partition: Partition, requested: 
 }
 
 /**
- * Skips batches that compaction has emptied, and reads the following batches instead. KafkaJS resumes after the last record that it
- * received, so a response with only empty batches would stall it at this offset indefinitely. If no batches follow, the empty batches are
- * sent, because other consumers need them to reach the end of the log.
+ * Skips batches that compaction has emptied, and reads the following batches instead. KafkaJS resumes after the last
+ * record that it received, so a response with only empty batches would stall it at this offset indefinitely. If no
+ * batches follow, the empty batches are sent, because other consumers need them to reach the end of the log.
  */
 function skipEmptyBatches(
   fetch: PartitionFetch,
@@ -404,7 +415,10 @@ function skipEmptyBatches(
   return readLog(fetch, target, partition, { ...read, offset })
 }
 
-/** Returns the offset after the batches if they are all empty. Returns null if one contains a record, or if there are no batches. */
+/**
+ * Returns the offset after the batches if they are all empty. Returns null if one contains a record, or if there are no
+ * batches.
+ */
 function endOfEmptied({ parts }: ReadLease): number | null {
   for (const part of parts) {
     for (let at = 0; at < part.length; at = nextBatchAt(part, at)) if (batchRecordCount(part, at) > 0) return null
@@ -436,7 +450,10 @@ function withAborted(
   }
 }
 
-/** Validates the partition again, as `revalidateAfterRead` does, because the aborted transaction index was read from a file. */
+/**
+ * Validates the partition again, as `revalidateAfterRead` does, because the aborted transaction index was read from a
+ * file.
+ */
 function revalidateAfterIndexRead(
   fetch: PartitionFetch,
   target: SessionPartition,
@@ -492,8 +509,9 @@ function resultOf(
 // What a result means for the session's next fetch.
 
 /**
- * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is caught up, and that
- * the result depends on neither elapsed time nor the state of another broker, except for what `FetchReader` holds.
+ * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is
+ * caught up, and that the result depends on neither elapsed time nor the state of another broker, except for what
+ * `FetchReader` holds.
  */
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
@@ -510,8 +528,8 @@ export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean 
 }
 
 /**
- * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session is guaranteed to
- * have been sent after this response.
+ * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session
+ * is guaranteed to have been sent after this response.
  */
 export function isConfirmationDue({ request }: PartitionFetch, { partition }: PartitionResult): boolean {
   const { follower, session } = request
@@ -520,8 +538,8 @@ export function isConfirmationDue({ request }: PartitionFetch, { partition }: Pa
 }
 
 /**
- * Whether a consumer's implicit session may repeat this response while the partition is idle. With no transaction open, the last stable
- * offset cannot move before the high watermark does.
+ * Whether a consumer's implicit session may repeat this response while the partition is idle. With no transaction open,
+ * the last stable offset cannot move before the high watermark does.
  */
 function isRepeatable({ isFollower, request }: PartitionFetch, { target, response }: PartitionResult): boolean {
   const { highWatermark, lastStableOffset } = response
@@ -529,7 +547,9 @@ function isRepeatable({ isFollower, request }: PartitionFetch, { target, respons
   return isAtEnd && !isFollower && request.session.sessionId === 0
 }
 
-/** Whether the consumer will be redirected to a preferred read replica once that replica is online and has caught up. */
+/**
+ * Whether the consumer will be redirected to a preferred read replica once that replica is online and has caught up.
+ */
 function mayBeRedirected(fetch: PartitionFetch, { image: { leader }, isLeader }: Partition): boolean {
   return isLeader && mayChooseReplica(fetch) && fetch.parts.image().brokers.get(leader)?.rack !== fetch.request.rack
 }

@@ -1,6 +1,6 @@
 /**
- * Applies the leader's replication quota (KIP-73) to one follower fetch. While the quota is exhausted, throttled partitions return no
- * records, unless the follower is in their ISR. Consumer fetches are not subject to this quota.
+ * Applies the leader's replication quota (KIP-73) to one follower fetch. While the quota is exhausted, throttled
+ * partitions return no records, unless the follower is in their ISR. Consumer fetches are not subject to this quota.
  */
 
 import type { Partition } from '../../partition/partition.ts'

@@ -1,4 +1,6 @@
-/** Returns the current leader of a partition, and its endpoint, to clients that contacted the wrong broker (KIP-951). */
+/**
+ * Returns the current leader of a partition, and its endpoint, to clients that contacted the wrong broker (KIP-951).
+ */
 import { endpointOf, type MetadataImage, partitionOf, type Uuid } from '@ottla/metadata'
 import type { BrokerParts } from '../request/broker-parts.ts'
 
@@ -27,7 +29,10 @@ export class LeaderHints {
     this.#listener = listener
   }
 
-  /** The leader of the partition; undefined if the image has no such partition, or still names this broker after its followers have left. */
+  /**
+   * The leader of the partition; undefined if the image has no such partition, or still names this broker after its
+   * followers have left.
+   */
   of(topicId: Uuid, index: number): CurrentLeader | undefined {
     const partition = partitionOf(this.#image, topicId, index)
     if (partition === undefined || this.#partitions.find(topicId, index)?.leaderRole?.isAbandoned === true)

@@ -1,6 +1,6 @@
 /**
- * Finds the topics and partitions that a request names, and chooses the error for one that is missing, is not on this broker, or cannot be
- * read. All layers below the handlers use topic ids.
+ * Finds the topics and partitions that a request names, and chooses the error for one that is missing, is not on this
+ * broker, or cannot be read. All layers below the handlers use topic ids.
  */
 
 import { DiskError } from '@ottla/base/disk'
@@ -32,8 +32,8 @@ export function resolveTopic(
 }
 
 /**
- * The error for a topic that does not exist. A client that is not authorized for the name receives TOPIC_AUTHORIZATION_FAILED, so that it
- * cannot discover which topics exist.
+ * The error for a topic that does not exist. A client that is not authorized for the name receives
+ * TOPIC_AUTHORIZATION_FAILED, so that it cannot discover which topics exist.
  */
 export function missingTopic(
   context: RequestContext,
@@ -45,8 +45,8 @@ export function missingTopic(
 }
 
 /**
- * Returns the partition if its log has been opened, even if the log has since failed. If another broker hosts the partition, or its log is
- * still being opened, the client receives NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
+ * Returns the partition if its log has been opened, even if the log has since failed. If another broker hosts the
+ * partition, or its log is still being opened, the client receives NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
  */
 export function findPartition(
   partitions: Pick<Partitions, 'find' | 'isOffline'>,
@@ -69,7 +69,10 @@ export function findNamedPartition(
   return topic === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : findPartition(partitions, topic, index)
 }
 
-/** Logs a failed read, and returns Kafka's error for it. Rethrows errors that were not caused by the disk or by corrupt records. */
+/**
+ * Logs a failed read, and returns Kafka's error for it. Rethrows errors that were not caused by the disk or by corrupt
+ * records.
+ */
 export function readError(partition: Partition, error: unknown): ErrorName {
   if (error instanceof LogOfflineError) return 'KAFKA_STORAGE_ERROR'
   // Return a retriable error if the read from remote storage failed.

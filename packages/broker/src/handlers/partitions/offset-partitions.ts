@@ -1,6 +1,6 @@
 /**
- * Validates the partitions of OffsetCommit and OffsetDelete requests. Invalid partitions are rejected here, and the others are passed to
- * the group coordinator. The response contains all partitions, in request order.
+ * Validates the partitions of OffsetCommit and OffsetDelete requests. Invalid partitions are rejected here, and the
+ * others are passed to the group coordinator. The response contains all partitions, in request order.
  */
 
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
@@ -24,7 +24,8 @@ export interface CheckedTopic<Topic extends RequestedTopic> {
 }
 
 /**
- * If `byId` is set, the request identifies topics by id. As in Kafka, the topic id is checked first, then authorization, then existence.
+ * If `byId` is set, the request identifies topics by id. As in Kafka, the topic id is checked first, then
+ * authorization, then existence.
  */
 export function checkTopics<Topic extends RequestedTopic>(
   { image, context, byId }: { image: MetadataImage; context: RequestContext; byId: boolean },
@@ -52,8 +53,9 @@ function partitionError(topic: TopicImage | undefined, index: number): ErrorName
 }
 
 /**
- * Returns the partitions to pass to the coordinator, with the names and ids of their topics. The id distinguishes the offsets of a deleted
- * topic from those of a recreated topic with the same name. Topics that have no permitted partitions are omitted.
+ * Returns the partitions to pass to the coordinator, with the names and ids of their topics. The id distinguishes the
+ * offsets of a deleted topic from those of a recreated topic with the same name. Topics that have no permitted
+ * partitions are omitted.
  */
 export function permitted<Topic extends RequestedTopic>(
   checked: readonly CheckedTopic<Topic>[],
@@ -65,8 +67,8 @@ export function permitted<Topic extends RequestedTopic>(
 }
 
 /**
- * Merges the coordinator's error codes into the response. `codes` has one entry for each partition that was passed to the coordinator, in
- * the same order. Topics without partitions in the request are omitted.
+ * Merges the coordinator's error codes into the response. `codes` has one entry for each partition that was passed to
+ * the coordinator, in the same order. Topics without partitions in the request are omitted.
  */
 export function merged<Topic extends RequestedTopic>(checked: readonly CheckedTopic<Topic>[], codes: Iterable<number>) {
   const rest = Iterator.from(codes)

@@ -1,6 +1,6 @@
 /**
- * Computes the leader and the offline replicas of partitions for Metadata and DescribeTopicPartitions responses, as seen from the client's
- * listener.
+ * Computes the leader and the offline replicas of partitions for Metadata and DescribeTopicPartitions responses, as
+ * seen from the client's listener.
  */
 import {
   aliveBrokers,
@@ -15,8 +15,9 @@ import { likelySuccessor } from '../../cluster/controller/partition-change.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
- * A partition as this broker reports it. The image may still list a leader whose log is offline, or this broker although its session has
- * expired and another replica may lead. In these cases the broker reports another leader, or no leader.
+ * A partition as this broker reports it. The image may still list a leader whose log is offline, or this broker
+ * although its session has expired and another replica may lead. In these cases the broker reports another leader, or
+ * no leader.
  */
 export interface SeenPartition extends PartitionImage {
   /** The replicas whose logs have failed. Absent means none. */
@@ -41,7 +42,8 @@ export function localPartitionView(parts: Parts, topicId: string, partition: Par
     return its?.epoch === brokers.get(id)?.epoch && its?.[list]?.get(topicId)?.has(partition.index) === true
   }
   const offline = partition.replicas.filter((id) => (id === brokerId ? isOffline : isListed(id, 'replicas')))
-  // Tools must not count on a damaged or failing replica. But if it still leads, clients need it for the records that it can read.
+  // Tools must not count on a damaged or failing replica. But if it still leads, clients need it for the records that
+  // it can read.
   const failedReplicas = partition.replicas.filter(
     (id) => offline.includes(id) || isListed(id, 'damaged') || isListed(id, 'failing'),
   )
@@ -68,8 +70,9 @@ export function isOnline(image: MetadataImage, brokerId: number, listener: strin
 }
 
 /**
- * Returns the broker that is reported to clients as the controller. Every broker accepts controller requests, so this broker reports itself
- * unless it is fenced. A fenced broker is not in the broker list, and some clients fail if they cannot find the controller id in that list.
+ * Returns the broker that is reported to clients as the controller. Every broker accepts controller requests, so this
+ * broker reports itself unless it is fenced. A fenced broker is not in the broker list, and some clients fail if they
+ * cannot find the controller id in that list.
  */
 export function controllerFor(image: MetadataImage, brokerId: number, listener: string): number {
   if (isOnline(image, brokerId, listener)) return brokerId

@@ -1,10 +1,11 @@
 /**
- * A producer with `acks=0` learns of a new leader only when the old one closes the connection. Kafka drops whatever else the client has sent
- * by then. Ottla closes in three steps (network/connection.ts):
+ * A producer with `acks=0` learns of a new leader only when the old one closes the connection. Kafka drops whatever
+ * else the client has sent by then. Ottla closes in three steps (network/connection.ts):
  *
- * 1. It serves Produce and Metadata for another `MISDIRECTED_SERVE_MS`. If another broker has just closed its connection too, the client's
- *    Metadata request arrives here. Without a response, librdkafka would reconnect and send its backlog to the old leaders again. Any other
- *    request ends this step and is not executed, because a long poll would postpone the FIN while the producer loses its records.
+ * 1. It serves Produce and Metadata for another `MISDIRECTED_SERVE_MS`. If another broker has just closed its
+ *    connection too, the client's Metadata request arrives here. Without a response, librdkafka would reconnect and
+ *    send its backlog to the old leaders again. Any other request ends this step and is not executed, because a long
+ *    poll would postpone the FIN while the producer loses its records.
  * 2. It sends the pending responses, and then FIN.
  * 3. Until the client closes too, it appends the batches with `acks=0` for the partitions that it still leads.
  *

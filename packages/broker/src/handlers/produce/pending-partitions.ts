@@ -1,11 +1,12 @@
 /**
- * Delays batches for partitions that are about to become usable on this broker. Another broker may advertise a new topic to a client before
- * the topic is in this broker's image, or before its log is open. The first batches then wait briefly, because an error would make a
- * producer with `acks=0` lose its records, and would cost any other producer a round trip and a backoff. This file limits the total size of
- * the waiting batches, and the wait time.
+ * Delays batches for partitions that are about to become usable on this broker. Another broker may advertise a new
+ * topic to a client before the topic is in this broker's image, or before its log is open. The first batches then wait
+ * briefly, because an error would make a producer with `acks=0` lose its records, and would cost any other producer a
+ * round trip and a backoff. This file limits the total size of the waiting batches, and the wait time.
  *
- * Batches also wait for a new leader that is comparing its log with the object store, while a move switches the leader's log to another
- * directory (partition/leader/batch-hold.ts), and before a planned change of leader (partition/leader/transfer-hold.ts).
+ * Batches also wait for a new leader that is comparing its log with the object store, while a move switches the
+ * leader's log to another directory (partition/leader/batch-hold.ts), and before a planned change of leader
+ * (partition/leader/transfer-hold.ts).
  */
 
 import { withTimeout } from '@ottla/base/time'
@@ -28,16 +29,24 @@ export interface RequestedPartition {
 
 const WAIT_MS_MAX = 1000
 const CHECK_INTERVAL_MS = 5
-/** The broker-wide limit on the size of waiting batches. Further batches do not wait, and are rejected unless their log is open. */
+/**
+ * The broker-wide limit on the size of waiting batches. Further batches do not wait, and are rejected unless their log
+ * is open.
+ */
 const WAITING_BYTES_MAX = 33_554_432
 
 export class PendingPartitions {
   readonly #parts: Parts
   #waitingBytes = 0
-  /** The in-flight metadata store query, and the next query, which is shared by all calls that arrive in the meantime. */
+  /**
+   * The in-flight metadata store query, and the next query, which is shared by all calls that arrive in the meantime.
+   */
   #query: Promise<unknown> | null = null
   #nextQuery: Promise<unknown> | null = null
-  /** The timer for the next check of the metadata image. All waiting batches share it, because a new topic may have many partitions. */
+  /**
+   * The timer for the next check of the metadata image. All waiting batches share it, because a new topic may have many
+   * partitions.
+   */
   #pause: Promise<void> | null = null
 
   constructor(parts: Parts) {
@@ -45,9 +54,9 @@ export class PendingPartitions {
   }
 
   /**
-   * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
-   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `holdsBatches`.
-   * Returns null if the batch should not wait.
+   * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition
+   * is available on this broker, or is known not to become available. The wait lasts at most a second, unless the
+   * partition `holdsBatches`. Returns null if the batch should not wait.
    */
   whenUsable(requested: RequestedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
@@ -88,7 +97,10 @@ export class PendingPartitions {
     return partitions.find(topic.id, requested.index) === undefined && !partitions.isOffline(topic.id, requested.index)
   }
 
-  /** Whether this broker leads the partition, and a takeover, a move or a transfer holds its batches. Each has its own time limit. */
+  /**
+   * Whether this broker leads the partition, and a takeover, a move or a transfer holds its batches. Each has its own
+   * time limit.
+   */
   #isHeld(requested: RequestedPartition): boolean {
     const { brokerId, partitions } = this.#parts
     const { index } = requested
@@ -98,7 +110,10 @@ export class PendingPartitions {
     return partition !== undefined && holdsBatches(partition, requested)
   }
 
-  /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */
+  /**
+   * Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store
+   * query.
+   */
   #newestImage(): Promise<unknown> {
     if (this.#query === null) return this.#startQuery()
     this.#nextQuery ??= this.#query.then(() => this.#startQuery())

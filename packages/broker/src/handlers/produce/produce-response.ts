@@ -1,6 +1,7 @@
 /**
- * Builds the response to one Produce request, which has one entry for each batch. The entry of an appended batch is created immediately. If
- * the batch then fails before it is as durable as `acks` requires, the error is written into that entry.
+ * Builds the response to one Produce request, which has one entry for each batch. The entry of an appended batch is
+ * created immediately. If the batch then fails before it is as durable as `acks` requires, the error is written into
+ * that entry.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
@@ -38,8 +39,9 @@ const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
 ])
 
 /**
- * A response that waits for its batches. It counts those that are not yet as durable as `acks` requires, so that the request needs only
- * one promise. If a batch fails after the append because of a timeout or a disk error, only its partition gets an error.
+ * A response that waits for its batches. It counts those that are not yet as durable as `acks` requires, so that the
+ * request needs only one promise. If a batch fails after the append because of a timeout or a disk error, only its
+ * partition gets an error.
  */
 export class PendingResponse {
   readonly draft: DraftResponse = { responses: [] }
@@ -47,8 +49,8 @@ export class PendingResponse {
   readonly #context: RequestContext
   #pendingCount = 0
   /**
-   * The failures that occurred after the append. They are applied last, because a batch of a diskless topic may fail before its entry is
-   * filled in.
+   * The failures that occurred after the append. They are applied last, because a batch of a diskless topic may fail
+   * before its entry is filled in.
    */
   #failures: PostAppendFailure[] | null = null
   /** Null until all batches of the request are appended. */
@@ -85,7 +87,10 @@ export class PendingResponse {
     return this.#done.promise
   }
 
-  /** Called instead of `whenAcknowledged` with acks=0, which has no response. Closes the connection if a batch has failed. */
+  /**
+   * Called instead of `whenAcknowledged` with acks=0, which has no response. Closes the connection if a batch has
+   * failed.
+   */
   closeOnError(): Promise<never> | null {
     let isMisdirected = false
     for (const { partitionResponses } of this.draft.responses) {
@@ -104,8 +109,8 @@ export class PendingResponse {
   }
 
   async #withFailures(failures: readonly PostAppendFailure[]): Promise<DraftResponse> {
-    // Yield first. A deposed leader fails its batches while the image with the new leader is still being published, and the leader hints
-    // need that image.
+    // Yield first. A deposed leader fails its batches while the image with the new leader is still being published, and
+    // the leader hints need that image.
     await undefined
     for (const { batch, error } of failures) {
       Object.assign(batch.entry!, failedEntry(batch.partition.index, postAppendError(batch.partition, error)))
@@ -113,7 +118,10 @@ export class PendingResponse {
     return this.#withHints()
   }
 
-  /** Adds the leader hints. This is done last, because the leader may change while batches wait for replicas or for the object store. */
+  /**
+   * Adds the leader hints. This is done last, because the leader may change while batches wait for replicas or for the
+   * object store.
+   */
   #withHints(): DraftResponse {
     if (this.#context.apiVersion >= LEADER_HINTS_FROM && hasRejectedBatch(this.draft)) this.#hintLeaders()
     return this.draft
@@ -189,7 +197,10 @@ export function hasRejectedBatch({ responses }: ProduceResponse): boolean {
   return false
 }
 
-/** If the leader is deposed while a batch awaits replication, returns NOT_LEADER_OR_FOLLOWER so that the producer finds the new leader. */
+/**
+ * If the leader is deposed while a batch awaits replication, returns NOT_LEADER_OR_FOLLOWER so that the producer finds
+ * the new leader.
+ */
 function postAppendError(partition: Partition, error: Error): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
   const isAbandoned = partition.leaderRole?.isAbandoned === true

@@ -1,7 +1,7 @@
 /**
- * The checks of Produce for transactional batches. The request must be authorized for its transactional id, and come from one producer. A
- * batch that may begin a transaction in its partition is appended only after the transaction coordinator has verified that the partition is
- * part of the transaction (KIP-890).
+ * The checks of Produce for transactional batches. The request must be authorized for its transactional id, and come
+ * from one producer. A batch that may begin a transaction in its partition is appended only after the transaction
+ * coordinator has verified that the partition is part of the transaction (KIP-890).
  */
 import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -43,7 +43,10 @@ const ADDED_BY_LEADER_FROM = 12
 
 const SEVERAL_PRODUCERS = 'All transactional batches of a request must have the same producer id'
 
-/** Returns the error that rejects all batches of the request, or null. One transactional batch makes the whole request transactional. */
+/**
+ * Returns the error that rejects all batches of the request, or null. One transactional batch makes the whole request
+ * transactional.
+ */
 export function checkTransactional(
   context: RequestContext,
   { transactionalId, topicData }: RequestOf<typeof Produce>,
@@ -78,7 +81,9 @@ export function mayBeginTransaction(partition: Partition, { buffer, at }: Produc
   return !partition.transactions.isOpen(producerId, batchProducerEpoch(buffer, at))
 }
 
-/** Returns the verification guard if the batch can be appended now, or null if a request to the coordinator is needed. */
+/**
+ * Returns the verification guard if the batch can be appended now, or null if a request to the coordinator is needed.
+ */
 export function verifyAtOnce(
   transactions: LeaderTransactions,
   partition: Partition,
@@ -94,8 +99,8 @@ export function verifyAtOnce(
 }
 
 /**
- * Acquires the verification guard and queries the coordinator immediately, so that the guard detects a transaction that ends in the
- * meantime.
+ * Acquires the verification guard and queries the coordinator immediately, so that the guard detects a transaction that
+ * ends in the meantime.
  */
 export function verifyWithCoordinator(
   transactions: LeaderTransactions,

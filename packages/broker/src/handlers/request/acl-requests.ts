@@ -1,7 +1,7 @@
 /**
- * Code shared by the ACL APIs (29 to 31): authorization, and the conversion of ACLs and filters to and from Kafka's protocol codes. As
- * in Kafka, these APIs return SECURITY_DISABLED if there is no authorizer, so that tools that also sync ACLs, such as MirrorMaker, keep
- * running.
+ * Code shared by the ACL APIs (29 to 31): authorization, and the conversion of ACLs and filters to and from Kafka's
+ * protocol codes. As in Kafka, these APIs return SECURITY_DISABLED if there is no authorizer, so that tools that also
+ * sync ACLs, such as MirrorMaker, keep running.
  */
 
 import {

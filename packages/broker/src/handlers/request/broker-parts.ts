@@ -1,4 +1,7 @@
-/** The broker components that handlers use. `broker.ts` creates all of them, and each handler selects only the components that it needs. */
+/**
+ * The broker components that handlers use. `broker.ts` creates all of them, and each handler selects only the
+ * components that it needs.
+ */
 import type { ByteBudget, Random } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -30,8 +33,8 @@ export interface BrokerParts {
   /** The latest metadata image published on this broker. */
   image(): MetadataImage
   /**
-   * Resolves with an image that contains everything committed before the call, or with the current image if the metadata store does not
-   * respond in time.
+   * Resolves with an image that contains everything committed before the call, or with the current image if the
+   * metadata store does not respond in time.
    */
   newestImage(): Promise<MetadataImage>
   /** Like `newestImage`, but resolves with null if the metadata store does not respond in time. */
@@ -42,13 +45,17 @@ export interface BrokerParts {
   /** The feature levels that this version of the broker supports. */
   readonly features: readonly SupportedFeature[]
   /**
-   * Returns a client for the cluster's controller, which may be on this broker or on another. The client acts on behalf of the sender of
-   * this request, or of this broker if the sender is a broker. If the request has a timeout, calls end when it has elapsed.
+   * Returns a client for the cluster's controller, which may be on this broker or on another. The client acts on behalf
+   * of the sender of this request, or of this broker if the sender is a broker. If the request has a timeout, calls end
+   * when it has elapsed.
    */
   controllerAs(context: RequestContext, request?: { readonly timeoutMs: number }): ControllerClient
   /** Like `controllerAs`, for the creation of missing topics that the request only refers to. */
   creatorAs(context: RequestContext): Pick<ControllerClient, 'createTopics'>
-  /** The controller on this broker, for the sender of an Envelope. It rejects commands while another broker is the active controller. */
+  /**
+   * The controller on this broker, for the sender of an Envelope. It rejects commands while another broker is the
+   * active controller.
+   */
   localControllerAs(context: RequestContext): ControllerClient
   /** Records a change in the audit trail that has failed before it reached the controller. Absent without auditing. */
   readonly recordFailed?:

@@ -23,8 +23,8 @@ const UNCOUNTED: RequestBytes = { takeNow: () => {}, give: () => {} }
 /** The attributes of a connection's client. The software name and version come from ApiVersions. */
 export class ClientIdentity {
   /**
-   * The principal, in the form `type:name`. A listener that authenticates its clients sets it before the dispatcher receives any request
-   * other than ApiVersions.
+   * The principal, in the form `type:name`. A listener that authenticates its clients sets it before the dispatcher
+   * receives any request other than ApiVersions.
    */
   principal = ANONYMOUS
   /** The groups of the client's current credential. Re-authentication replaces them. */
@@ -48,7 +48,8 @@ export class ClientIdentity {
   /** Whether the client is still unauthenticated, and so may send only ApiVersions to the dispatcher. */
   isLoggingIn = false
   /**
-   * Event loop time in ms that has not been charged to the client's quota yet. The connection adds the time spent on reading and writing.
+   * Event loop time in ms that has not been charged to the client's quota yet. The connection adds the time spent on
+   * reading and writing.
    */
   uncountedMs = 0
   /** Stops reading requests from the client for this many ms. Set by the connection. */
@@ -75,7 +76,10 @@ export class ClientIdentity {
     this.#authorizations = new AuthorizationCache(options.authorizer)
   }
 
-  /** A signal that aborts when the connection closes. It is created lazily, because most connections never have a delayed request. */
+  /**
+   * A signal that aborts when the connection closes. It is created lazily, because most connections never have a
+   * delayed request.
+   */
   get closed(): AbortSignal {
     this.#closing ??= new AbortController()
     if (this.#isClosed) this.#closing.abort()
@@ -96,8 +100,9 @@ export class ClientIdentity {
   }
 
   /**
-   * Gives the connection the identity of a broker, whichever user it authenticated as. Authentication yields only principals of type User,
-   * so no client has this principal. The principal names the broker in the log; its permissions come from `brokerId`.
+   * Gives the connection the identity of a broker, whichever user it authenticated as. Authentication yields only
+   * principals of type User, so no client has this principal. The principal names the broker in the log; its
+   * permissions come from `brokerId`.
    */
   acceptBroker(brokerId: number): void {
     this.brokerId = brokerId
@@ -143,7 +148,9 @@ export class ClientRequestContext implements RequestContext {
   readonly clientId: string
   readonly receivedMs: number
   readonly memory: RequestBytes
-  /** The first permissions that the request needs or may need, and that the client was denied. Null if there is none. */
+  /**
+   * The first permissions that the request needs or may need, and that the client was denied. Null if there is none.
+   */
   denials: Denial[] | null = null
   /** The throttle time that the request has incurred under the controller mutation quota. */
   pauseMs = 0

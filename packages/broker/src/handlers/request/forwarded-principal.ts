@@ -1,12 +1,13 @@
 /**
- * Forwards the identity of the caller on whose behalf a service connects. A service has one client per caller. Authorization and logging
- * must use the caller's address and certificate, not the service's, so the client forwards them in an Ottla-specific field of ApiVersions:
+ * Forwards the identity of the caller on whose behalf a service connects. A service has one client per caller.
+ * Authorization and logging must use the caller's address and certificate, not the service's, so the client forwards
+ * them in an Ottla-specific field of ApiVersions:
  *
  *   { v, broker, address, principal, proof }
  *
  * - `principal` is null if the caller authenticates with SASL, or does not authenticate.
- * - `proof` is the HMAC-SHA256 of the address and the principal in base64url, keyed with the incarnation id of `broker`. That id is stored
- *   only in the metadata store, so clients cannot forge a caller.
+ * - `proof` is the HMAC-SHA256 of the address and the principal in base64url, keyed with the incarnation id of
+ *   `broker`. That id is stored only in the metadata store, so clients cannot forge a caller.
  *
  * A service that acts on its own behalf sends its own principal in the same way (security/service-principal.ts).
  */
@@ -16,8 +17,8 @@ import { fieldsOf, isProof } from '../../cluster/commands/introduction.ts'
 
 const VERSION = 1
 /**
- * The size limit of the field. It is large enough for a certificate subject. The limit is needed because unauthenticated clients
- * can send arbitrary data.
+ * The size limit of the field. It is large enough for a certificate subject. The limit is needed because
+ * unauthenticated clients can send arbitrary data.
  */
 const BYTES_MAX = 8192
 

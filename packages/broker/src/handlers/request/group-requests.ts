@@ -10,8 +10,8 @@ import { protocolErrorOf } from './reply-errors.ts'
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
 
 /**
- * A single error instance is reused, because a request may list thousands of groups, and capturing a stack trace would dominate the cost
- * per group.
+ * A single error instance is reused, because a request may list thousands of groups, and capturing a stack trace would
+ * dominate the cost per group.
  */
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 
@@ -27,8 +27,8 @@ export function callerOf(context: RequestContext): Caller {
 }
 
 /**
- * Validates a request from an existing or joining member before it is passed to the group. Returns the error, or null if the
- * request may proceed.
+ * Validates a request from an existing or joining member before it is passed to the group. Returns the error, or null
+ * if the request may proceed.
  */
 export function memberRejection(context: RequestContext, groupId: string): ErrorName | null {
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
@@ -41,8 +41,8 @@ export function rejectWith(error: ErrorName | ProtocolError): Promise<never> {
 }
 
 /**
- * Calls `action` once for each group that the client may access. Returns the results of all groups in request order. An error in one group
- * does not affect the others.
+ * Calls `action` once for each group that the client may access. Returns the results of all groups in request order. An
+ * error in one group does not affect the others.
  */
 export async function forPermittedGroups<Reply>(
   { context, operation }: { context: RequestContext; operation: AclOperation },

@@ -12,15 +12,21 @@ export function mayOnCluster(access: Access, operation: AclOperation): boolean {
   return access.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)
 }
 
-/** Fails the whole request with CLUSTER_AUTHORIZATION_FAILED unless the client may perform the operation on the cluster. */
+/**
+ * Fails the whole request with CLUSTER_AUTHORIZATION_FAILED unless the client may perform the operation on the cluster.
+ */
 export function requireOnCluster(access: Access, operation: AclOperation): void {
   if (!mayOnCluster(access, operation)) throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
 }
 
-/** The broker that receives the client's request runs this check, and the controller repeats it if the request is forwarded. */
+/**
+ * The broker that receives the client's request runs this check, and the controller repeats it if the request is
+ * forwarded.
+ */
 export function mayCreateTopic(access: Access, { name, configs }: Pick<CreateTopic, 'name' | 'configs'>): boolean {
-  // Mirror topics and attached topics need an extra permission. A mirror topic can expose any records that its link's credentials can read
-  // in the other cluster, even if the link mirrors other topics. An attached topic can expose the records under any object store prefix.
+  // Mirror topics and attached topics need an extra permission. A mirror topic can expose any records that its link's
+  // credentials can read in the other cluster, even if the link mirrors other topics. An attached topic can expose the
+  // records under any object store prefix.
   const hasRecords = configs.some((setting) => setting.name === 'mirror.link' || setting.name === ATTACHMENT)
   if (hasRecords && !mayOnCluster(access, 'alterConfigs')) return false
   return mayOnCluster(access, 'create') || access.authorize('create', 'topic', name)

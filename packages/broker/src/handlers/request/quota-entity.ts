@@ -5,8 +5,9 @@ import { type ClientQuotas, userOf } from '../../quotas/client-quotas.ts'
 import type { RequestContext } from './handler.ts'
 
 /**
- * The entity whose controller mutation quota is charged for a request's creations and deletions. Older request versions have no error for
- * an exceeded quota. For these versions, the controller executes the request, and the client is throttled afterwards. Brokers have no quota.
+ * The entity whose controller mutation quota is charged for a request's creations and deletions. Older request versions
+ * have no error for an exceeded quota. For these versions, the controller executes the request, and the client is
+ * throttled afterwards. Brokers have no quota.
  */
 export function quotaEntityOf(
   context: RequestContext,
@@ -17,7 +18,9 @@ export function quotaEntityOf(
   return { user: userOf(principal), clientId, isStrict: apiVersion >= strictSince }
 }
 
-/** The maximum size of a fetch response under the quota, which is the consumer's byte allowance for one quota window. */
+/**
+ * The maximum size of a fetch response under the quota, which is the consumer's byte allowance for one quota window.
+ */
 export function fetchBurstOf(quotas: ClientQuotas, { principal, clientId }: RequestContext): number {
   return quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
 }

@@ -1,4 +1,6 @@
-/** Code shared by the share coordinator's inter-broker APIs: authorization, and the response if a whole request fails. */
+/**
+ * Code shared by the share coordinator's inter-broker APIs: authorization, and the response if a whole request fails.
+ */
 
 import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { type ServedApi, serve } from './handler.ts'

@@ -12,8 +12,8 @@ import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './handler.ts'
 
 /**
- * The errors that the receiving broker returns without calling the controller. The response timestamp is -1 for these errors, and 0 for
- * other errors.
+ * The errors that the receiving broker returns without calling the controller. The response timestamp is -1 for these
+ * errors, and 0 for other errors.
  */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   (
@@ -30,7 +30,10 @@ export function timeOfFailure(code: number): number {
   return ERRORS_OF_BROKERS.has(code) ? -1 : 0
 }
 
-/** Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED unless the client has authenticated, with credentials other than a delegation token. */
+/**
+ * Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED unless the client has authenticated, with credentials other than a
+ * delegation token.
+ */
 export function checkTokenClient(context: RequestContext, config: BrokerConfig): void {
   // A listener that has just been removed may still complete a request.
   const protocol = config.listeners.find(({ name }) => name === context.listener)?.securityProtocol ?? 'PLAINTEXT'
@@ -41,8 +44,9 @@ export function checkTokenClient(context: RequestContext, config: BrokerConfig):
 }
 
 /**
- * Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client would lose groups by authenticating with a delegation token of its own. Such a
- * token cannot carry them, because it outlives the identity provider's token, and without them it would escape their DENY ACLs.
+ * Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED if the client would lose groups by authenticating with a delegation token
+ * of its own. Such a token cannot carry them, because it outlives the identity provider's token, and without them it
+ * would escape their DENY ACLs.
  */
 export function checkKeepsGroups(
   { groups }: Pick<RequestContext, 'groups'>,
@@ -70,8 +74,8 @@ export function secretKeyOf(config: BrokerConfig): string {
 }
 
 /**
- * Caches the token HMACs, which are the secrets that token owners hold. Each HMAC takes about 10 µs to compute, and there may be thousands
- * of tokens.
+ * Caches the token HMACs, which are the secrets that token owners hold. Each HMAC takes about 10 µs to compute, and
+ * there may be thousands of tokens.
  */
 export class TokenHmacs {
   readonly #known = new WeakMap<TokenImage, Buffer>()
@@ -83,7 +87,10 @@ export class TokenHmacs {
   }
 }
 
-/** Renews or expires the token that the client identifies by its HMAC, and resolves with its expiry time. Rejects with ProtocolError. */
+/**
+ * Renews or expires the token that the client identifies by its HMAC, and resolves with its expiry time. Rejects with
+ * ProtocolError.
+ */
 export async function alterToken(
   parts: Pick<BrokerParts, 'config' | 'image' | 'newestImage' | 'controllerAs'>,
   context: RequestContext,

@@ -34,7 +34,9 @@ export interface AcknowledgeResult {
 
 type Parts = Pick<BrokerParts, 'image' | 'shareDelivery'>
 
-/** Passes the acknowledgements to all share-partitions before it returns. The promise resolves when they are persisted. */
+/**
+ * Passes the acknowledgements to all share-partitions before it returns. The promise resolves when they are persisted.
+ */
 export function acknowledgeAll(
   parts: Parts,
   requested: Acknowledging,

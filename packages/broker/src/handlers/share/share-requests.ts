@@ -1,4 +1,7 @@
-/** Code shared by ShareFetch and ShareAcknowledge: authorization, and leader hints for partitions that this broker does not lead. */
+/**
+ * Code shared by ShareFetch and ShareAcknowledge: authorization, and leader hints for partitions that this broker does
+ * not lead.
+ */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -13,8 +16,8 @@ const NOT_LEADER_ERRORS = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCod
 /** The leader field of a partition without an error. Clients read this field only after an error. */
 export const NO_LEADER = { leaderId: 0, leaderEpoch: 0 }
 /**
- * The leader field for an error that does not redirect to another leader. Kafka sends 0 here too, but 0 can be a broker id, so franz-go
- * treats that broker as the leader and never fetches the partition again.
+ * The leader field for an error that does not redirect to another leader. Kafka sends 0 here too, but 0 can be a broker
+ * id, so franz-go treats that broker as the leader and never fetches the partition again.
  */
 const UNKNOWN_LEADER = { leaderId: -1, leaderEpoch: -1 }
 
@@ -37,8 +40,8 @@ export function rejectionOf(
 }
 
 /**
- * Whether the request lists so many partitions that most of them must be nonexistent. Such a request is rejected, because each partition
- * takes time to handle.
+ * Whether the request lists so many partitions that most of them must be nonexistent. Such a request is rejected,
+ * because each partition takes time to handle.
  */
 function hasTooManyPartitions({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
   let [named, known] = [0, 0]

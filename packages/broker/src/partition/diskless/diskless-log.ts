@@ -1,7 +1,7 @@
 /**
- * Stores and reads the records of one diskless partition: passes batches to the shared object writer, and resolves references on reads.
- * Once the leader has merged the records into tiered storage, the shared objects may be deleted while this broker still has the references.
- * This broker then reads the merged segments instead.
+ * Stores and reads the records of one diskless partition: passes batches to the shared object writer, and resolves
+ * references on reads. Once the leader has merged the records into tiered storage, the shared objects may be deleted
+ * while this broker still has the references. This broker then reads the merged segments instead.
  */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
@@ -39,7 +39,10 @@ export class DisklessLog implements DisklessRecords {
   readonly #downloads: DownloadSource
   readonly #id: string
 
-  /** `remote` holds the records that were merged from shared objects into tiered storage. Those objects are deleted later. */
+  /**
+   * `remote` holds the records that were merged from shared objects into tiered storage. Those objects are deleted
+   * later.
+   */
   constructor(partition: DisklessPartition, parts: DisklessParts, { remote }: { readonly remote: MergedLog }) {
     this.#partition = partition
     this.#parts = parts
@@ -89,7 +92,10 @@ export class DisklessLog implements DisklessRecords {
     return await this.#downloads.read(request)
   }
 
-  /** Returns the lease already released. It holds one small block only during the file read, so it need not wait for memory. */
+  /**
+   * Returns the lease already released. It holds one small block only during the file read, so it need not wait for
+   * memory.
+   */
   async #referencesAt(request: ReadRequest): Promise<{ source: ReferencedBatches; lease: ReadLease }> {
     const { offset, maxOffset } = request
     const lease = await this.#partition.log.read({
@@ -160,7 +166,10 @@ export class DisklessLog implements DisklessRecords {
     return batch
   }
 
-  /** Returns null if the batch has not been merged into tiered storage. Like other lookups by timestamp, the read is not throttled. */
+  /**
+   * Returns null if the batch has not been merged into tiered storage. Like other lookups by timestamp, the read is not
+   * throttled.
+   */
   async #copyOf(reference: Buffer): Promise<Buffer | null> {
     const offset = batchBaseOffset(reference, 0)
     const copy = await this.#remote.reader.downloadCopy({ offset, bytes: 1, needsAborted: false })
@@ -178,7 +187,9 @@ export class DisklessLog implements DisklessRecords {
   }
 }
 
-/** Returns the leading batches of the lease that fit the request's limits. They are valid until the lease is released. */
+/**
+ * Returns the leading batches of the lease that fit the request's limits. They are valid until the lease is released.
+ */
 function within({ parts }: ReadLease, { maxBytes, minOneBatch, maxOffset }: Omit<ReadRequest, 'offset'>): Buffer[] {
   const batches: Buffer[] = []
   let bytes = 0

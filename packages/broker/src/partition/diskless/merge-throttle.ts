@@ -1,7 +1,7 @@
 /**
- * Throttles the producers of diskless partitions whose merges are overdue. A merge costs up to one request per batch, and a throttled
- * producer sends fewer and larger batches. If the merges still do not catch up, the partition accepts no further batches. This bounds its
- * unmerged records, and the shared objects that it keeps from deletion.
+ * Throttles the producers of diskless partitions whose merges are overdue. A merge costs up to one request per batch,
+ * and a throttled producer sends fewer and larger batches. If the merges still do not catch up, the partition accepts
+ * no further batches. This bounds its unmerged records, and the shared objects that it keeps from deletion.
  */
 import { Counter } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'

@@ -17,7 +17,10 @@ const OTHER = 'BAAAAAAAAAAAAAAAAAAAAA'
 const PREVIOUS = 'PAAAAAAAAAAAAAAAAAAAAA'
 const ROUND_MS_MAX = 60_000
 
-/** The fixture has two diskless partitions and one ordinary partition. The test sets the offsets that their leaders report. */
+/**
+ * The fixture has two diskless partitions and one ordinary partition. The test sets the offsets that their leaders
+ * report.
+ */
 async function fixture() {
   const [time, logger] = [new FakeTime(), new MemoryLogger()]
   time.stall(10 * ROUND_MS_MAX)
@@ -83,8 +86,8 @@ const [REMOVED, THREE_DAYS_MS] = [7, 259_200_000]
 const nothing = (): void => {}
 
 /**
- * This process, its predecessor and a removed broker have each written one object, three days ago. Partition 0 is merged during the round,
- * which therefore takes two runs. The last column lists the writers whose object is left.
+ * This process, its predecessor and a removed broker have each written one object, three days ago. Partition 0 is
+ * merged during the round, which therefore takes two runs. The last column lists the writers whose object is left.
  */
 const ROUNDS: [rule: string, before: (w: World) => unknown, during: (w: World) => unknown, left: string][] = [
   ['deletes all unreferenced objects', nothing, nothing, ''],

@@ -1,17 +1,20 @@
 /**
  * Deletes shared objects that no log references any more.
  *
- * Each sweep round first determines its candidate objects. It then queries the highest log end offset among the electable replicas of each
- * diskless partition, and waits until the leader's log start offset reaches that offset: by then the records are in tiered storage, or have
- * expired. A round requires a live broker session, which the metadata store confirms before the first query and again before any deletion.
+ * Each sweep round first determines its candidate objects. It then queries the highest log end offset among the
+ * electable replicas of each diskless partition, and waits until the leader's log start offset reaches that offset: by
+ * then the records are in tiered storage, or have expired. A round requires a live broker session, which the metadata
+ * store confirms before the first query and again before any deletion.
  *
- * This proves that an object is unreferenced only if this process wrote it, because this process then appended all references to it. Any
- * other writer with this broker's id may be an earlier process, or a later process that is unknown to a restored backup. Its objects are
- * deleted only once the newest is three days old, and count as quarantined until then. The controller does the same for brokers that were
- * removed from the cluster. After a metadata reload, this process also treats its own earlier objects this way (shared-objects.ts).
+ * This proves that an object is unreferenced only if this process wrote it, because this process then appended all
+ * references to it. Any other writer with this broker's id may be an earlier process, or a later process that is
+ * unknown to a restored backup. Its objects are deleted only once the newest is three days old, and count as
+ * quarantined until then. The controller does the same for brokers that were removed from the cluster. After a metadata
+ * reload, this process also treats its own earlier objects this way (shared-objects.ts).
  *
- * An overdue round ends without the partitions that it is still waiting for. It deletes only this process's objects, and retains those from
- * such a partition's first unmerged batch to its last. The next round continues the wait for these partitions.
+ * An overdue round ends without the partitions that it is still waiting for. It deletes only this process's objects,
+ * and retains those from such a partition's first unmerged batch to its last. The next round continues the wait for
+ * these partitions.
  *
  * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
@@ -43,8 +46,8 @@ export interface TopicIdPartition {
 }
 
 /**
- * Queries the leader's local start offset, or the highest log end offset among the replicas that can win a clean election. An entry is null
- * if one of these replicas is unavailable.
+ * Queries the leader's local start offset, or the highest log end offset among the replicas that can win a clean
+ * election. An entry is null if one of these replicas is unavailable.
  */
 export type QueryLeaders = (
   topicPartitions: readonly TopicIdPartition[],
@@ -54,7 +57,10 @@ export type QueryLeaders = (
 export interface SweepSession {
   /** Whether the session is live according to the local clock. */
   readonly isLive: () => boolean
-  /** Whether this process is still the registered broker in the metadata store. If so, the image has all changes from before the call. */
+  /**
+   * Whether this process is still the registered broker in the metadata store. If so, the image has all changes from
+   * before the call.
+   */
   readonly confirm: () => Promise<boolean>
 }
 
@@ -93,7 +99,10 @@ interface Candidates {
   readonly others: readonly FoundWriter[]
 }
 
-/** A diskless partition. Once its log starts at `endOffset`, it references none of this process's objects below `belowNumber`. */
+/**
+ * A diskless partition. Once its log starts at `endOffset`, it references none of this process's objects below
+ * `belowNumber`.
+ */
 interface Awaited extends TopicIdPartition {
   readonly belowNumber: number
   endOffset: number | null
@@ -104,7 +113,10 @@ interface Round {
   /** The partitions whose logs may still reference a candidate. */
   readonly waiting: Map<string, Awaited>
   readonly beganMs: number
-  /** The first failed deletion. It is reported at the end of the round, so that it does not block the deletion of other objects. */
+  /**
+   * The first failed deletion. It is reported at the end of the round, so that it does not block the deletion of other
+   * objects.
+   */
   failure?: unknown
 }
 
@@ -131,7 +143,10 @@ export class ObjectSweep {
     }
   }
 
-  /** Continues the round, and deletes its objects at the end. Resolves to whether the round is complete. Rejects with ObjectStoreError. */
+  /**
+   * Continues the round, and deletes its objects at the end. Resolves to whether the round is complete. Rejects with
+   * ObjectStoreError.
+   */
   async run(): Promise<boolean> {
     const { session, probes } = this.#options
     if (!session.isLive()) return this.#abandon()
@@ -158,7 +173,10 @@ export class ObjectSweep {
     return true
   }
 
-  /** Abandons the round, because without a session this broker may have reported offsets for partitions that it no longer leads. */
+  /**
+   * Abandons the round, because without a session this broker may have reported offsets for partitions that it no
+   * longer leads.
+   */
   #abandon(): false {
     this.#overdue = new Map()
     this.#round = null
@@ -173,7 +191,8 @@ export class ObjectSweep {
       // This process may write its first object during the listing.
       const isOwn = (id: Uuid): boolean => id === writer()?.id
       const { others, hasOwn } = await this.#listing.writersOf(brokerId, { isOwn })
-      // Read `completedNumber` before querying any leader: batches whose upload completes later may not be in the logs yet.
+      // Read `completedNumber` before querying any leader: batches whose upload completes later may not be in the logs
+      // yet.
       const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.completedNumber } : null
       if (own !== null || others.length > 0) candidates.push({ brokerId, own, others })
     }
@@ -221,8 +240,8 @@ export class ObjectSweep {
   }
 
   /**
-   * Whether this broker has a replica outside the ISR. Its log may reference acknowledged records that the leader lacks. The replica saves
-   * them from their objects before it truncates its log (storage/truncated-records.ts).
+   * Whether this broker has a replica outside the ISR. Its log may reference acknowledged records that the leader
+   * lacks. The replica saves them from their objects before it truncates its log (storage/truncated-records.ts).
    */
   #isOutOfSync({ topicId, index }: TopicIdPartition): boolean {
     const { image, brokerId } = this.#options
@@ -253,7 +272,8 @@ export class ObjectSweep {
 
   async #sweepAll(round: Round): Promise<void> {
     const { candidates, waiting } = round
-    // Which objects of other writers a partition references is unknown, so all partitions must have been merged since their listing.
+    // Which objects of other writers a partition references is unknown, so all partitions must have been merged since
+    // their listing.
     const isWhole = waiting.size === 0 && this.#overdue.size === 0
     const quarantined: FoundWriter[] = []
     for (const one of candidates) {
@@ -304,8 +324,9 @@ export class ObjectSweep {
   }
 
   /**
-   * Deletes this process's unreferenced objects before the ledger lists them, because a full store has no space for the ledger. The last
-   * object is retained, so that a later round or process still finds the writer, and records the deletion.
+   * Deletes this process's unreferenced objects before the ledger lists them, because a full store has no space for the
+   * ledger. The last object is retained, so that a later round or process still finds the writer, and records the
+   * deletion.
    */
   async #freeSpace(pages: AsyncIterable<readonly string[]>, round: Round): Promise<void> {
     let retained: string[] = []
@@ -322,7 +343,10 @@ export class ObjectSweep {
     })
   }
 
-  /** Does not wait for the next round, which a leader that references the deleted objects would block until the ledger lists them. */
+  /**
+   * Does not wait for the next round, which a leader that references the deleted objects would block until the ledger
+   * lists them.
+   */
   async #record({ id, belowNumber }: Below): Promise<void> {
     const { deleted, brokerId } = this.#options
     try {
@@ -344,7 +368,10 @@ export class ObjectSweep {
   }
 }
 
-/** The objects that the ledger may list. A reference to one of them counts as lost, so they end before the first retained object. */
+/**
+ * The objects that the ledger may list. A reference to one of them counts as lost, so they end before the first
+ * retained object.
+ */
 function allDeleted({ id, belowNumber }: Below, retained: readonly ObjectNumbers[]): Below {
   return { id, belowNumber: retained.reduce((lowest, { from }) => Math.min(lowest, from), belowNumber) }
 }

@@ -1,6 +1,6 @@
 /**
- * Provides one broker's access to the shared objects that hold diskless records. It writes this broker's objects, caches the newest ones on
- * the local disk, reads ranges of any object, and deletes unreferenced objects.
+ * Provides one broker's access to the shared objects that hold diskless records. It writes this broker's objects,
+ * caches the newest ones on the local disk, reads ranges of any object, and deletes unreferenced objects.
  */
 
 import { type Random, Semaphore } from '@ottla/base'
@@ -46,9 +46,15 @@ interface SizedObject {
 
 /** The maximum number of concurrent uploads. While the store is slow, objects grow larger instead. */
 const UPLOADS_MAX = 4
-/** The maximum number of concurrent reads across all merges. Half of the connections to the store stay free for producers and consumers. */
+/**
+ * The maximum number of concurrent reads across all merges. Half of the connections to the store stay free for
+ * producers and consumers.
+ */
 const MERGE_READS_MAX = 32
-/** A low `remote.log.reader.threads` also limits the merges, whose concurrent reads would otherwise all time out on a slow link. */
+/**
+ * A low `remote.log.reader.threads` also limits the merges, whose concurrent reads would otherwise all time out on a
+ * slow link.
+ */
 const MERGE_READS_PER_THREAD_MAX = 4
 /** Records are normally merged within the merge interval plus this many runs of the remote writer. */
 const MERGE_RUNS = 4
@@ -75,8 +81,8 @@ export class SharedObjects implements AsyncDisposable {
     this.#cache = new ChunkCache({ ...options, bytesMax: () => options.config().int('diskless.cache.bytes') })
     this.deleted = new DeletedObjects({ ...options, clusterId: () => options.image().clusterId })
     this.throttle = new MergeThrottle({ ...options, lagMsMax: () => this.#mergeMs })
-    // A round waits for the next merge, and then for retention to delete the references. It is overdue once it has taken twice the expected
-    // time.
+    // A round waits for the next merge, and then for retention to delete the references. It is overdue once it has
+    // taken twice the expected time.
     const roundMsMax = (): number =>
       2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
     this.#sweep = new ObjectSweep({ ...options, writer: () => this.#writer, deleted: this.deleted, roundMsMax })
@@ -113,8 +119,8 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * Reads a chunk of any object. Chunks of shared objects go through the cache, because readers of other partitions will need them too.
-   * Rejects with ObjectStoreError.
+   * Reads a chunk of any object. Chunks of shared objects go through the cache, because readers of other partitions
+   * will need them too. Rejects with ObjectStoreError.
    */
   async chunk(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Pick<ObjectPart, 'content'>> {
     const { store, image } = this.#options
@@ -141,8 +147,9 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * Downloads the whole chunk that contains a small range, because the merges of other partitions need the rest. With one request per object
-   * and partition, the merges of a few hundred partitions would never catch up after a restart or a leader change.
+   * Downloads the whole chunk that contains a small range, because the merges of other partitions need the rest. With
+   * one request per object and partition, the merges of a few hundred partitions would never catch up after a restart
+   * or a leader change.
    */
   async #cacheChunkAround(
     { key, bytes }: SizedObject,
@@ -153,7 +160,8 @@ export class SharedObjects implements AsyncDisposable {
     const range = { position: number * CHUNK_BYTES, bytesMax: Math.min(CHUNK_BYTES, bytes - number * CHUNK_BYTES) }
     const isInside = position + size <= range.position + range.bytesMax
     if (size >= STREAMED_BYTES_MIN || !isInside || this.#cache.has(id)) return
-    // A download must not evict chunks whose merge is still to come. A small cache would otherwise download each chunk repeatedly.
+    // A download must not evict chunks whose merge is still to come. A small cache would otherwise download each chunk
+    // repeatedly.
     if (!this.#downloads.has(id) && this.#cache.hasSpaceFor(range.bytesMax, { retainedMs: this.#mergeMs })) {
       const download = this.#getForMerge(key, range).then(({ content }) => this.#cache.keep(id, content))
       this.#downloads.set(
@@ -186,8 +194,8 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * Switches to a new writer id, as a restart does. The sweep then quarantines the existing objects instead of deleting them, because they
-   * may hold the only copy of records whose partitions are missing from restored metadata.
+   * Switches to a new writer id, as a restart does. The sweep then quarantines the existing objects instead of deleting
+   * them, because they may hold the only copy of records whose partitions are missing from restored metadata.
    */
   metadataReloaded(): void {
     if (this.#writer !== null) this.#writer.id = processIdOf(this.#writer.id)
@@ -231,8 +239,8 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * Uploads the remaining records, which may have been produced with acks=0. Resolves within a few seconds. The caller then aborts the
-   * remaining requests, and disposes this object.
+   * Uploads the remaining records, which may have been produced with acks=0. Resolves within a few seconds. The caller
+   * then aborts the remaining requests, and disposes this object.
    */
   async finish(): Promise<void> {
     const writer = this.#writer

@@ -1,10 +1,14 @@
-/** Decides what a follower does with its leader's response for one partition. Performs no I/O. replica-fetcher.ts carries it out. */
+/**
+ * Decides what a follower does with its leader's response for one partition. Performs no I/O. replica-fetcher.ts
+ * carries it out.
+ */
 import { errorName } from '@ottla/protocol'
 import type { FollowedPartition, FollowingLog, LeaderRange } from './followed-partition.ts'
 import type { SessionEntry } from './replica-session.ts'
 
 /**
- * - `stale`: the response is ignored, because the partition's leader epoch or log end offset has changed since the request;
+ * - `stale`: the response is ignored, because the partition's leader epoch or log end offset has changed since the
+ *   request;
  * - `unsynced`: an error or a divergence, while the log is still being fsynced. The fetch is repeated afterwards;
  * - `out of range`, `moved to tiered storage`: the log is reset to the leader's range;
  * - `rejected`: the log is unchanged, and the fetch is retried after a backoff;
@@ -37,13 +41,15 @@ export interface FetchedPartition {
 }
 
 /**
- * The ListOffsets timestamps for the partition's start offset and for the leader's local log start offset. The two offsets differ only
- * with tiered storage.
+ * The ListOffsets timestamps for the partition's start offset and for the leader's local log start offset. The two
+ * offsets differ only with tiered storage.
  */
 const EARLIEST = -2
 const EARLIEST_LOCAL = -4
 const LATEST = -1
-/** The timestamp for the first offset that is not in the object store yet. The leader returns −1 if it uploads nothing. */
+/**
+ * The timestamp for the first offset that is not in the object store yet. The leader returns −1 if it uploads nothing.
+ */
 const EARLIEST_PENDING_UPLOAD = -6
 
 /** `sent` is the partition's entry in the request, or undefined if it has left the fetch session since. */
@@ -69,8 +75,8 @@ export function fetchOutcome(
 }
 
 /**
- * Whether the replica may start after the uploaded records (KIP-1023). As in Kafka, it must be empty. It must also be outside the ISR,
- * because a new partition's replicas are empty too, and their first records must not wait for a query.
+ * Whether the replica may start after the uploaded records (KIP-1023). As in Kafka, it must be empty. It must also be
+ * outside the ISR, because a new partition's replicas are empty too, and their first records must not wait for a query.
  */
 export function isNewTieredReplica(
   { storage, rules, image, followerRole }: Pick<FollowedPartition, 'rules' | 'image'> & FetchingPartition,
@@ -80,14 +86,16 @@ export function isNewTieredReplica(
   return isTiered && followerRole.fetchPosition.fetchOffset === 0 && !image.isr.includes(brokerId)
 }
 
-/** Returns the range to which the log is reset. `listOffset` asks the leader for the offset of a ListOffsets timestamp. */
+/**
+ * Returns the range to which the log is reset. `listOffset` asks the leader for the offset of a ListOffsets timestamp.
+ */
 export async function leaderRange(
   { storage: { extendsBelowLog } }: Pick<FollowedPartition, 'storage'>,
   listOffset: (timestamp: number) => Promise<number>,
   { skipsUploaded = false } = {},
 ): Promise<LeaderRange> {
-  // Request the local log start offset only if this broker's metadata shows that the topic is tiered. Otherwise this broker would mistake
-  // its own log start offset for the partition's start offset.
+  // Request the local log start offset only if this broker's metadata shows that the topic is tiered. Otherwise this
+  // broker would mistake its own log start offset for the partition's start offset.
   const localStartOffset = await listOffset(extendsBelowLog ? EARLIEST_LOCAL : EARLIEST)
   const startOffset = skipsUploaded
     ? Math.max(localStartOffset, await listOffset(EARLIEST_PENDING_UPLOAD))

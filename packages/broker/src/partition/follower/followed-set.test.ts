@@ -20,7 +20,9 @@ function partitionOf(index: number, { isSettled = true, isThrottled = false, lea
   } as unknown as FollowedPartition
 }
 
-/** Follows the partitions in an open fetch session, with limits of 1000 bytes for a partition and 10,000 for a response. */
+/**
+ * Follows the partitions in an open fetch session, with limits of 1000 bytes for a partition and 10,000 for a response.
+ */
 function following(partitions: FollowedPartition[], { bytesPerSecond = 2000, isPartitionBytesMaxGiven = false } = {}) {
   const quota = new ReplicationQuota()
   quota.configure({ bytesPerSecond, windows: 11, windowMs: 1000 })

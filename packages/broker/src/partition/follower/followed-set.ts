@@ -1,6 +1,7 @@
 /**
- * Tracks the partitions that this broker follows from one leader: which of them can be fetched now, and their fetch session entries. Before
- * each fetch, only the partitions that have changed since the previous fetch are updated, so idle partitions cost nothing.
+ * Tracks the partitions that this broker follows from one leader: which of them can be fetched now, and their fetch
+ * session entries. Before each fetch, only the partitions that have changed since the previous fetch are updated, so
+ * idle partitions cost nothing.
  */
 import type { Clock } from '@ottla/base/time'
 import { PartitionMap } from '../partition-map.ts'
@@ -48,7 +49,10 @@ export class FollowedSet {
   #changed = new Set<Followed>()
   /** Partitions that are `syncing` or `working`. */
   readonly #working = new Set<Followed>()
-  /** Partitions that are ready and throttled. A partition that has received records moves to the end of this set, for fairness. */
+  /**
+   * Partitions that are ready and throttled. A partition that has received records moves to the end of this set, for
+   * fairness.
+   */
   readonly #throttled = new Set<Followed>()
   #isHeldBack = false
   /** The maximum fetch size of each partition that is not throttled. */
@@ -80,8 +84,8 @@ export class FollowedSet {
   /** Adds the partition, replacing any earlier entry for it. */
   add(partition: FollowedPartition): void {
     this.remove(partition)
-    // The leader sends the log start offset only once per fetch session. A reopened log may have lost that offset, so remove the partition
-    // and add it back to the session.
+    // The leader sends the log start offset only once per fetch session. A reopened log may have lost that offset, so
+    // remove the partition and add it back to the session.
     if (this.session.lastSent(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready', work: null }
     this.#all.set(partition.topicId, partition.index, followed)
@@ -125,8 +129,8 @@ export class FollowedSet {
   }
 
   /**
-   * Applies all changes to the session. A log may end with unsynced records, which this replica wrote as the leader or fetched from an
-   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync.
+   * Applies all changes to the session. A log may end with unsynced records, which this replica wrote as the leader or
+   * fetched from an earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync.
    */
   prepareFetch(): Followed[] {
     this.#shareBytes()
@@ -145,8 +149,8 @@ export class FollowedSet {
   }
 
   /**
-   * Divides the response size limit among the partitions, unless `replica.fetch.max.bytes` is set. Each response costs a follower
-   * that is catching up an fsync, so larger responses are more efficient.
+   * Divides the response size limit among the partitions, unless `replica.fetch.max.bytes` is set. Each response costs
+   * a follower that is catching up an fsync, so larger responses are more efficient.
    */
   #shareBytes(): void {
     const { partitionBytesMax, isPartitionBytesMaxGiven, responseBytesMax } = this.#options.settings()
@@ -169,7 +173,10 @@ export class FollowedSet {
     else this.session.leaveOut(partition)
   }
 
-  /** Adds as many throttled partitions to the fetch as the quota allows, assuming that each returns its maximum fetch size. */
+  /**
+   * Adds as many throttled partitions to the fetch as the quota allows, assuming that each returns its maximum fetch
+   * size.
+   */
   #admitThrottled(): void {
     this.#isHeldBack = false
     if (this.#throttled.size === 0) return

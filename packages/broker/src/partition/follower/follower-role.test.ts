@@ -273,7 +273,8 @@ test('lowers the checkpoints before truncating the log to the divergence point',
   await append(0, 2, 1)
   await append(2, 2, 3)
   await append(4, 2, 3)
-  // On the leader, epoch 1 ends at offset 2 and epoch 3 ends at offset 4. The leader also has epoch 2, which this log lacks.
+  // On the leader, epoch 1 ends at offset 2 and epoch 3 ends at offset 4. The leader also has epoch 2, which this log
+  // lacks.
   await parts.finished(role.truncateToShared({ epoch: 3, endOffset: 4 }))
   assert.deepEqual([log.logEndOffset, reported], [4, ['checkpoints 4', 'truncated 4']])
   await parts.finished(role.truncateToShared({ epoch: 2, endOffset: 9 }))
@@ -429,7 +430,9 @@ async function from10To30({ compacted, isTiered, isStartUnknown, leaderEpoch = 5
     learnStart: (offset: number) => void starts.push(offset),
   })
   if (logStartOffset !== undefined) Object.defineProperty(host.storage, 'startOffset', { value: logStartOffset })
-  /** Returns the range of the log after a change, whether it still has leader epochs, and the reasons of the backups. */
+  /**
+   * Returns the range of the log after a change, whether it still has leader epochs, and the reasons of the backups.
+   */
   const after = async (change: Promise<void>): Promise<string> => {
     await parts.finished(change)
     const saved = Object.entries(host.truncatedRecords.bytes()).flatMap(([reason, bytes]) =>

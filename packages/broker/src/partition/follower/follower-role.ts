@@ -1,10 +1,10 @@
 /**
- * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset, and truncates
- * records that the leader does not have (KIP-101, KIP-279, KIP-595).
+ * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset,
+ * and truncates records that the leader does not have (KIP-101, KIP-279, KIP-595).
  *
- * A fetcher waits for the result of each call for a partition, except that of `appendAhead`. After a leader change, a different fetcher
- * takes over, while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in progress
- * completes first, and a change that a previous leader's fetcher requested is skipped.
+ * A fetcher waits for the result of each call for a partition, except that of `appendAhead`. After a leader change, a
+ * different fetcher takes over, while calls from the previous fetcher may still be running. Log changes are therefore
+ * serialized: a change in progress completes first, and a change that a previous leader's fetcher requested is skipped.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -45,7 +45,10 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   advanceHighWatermark(offset: number): void
   /** Called after the log was truncated or reset. */
   truncated(): void
-  /** Advances the log start offset. When the promise resolves, the new start offset is durable and the segments below it may be deleted. */
+  /**
+   * Advances the log start offset. When the promise resolves, the new start offset is durable and the segments below it
+   * may be deleted.
+   */
   advanceLogStart(offset: number): Promise<void>
   readonly removedTombstones: RemovedTombstones
   /** Resolves when the new value is durable. Rejects with DiskError. */
@@ -62,7 +65,10 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
 export interface FollowerWork {
   /** A truncation or log start change in progress, for this role or an earlier one. Never rejects. */
   inFlight: Promise<void> | null
-  /** The recovered epoch (see lost-records.ts). Null until this replica has caught up with a leader, or has been the leader. */
+  /**
+   * The recovered epoch (see lost-records.ts). Null until this replica has caught up with a leader, or has been the
+   * leader.
+   */
   recoveredEpoch: number | null
 }
 
@@ -107,8 +113,8 @@ export class FollowerRole implements FollowingLog {
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
     // The leader must recognize a log that has neither records nor history (`LeaderRole.needsReset`).
     const isBlank = lastFetchedEpoch < 0 && log.logStartOffset === fetchOffset
-    // The leader admits a follower to the ISR only if the follower has applied the leader's start offset. Report 0 while the partition's
-    // start offset is unknown, because the local log start offset would wrongly pass that check.
+    // The leader admits a follower to the ISR only if the follower has applied the leader's start offset. Report 0
+    // while the partition's start offset is unknown, because the local log start offset would wrongly pass that check.
     const logStartOffset = storage.isStartUnknown && !isBlank ? 0 : storage.startOffset
     const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
     const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset, syncedOffset: this.#durableOffset }
@@ -119,8 +125,8 @@ export class FollowerRole implements FollowingLog {
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
-    // Dropped records are fetched again from the new log end offset. A response without records is never dropped, because a fetch session
-    // reports a new log start offset only once.
+    // Dropped records are fetched again from the new log end offset. A response without records is never dropped,
+    // because a fetch session reports a new log start offset only once.
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
     const bytes = records.reduce((sum, { length }) => sum + length, 0)
@@ -159,7 +165,10 @@ export class FollowerRole implements FollowingLog {
     return this.#whenDurable()
   }
 
-  /** Handles a response whose records do not fit on the disk. The leader's start offset still applies, because it frees space. */
+  /**
+   * Handles a response whose records do not fit on the disk. The leader's start offset still applies, because it frees
+   * space.
+   */
   async #dropRecords(leader: LeaderMarks): Promise<never> {
     await this.appendFetched([], leader)
     this.isOutOfSpace = true
@@ -168,9 +177,9 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Initializes the tombstone bounds of an empty log from the leader's bounds. If the leader reports no bound, any committed
-   * tombstone may be missing from the leader's log. If the leader reports only the upper bound, it is used for both bounds, because such a
-   * leader would make a follower with a lower `cleanOffset` reset its log repeatedly.
+   * Initializes the tombstone bounds of an empty log from the leader's bounds. If the leader reports no bound, any
+   * committed tombstone may be missing from the leader's log. If the leader reports only the upper bound, it is used
+   * for both bounds, because such a leader would make a follower with a lower `cleanOffset` reset its log repeatedly.
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
@@ -180,15 +189,17 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  /** Whether the current leader has a lower clean offset than the leader from which this replica started replicating. */
+  /**
+   * Whether the current leader has a lower clean offset than the leader from which this replica started replicating.
+   */
   #hasHigherCleanOffsetThan({ cleanOffset = -1 }: LeaderMarks): boolean {
     const { log, removedTombstones } = this.#host
     return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedTombstones.cleanOffset
   }
 
   /**
-   * Lowers the clean offset durably, which must happen before any record from this leader is appended. The records in the current response
-   * are dropped and fetched again.
+   * Lowers the clean offset durably, which must happen before any record from this leader is appended. The records in
+   * the current response are dropped and fetched again.
    */
   async #lowerCleanOffset(cleanOffset: number): Promise<void> {
     const { removedTombstones } = this.#host
@@ -215,11 +226,12 @@ export class FollowerRole implements FollowingLog {
   truncateToShared({ epoch, endOffset, logStartOffset = 0, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
     return this.#runExclusive(() => {
       const { log, highWatermark, rules } = this.#host
-      // `epoch` is the largest epoch that both logs may share. In this log, that epoch may end earlier than in the leader's log, or the
-      // lookup may return a smaller epoch.
+      // `epoch` is the largest epoch that both logs may share. In this log, that epoch may end earlier than in the
+      // leader's log, or the lookup may return a smaller epoch.
       const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
       const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
-      // A leader that has replicated a compacted log has no entries for the epochs whose records were all compacted away.
+      // A leader that has replicated a compacted log has no entries for the epochs whose records were all compacted
+      // away.
       const truncation = { offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch }
       return this.#truncate(truncation, { leaderStartOffset: logStartOffset })
     })
@@ -232,7 +244,8 @@ export class FollowerRole implements FollowingLog {
       if (!hasNewerEpochThanLeader && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
         return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
-      // Records need a backup only if the leader lacks them. Otherwise the leader has deleted or compacted them, or will send them again.
+      // Records need a backup only if the leader lacks them. Otherwise the leader has deleted or compacted them, or
+      // will send them again.
       const isMissingOnLeader = hasNewerEpochThanLeader || log.logEndOffset > endOffset
       const whole = { offset: log.logStartOffset, recoveredEpoch: hasNewerEpochThanLeader ? Infinity : recoveredEpoch }
       if (isMissingOnLeader) await this.#backUpLostRecords(whole)
@@ -249,14 +262,17 @@ export class FollowerRole implements FollowingLog {
       if (startsAfterLeader) return this.#restartAsNewReplica()
       await this.#restartLogAt(startOffset, { needsHistory: (partitionStartOffset ?? startOffset) < startOffset })
       if (partitionStartOffset === null || !this.#host.follows(this)) return
-      // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and its storage may still have
-      // deleted records. The leader's start offset may have advanced past `startOffset` since the ListOffsets request. The adopted offset
-      // is capped so that it does not hide the records that this replica would append as the leader.
+      // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and its
+      // storage may still have deleted records. The leader's start offset may have advanced past `startOffset` since
+      // the ListOffsets request. The adopted offset is capped so that it does not hide the records that this replica
+      // would append as the leader.
       this.#host.storage.learnStart(Math.min(partitionStartOffset, log.logStartOffset))
     })
   }
 
-  /** Runs log changes one at a time. Skips the change if the partition has changed its role before the change starts. */
+  /**
+   * Runs log changes one at a time. Skips the change if the partition has changed its role before the change starts.
+   */
   async #runExclusive(change: () => Promise<void>): Promise<void> {
     const { work } = this.#host
     while (work.inFlight !== null) await work.inFlight
@@ -270,9 +286,10 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Whether the log is empty and starts inside the first fetched batch. This happens if DeleteRecords has moved the leader's start offset
-   * into the batch. A follower appends whole batches, so its log must start at that batch's base offset (KAFKA-6361).
-   * Records that the leader has deleted do not count: after an unclean election, they may end inside one of the leader's batches.
+   * Whether the log is empty and starts inside the first fetched batch. This happens if DeleteRecords has moved the
+   * leader's start offset into the batch. A follower appends whole batches, so its log must start at that batch's base
+   * offset (KAFKA-6361). Records that the leader has deleted do not count: after an unclean election, they may end
+   * inside one of the leader's batches.
    */
   #startsInsideFirstBatch(records: Buffer | undefined, leader: LeaderMarks): boolean {
     const { logStartOffset, logEndOffset } = this.#host.log
@@ -292,15 +309,15 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Resets the log to start at `offset`. If the partition has earlier records, the log starts where their history ends, which may be
-   * slightly after `offset`.
+   * Resets the log to start at `offset`. If the partition has earlier records, the log starts where their history ends,
+   * which may be slightly after `offset`.
    */
   async #restartLogAt(offset: number, { needsHistory = false } = {}): Promise<void> {
     const pendingHistory = this.#host.storage.historyBelow(offset)
     const history = pendingHistory && (await pendingHistory)
     if (pendingHistory !== null && !this.#host.follows(this)) return
-    // Fail as Kafka does. Without the leader epochs, this replica could not describe the earlier records. Without the producer state,
-    // it would accept duplicates.
+    // Fail as Kafka does. Without the leader epochs, this replica could not describe the earlier records. Without the
+    // producer state, it would accept duplicates.
     if (needsHistory && history === null) {
       throw new RemoteLogError(
         `The manifest does not list the segment before offset ${offset}, which the leader has uploaded`,
@@ -312,16 +329,17 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Discards the log together with a start offset that is kept apart from it, so that the next fetch obtains both from the leader. A log
-   * that restarted at a higher offset could keep a stale start offset, or skip records that only the leader's log has.
+   * Discards the log together with a start offset that is kept apart from it, so that the next fetch obtains both from
+   * the leader. A log that restarted at a higher offset could keep a stale start offset, or skip records that only the
+   * leader's log has.
    */
   #restartAsNewReplica(): Promise<void> {
     return this.#restartLogAt(0)
   }
 
   /**
-   * Backs up possibly committed records before a truncation. Returns null if there is nothing to back up. The partition's role may change
-   * while the returned promise is pending.
+   * Backs up possibly committed records before a truncation. Returns null if there is nothing to back up. The
+   * partition's role may change while the returned promise is pending.
    */
   #backUpLostRecords(truncation: Truncation): Promise<void> | null {
     const reason = lossOf(this.#host, truncation)
@@ -336,11 +354,11 @@ export class FollowerRole implements FollowingLog {
     if (saving !== null) await saving
     if (!this.#host.follows(this)) return
     const { extendsBelowLog } = this.#host.storage
-    // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap below it, so the
-    // log is reset.
+    // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap
+    // below it, so the log is reset.
     if (target < log.logStartOffset) return extendsBelowLog ? this.#restartAsNewReplica() : this.#restartLogAt(target)
-    // The leader has no epochs below its start offset, so the logs may diverge earlier. The producer state of such records could hold a
-    // transaction that never ends.
+    // The leader has no epochs below its start offset, so the logs may diverge earlier. The producer state of such
+    // records could hold a transaction that never ends.
     if (target > 0 && target <= leaderStartOffset && !extendsBelowLog) return this.#restartLogAt(target)
     this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)
@@ -348,9 +366,9 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Appends complete batches with valid checksums, in order. Skips batches that the log already has. Rejects a batch with a higher leader
-   * epoch than the followed leader's: a later leader wrote that batch, so the sender is now a follower and may have truncated the records
-   * that it sent earlier (KAFKA-18723).
+   * Appends complete batches with valid checksums, in order. Skips batches that the log already has. Rejects a batch
+   * with a higher leader epoch than the followed leader's: a later leader wrote that batch, so the sender is now a
+   * follower and may have truncated the records that it sent earlier (KAFKA-18723).
    */
   #appendAll(buffer: Buffer): void {
     const { log, leaderEpoch } = this.#host

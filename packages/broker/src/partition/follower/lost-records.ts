@@ -2,11 +2,12 @@
  * Decides whether the records that a follower is about to truncate may have been committed, and backs them up if so
  * (storage/truncated-records.ts).
  *
- * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash by one checkpoint.
- * However, a cleanly elected leader lacks committed records only if a disk has lost them. Replicas therefore propagate the *recovered
- * epoch*: the latest leader epoch in which a replica was elected after recovering its log from disk, before it had caught up with another
- * leader. If the leader lacks records of an earlier epoch, those records may have been committed. An ordinary failover does not change the
- * recovered epoch. Neither does the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
+ * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash
+ * by one checkpoint. However, a cleanly elected leader lacks committed records only if a disk has lost them. Replicas
+ * therefore propagate the *recovered epoch*: the latest leader epoch in which a replica was elected after recovering
+ * its log from disk, before it had caught up with another leader. If the leader lacks records of an earlier epoch,
+ * those records may have been committed. An ordinary failover does not change the recovered epoch. Neither does the
+ * election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Log } from '@ottla/storage'
@@ -42,7 +43,10 @@ const MESSAGES: { readonly [reason in LossReason]: string } = {
     'Backed up records before truncation because they are missing on the leader. The topic allows unclean elections. Read the records with ottla log dump, or delete the backup file',
 }
 
-/** Resolves when the log may be truncated, or when `isWanted` has returned false. Rejects if the records cannot be saved. */
+/**
+ * Resolves when the log may be truncated, or when `isWanted` has returned false. Rejects if the records cannot be
+ * saved.
+ */
 export async function saveLostRecords(
   replica: TruncatingReplica,
   truncation: { readonly offset: number; readonly reason: LossReason; readonly isWanted: () => boolean },
@@ -64,7 +68,10 @@ export async function saveLostRecords(
     })
 }
 
-/** Describes the potential data loss of a truncation. Returns null if none of the truncated records can have been committed. */
+/**
+ * Describes the potential data loss of a truncation. Returns null if none of the truncated records can have been
+ * committed.
+ */
 export function lossOf({ log, highWatermark, rules }: TruncatingReplica, truncation: Truncation): LossReason | null {
   const { offset, lackedOffset = offset, recoveredEpoch } = truncation
   const firstOffset = Math.max(lackedOffset, log.logStartOffset)

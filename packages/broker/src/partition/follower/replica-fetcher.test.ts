@@ -26,7 +26,10 @@ const BYTES = Buffer.alloc(10, 1)
 type FetchRequest = RequestOf<typeof Fetch>
 type Row = Partial<ResponseInputOf<typeof Fetch>['responses'][number]['partitions'][number]>
 
-/** A fake log for the fetcher, whose end offset advances by one for every ten appended bytes. `done` records the calls that it received. */
+/**
+ * A fake log for the fetcher, whose end offset advances by one for every ten appended bytes. `done` records the calls
+ * that it received.
+ */
 class FollowedLog implements FollowedPartition, FollowingLog {
   readonly followerRole = this
   readonly topicId = TOPIC_ID
@@ -105,7 +108,10 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   }
 }
 
-/** A leader that returns scripted responses, and otherwise holds each fetch for its maximum wait. It records the requests as text. */
+/**
+ * A leader that returns scripted responses, and otherwise holds each fetch for its maximum wait. It records the
+ * requests as text.
+ */
 async function fixture() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -316,7 +322,10 @@ async function aheadFixture(t: TestContext) {
     w.requests.push(request)
     return request.extendsLast ? { sessionId: 7, responses: [] } : await response.promise
   })
-  /** Returns the requests that follow the step. A partition is shown with its fsynced offset, and its read offset if that differs. */
+  /**
+   * Returns the requests that follow the step. A partition is shown with its fsynced offset, and its read offset if
+   * that differs.
+   */
   const after = async (step: () => void): Promise<string[]> => {
     sent.resetCalls()
     step()

@@ -1,14 +1,15 @@
 /**
- * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the records. At most one
- * fetch is in flight.
+ * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the
+ * records. At most one fetch is in flight.
  *
- * Each fetch reports the follower's fsynced offset to the leader. A replica that is in sync fetches ahead of that offset, so that its next
- * fsync has records when it begins. Any other partition is fetched again only after its last append is fsynced, and is removed from the
- * fetch session if that is slow, so that one log does not delay the others.
+ * Each fetch reports the follower's fsynced offset to the leader. A replica that is in sync fetches ahead of that
+ * offset, so that its next fsync has records when it begins. Any other partition is fetched again only after its last
+ * append is fsynced, and is removed from the fetch session if that is slow, so that one log does not delay the others.
  * Throttled partitions are removed from the session while the quota is exhausted.
  *
- * Producers with `acks=all` wait until the leader receives the new fsynced offset. Therefore, if an fsync ends while a fetch is
- * waiting at the leader, a second request adds the offset to that fetch immediately. This is called extending the fetch.
+ * Producers with `acks=all` wait until the leader receives the new fsynced offset. Therefore, if an fsync ends while a
+ * fetch is waiting at the leader, a second request adds the offset to that fetch immediately. This is called extending
+ * the fetch.
  */
 
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
@@ -26,13 +27,18 @@ import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
 
 export interface ReplicaFetcherOptions extends FollowedSetOptions, WithProbes {
-  /** Each fetch carries the broker epoch, so that the leader ignores fetches from an earlier incarnation of this broker (KIP-903). */
+  /**
+   * Each fetch carries the broker epoch, so that the leader ignores fetches from an earlier incarnation of this broker
+   * (KIP-903).
+   */
   readonly session: BrokerSession
   readonly leaderId: number
   /** The leader's inter-broker address; undefined while it is unknown. */
   readonly address: () => { readonly host: string; readonly port: number } | undefined
   readonly settings: () => ReplicaFetchSettings
-  /** Called when the leader's address has refused two consecutive connections, which indicates that the leader is down. */
+  /**
+   * Called when the leader's address has refused two consecutive connections, which indicates that the leader is down.
+   */
   readonly onRefused: (leaderId: number) => void
   readonly network: Network
   readonly timers: Timers
@@ -57,44 +63,52 @@ type PartitionResponse = FetchResponse['responses'][number]['partitions'][number
 /** The first Fetch version that has topic ids, the broker epoch, and the follower's high watermark. */
 const FETCH_VERSION_MIN = 17
 /**
- * How long the next fetch waits for the appends of the previous fetch. A partition whose append takes longer is omitted from the next
- * fetch.
+ * How long the next fetch waits for the appends of the previous fetch. A partition whose append takes longer is omitted
+ * from the next fetch.
  */
 const SYNC_WAIT_MS = 10
-/** The same for partitions that fetch ahead. An fsync that ends within this time is reported by the next fetch, which saves a request. */
+/**
+ * The same for partitions that fetch ahead. An fsync that ends within this time is reported by the next fetch, which
+ * saves a request.
+ */
 const AHEAD_WAIT_MS = 1
 /**
- * No partition fetches ahead for a while after an append was fsynced in less than `syncMs`. Such a disk is fast, and longer times come from a
- * busy processor, which the additional requests would slow down further.
+ * No partition fetches ahead for a while after an append was fsynced in less than `syncMs`. Such a disk is fast, and
+ * longer times come from a busy processor, which the additional requests would slow down further.
  */
 const FAST_DISK = { syncMs: 2, rememberedMs: 10_000 }
 /**
- * The `maxWaitMs` of a fetch that omits a partition and cannot be extended later. It is short because the omitted partition will
- * soon be ready again.
+ * The `maxWaitMs` of a fetch that omits a partition and cannot be extended later. It is short because the omitted
+ * partition will soon be ready again.
  */
 const INCOMPLETE_WAIT_MS = 5
-/** The minimum interval between requests that add partitions to a pending fetch, so that partitions are added in batches. */
+/**
+ * The minimum interval between requests that add partitions to a pending fetch, so that partitions are added in
+ * batches.
+ */
 const EXTENSION_PAUSE_MS = 2
 /**
- * The connect timeout. The kernel retransmits with exponential backoff, so a new connection attempt succeeds sooner than a longer wait
- * would.
+ * The connect timeout. The kernel retransmits with exponential backoff, so a new connection attempt succeeds sooner
+ * than a longer wait would.
  */
 const CONNECT_MS_MAX = 5_000
 const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
 /**
- * The maximum interval between two fetches from a leader. The quota is also rechecked at this interval, because it may have been raised.
+ * The maximum interval between two fetches from a leader. The quota is also rechecked at this interval, because it may
+ * have been raised.
  */
 const FETCH_INTERVAL_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
 /**
- * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetch responses and responses of other
- * APIs, use newly allocated buffers.
+ * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetch responses and
+ * responses of other APIs, use newly allocated buffers.
  */
 const REUSED_BYTES_MIN = 4096
 
 /**
- * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported as down. A broker that is
- * starting is not falsely reported, because it binds its listeners before it leads any partition.
+ * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported as
+ * down. A broker that is starting is not falsely reported, because it binds its listeners before it leads any
+ * partition.
  */
 const REFUSED_CONNECTIONS_MAX = 2
 
@@ -114,15 +128,15 @@ export class ReplicaFetcher implements AsyncDisposable {
   #failures = 0
   #refusals = 0
   /**
-   * A liveness counter for the leader. It is incremented by each complete response, and by each check that finds new bytes
-   * of a partial response.
+   * A liveness counter for the leader. It is incremented by each complete response, and by each check that finds new
+   * bytes of a partial response.
    */
   responseCount = 0
   /** The number of bytes received on the connection as of the last `notePart` call. */
   #receivedBytes = 0
   /**
-   * The buffer that is reused for all responses. With a new buffer for each response, garbage collection would take a fifth of the broker's
-   * time.
+   * The buffer that is reused for all responses. With a new buffer for each response, garbage collection would take a
+   * fifth of the broker's time.
    */
   #memory = NO_MEMORY
   /** Whether the leader can add partitions to a waiting fetch. Older versions cannot. */
@@ -135,8 +149,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   /** Whether a fetch is in flight to which partitions can be added. */
   #isExtensible = false
   /**
-   * The number of partitions that are querying the leader's offsets. Their ListOffsets requests would be queued behind a waiting fetch, and
-   * would block the requests that extend that fetch.
+   * The number of partitions that are querying the leader's offsets. Their ListOffsets requests would be queued behind
+   * a waiting fetch, and would block the requests that extend that fetch.
    */
   #resetCount = 0
   /** The new replicas that have tried to skip the uploaded records. After a failure, a replica copies them instead. */
@@ -158,7 +172,10 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#followed.count
   }
 
-  /** Starts to fetch the partition from its current position. If the partition is already followed, it is fetched again immediately. */
+  /**
+   * Starts to fetch the partition from its current position. If the partition is already followed, it is fetched again
+   * immediately.
+   */
   add(partition: FollowedPartition): void {
     this.#followed.add(partition)
     this.#noteReady()
@@ -175,8 +192,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Checks whether part of a response has arrived. Called periodically, so that a leader that sends a large response over a slow network is
-   * not considered unresponsive.
+   * Checks whether part of a response has arrived. Called periodically, so that a leader that sends a large response
+   * over a slow network is not considered unresponsive.
    */
   notePart(): void {
     const { receivedBytes = 0 } = this.#connection ?? {}
@@ -185,8 +202,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Called when the leader is unresponsive. A new connection may take another network route, or be refused, which shows that the leader is
-   * down.
+   * Called when the leader is unresponsive. A new connection may take another network route, or be refused, which shows
+   * that the leader is down.
    */
   reconnect(): void {
     this.#connection?.giveUp('the leader is unresponsive')
@@ -225,8 +242,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Waits until a partition may be ready. Returns true if an empty fetch is due as a heartbeat, because a throttle or a slow local disk has
-   * prevented fetches long enough that the leader would otherwise be considered unresponsive.
+   * Waits until a partition may be ready. Returns true if an empty fetch is due as a heartbeat, because a throttle or a
+   * slow local disk has prevented fetches long enough that the leader would otherwise be considered unresponsive.
    */
   async #waitUntilReady(): Promise<boolean> {
     const { quota, clock, timers } = this.#options
@@ -249,8 +266,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   async #fetch(wasAnyReady: boolean): Promise<void> {
     const connection = await this.#connected()
     this.#stop.signal.throwIfAborted()
-    // Connecting takes time, so the partitions may have a different leader by now, possibly this broker. If no partition was ready even
-    // before the connection attempt, this fetch is only a heartbeat (see `#waitUntilReady`).
+    // Connecting takes time, so the partitions may have a different leader by now, possibly this broker. If no
+    // partition was ready even before the connection attempt, this fetch is only a heartbeat (see `#waitUntilReady`).
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
     const request = session.next()
@@ -274,8 +291,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       return
     }
     session.handleResponse(response.sessionId)
-    // Release the buffer if the leader returned no records after the full `maxWaitMs`. An empty response after a short wait does not show
-    // that the leader is idle, because the omitted partitions may have records.
+    // Release the buffer if the leader returned no records after the full `maxWaitMs`. An empty response after a short
+    // wait does not show that the leader is idle, because the omitted partitions may have records.
     if (response.responses.length === 0 && !isShort) this.#memory = NO_MEMORY
     await this.#handleResponse(response)
   }
@@ -292,8 +309,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Returns the buffer for a response. The buffer can be reused because at most one fetch is in flight, and the records of a response are
-   * appended before the next fetch is sent.
+   * Returns the buffer for a response. The buffer can be reused because at most one fetch is in flight, and the records
+   * of a response are appended before the next fetch is sent.
    */
   #memoryFor(bytes: number): Buffer {
     if (bytes < REUSED_BYTES_MIN) return Buffer.allocUnsafe(bytes)
@@ -302,8 +319,9 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Appends the fetched records, and waits briefly for the fsyncs. A partition that takes longer is fetched later. Each partition is checked
-   * against the request directly before its append, so it may change between two turns as it may while the fetch is in flight.
+   * Appends the fetched records, and waits briefly for the fsyncs. A partition that takes longer is fetched later. Each
+   * partition is checked against the request directly before its append, so it may change between two turns as it may
+   * while the fetch is in flight.
    */
   async #handleResponse(response: FetchResponse): Promise<void> {
     const { timers, clock, probes } = this.#options
@@ -340,7 +358,10 @@ export class ReplicaFetcher implements AsyncDisposable {
     timer.cancel()
   }
 
-  /** Appends the records and returns their fsync, if the partition can be fetched again meanwhile. Otherwise does nothing. */
+  /**
+   * Appends the records and returns their fsync, if the partition can be fetched again meanwhile. Otherwise does
+   * nothing.
+   */
   #appendAhead(followed: Followed, response: PartitionResponse): Promise<void> | null {
     const bytes = response.records!.length
     if (this.#aheadBytes + bytes > this.#aheadBytesMax) return null
@@ -421,8 +442,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove its identity on
-    // this connection (peer-network.ts).
+    // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove
+    // its identity on this connection (peer-network.ts).
     if (name === 'TOPIC_AUTHORIZATION_FAILED')
       this.#connection?.giveUp('the connection is not authenticated as a broker')
     this.#options.logger.debug('The leader rejected a fetch; retrying later', {
@@ -462,7 +483,10 @@ export class ReplicaFetcher implements AsyncDisposable {
     return found.offset
   }
 
-  /** Makes the partition ready when its latest work ends, or after a backoff if that fails. Earlier work only has an offset to report. */
+  /**
+   * Makes the partition ready when its latest work ends, or after a backoff if that fails. Earlier work only has an
+   * offset to report.
+   */
   #finish(followed: Followed, work: Promise<void>, finished?: () => void): void {
     followed.work = work
     const ready = (): void => {
@@ -480,7 +504,10 @@ export class ReplicaFetcher implements AsyncDisposable {
     })
   }
 
-  /** Called when a partition may be ready. Partitions that become ready together are added to the waiting fetch in one request. */
+  /**
+   * Called when a partition may be ready. Partitions that become ready together are added to the waiting fetch in one
+   * request.
+   */
   #noteReady(): void {
     this.#maybeReady.resolve()
     if (!this.#isExtensible || this.#isExtending) return
@@ -509,8 +536,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.#prepareFetch()
     const extension = this.#followed.session.extension()
     if (extension === null) return false
-    // The response to this request is empty, and arrives after the response to the waiting fetch. Its errors can be ignored: if this
-    // request fails, the next fetch fails too.
+    // The response to this request is empty, and arrives after the response to the waiting fetch. Its errors can be
+    // ignored: if this request fails, the next fetch fails too.
     const request = { ...extension, extendsLast: true, maxWaitMs: 0 }
     this.#request(this.#connection!, request).catch(() => {})
     return true
@@ -545,7 +572,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       frameMemory: (bytes) => this.#memoryFor(bytes),
       connectTimeoutMs: Math.min(CONNECT_MS_MAX, this.#options.settings().socketTimeoutMs),
     })
-    // Exclude the bytes of the connection handshake from the liveness check, because they do not show that the leader serves fetches.
+    // Exclude the bytes of the connection handshake from the liveness check, because they do not show that the leader
+    // serves fetches.
     this.#receivedBytes = this.#connection.receivedBytes
     return this.#connection
   }

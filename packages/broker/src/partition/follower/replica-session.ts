@@ -1,7 +1,8 @@
 /**
- * The follower's side of a fetch session (KIP-227). Tracks the state that the leader has cached for each partition, which determines the
- * partitions that the next request must list. Performs no I/O. A partition that temporarily cannot be fetched is removed from the session,
- * and added again later. The cost of a request depends on the changes since the previous request, not on the number of partitions.
+ * The follower's side of a fetch session (KIP-227). Tracks the state that the leader has cached for each partition,
+ * which determines the partitions that the next request must list. Performs no I/O. A partition that temporarily cannot
+ * be fetched is removed from the session, and added again later. The cost of a request depends on the changes since the
+ * previous request, not on the number of partitions.
  */
 
 import { assert } from '@ottla/base'
@@ -33,7 +34,9 @@ interface Slot extends NamedPartition {
   desired: SessionEntry | null
   /** The entry that was last sent to the leader; null if the partition is not in its session. */
   sent: SessionEntry | null
-  /** Whether the next request removes the partition from the session, so that a later one adds it back. See `rejoin`. */
+  /**
+   * Whether the next request removes the partition from the session, so that a later one adds it back. See `rejoin`.
+   */
   isRejoining: boolean
 }
 
@@ -77,8 +80,8 @@ export class ReplicaSession {
   }
 
   /**
-   * Makes the leader send the partition's offsets again. The leader otherwise sends them only when the offsets or the leader epoch change.
-   * The next request removes the partition from the session, and a later request adds it back.
+   * Makes the leader send the partition's offsets again. The leader otherwise sends them only when the offsets or the
+   * leader epoch change. The next request removes the partition from the session, and a later request adds it back.
    */
   rejoin(partition: NamedPartition): void {
     const slot = this.#slotOf(partition)
@@ -99,16 +102,18 @@ export class ReplicaSession {
     return this.#slots.get(topicId, index)?.sent ?? undefined
   }
 
-  /** Returns the session fields of the next request. The caller sends it, and then calls `handleResponse` or `reset`. */
+  /**
+   * Returns the session fields of the next request. The caller sends it, and then calls `handleResponse` or `reset`.
+   */
   next(): SessionRequest {
     if (this.#epoch === 0) this.#clearSent()
     return this.#buildRequest(this.#changed)
   }
 
   /**
-   * Returns the session fields of a request that extends the fetch in flight, or null if there is nothing to add. The request lists only
-   * partitions that are not in the leader's session yet, and those with a new fsynced offset. No entry may change its position, because the
-   * response to the fetch in flight is validated against it (`lastSent`).
+   * Returns the session fields of a request that extends the fetch in flight, or null if there is nothing to add. The
+   * request lists only partitions that are not in the leader's session yet, and those with a new fsynced offset. No
+   * entry may change its position, because the response to the fetch in flight is validated against it (`lastSent`).
    */
   extension(): SessionRequest | null {
     assert(this.isOpen, 'Only an open fetch session can be extended')
@@ -149,7 +154,8 @@ export class ReplicaSession {
   }
 
   /**
-   * Called with the leader's response, which continues or creates the session. A session id of 0 means that the leader created no session.
+   * Called with the leader's response, which continues or creates the session. A session id of 0 means that the leader
+   * created no session.
    */
   handleResponse(sessionId: number): void {
     this.#id = sessionId
@@ -185,7 +191,8 @@ function requestedPartition(entry: SessionEntry): FetchTopics[number]['partition
     partitionMaxBytes: entry.bytesMax,
     highWatermark: BigInt(entry.highWatermark),
     currentLeaderEpoch: entry.currentLeaderEpoch,
-    // Every release takes `fetchOffset` for fsynced, so a leader that ignored `readOffset` would only send some records twice.
+    // Every release takes `fetchOffset` for fsynced, so a leader that ignored `readOffset` would only send some records
+    // twice.
     fetchOffset: entry.syncedOffset,
     readOffset: entry.fetchOffset > entry.syncedOffset ? entry.fetchOffset : -1,
     lastFetchedEpoch: entry.lastFetchedEpoch,

@@ -1,9 +1,10 @@
 /**
- * Takes each replica that cannot read a batch through the stages of `Damage`: asks whether another replica can, and fetches the log again
- * if the fault persists. log-opener.ts does that as for a lost segment, so the old segments are preserved as `.damaged` files.
+ * Takes each replica that cannot read a batch through the stages of `Damage`: asks whether another replica can, and
+ * fetches the log again if the fault persists. log-opener.ts does that as for a lost segment, so the old segments are
+ * preserved as `.damaged` files.
  *
- * Invariant: a replica discards its log only when it is no candidate for leadership, two others are in sync, and its leader has read
- * all that it discards.
+ * Invariant: a replica discards its log only when it is no candidate for leadership, two others are in sync, and its
+ * leader has read all that it discards.
  */
 import { NO_LEADER } from '@ottla/metadata'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
@@ -32,7 +33,10 @@ export class DamagedReplicas {
   readonly #waits = new Map<Partition, number>()
   /** By the key of the partition. */
   readonly #refetches = new Map<string, number>()
-  /** The offset that a leader has last failed to read. It is tried first, so that a long log is not read again and again. */
+  /**
+   * The offset that a leader has last failed to read. It is tried first, so that a long log is not read again and
+   * again.
+   */
   readonly #obstacles = new WeakMap<Damage, number>()
 
   constructor(options: DamagedReplicasOptions) {
@@ -103,7 +107,9 @@ export class DamagedReplicas {
     return freeBytes >= partition.log.bytes && this.#refetchesOf(partition) < REFETCHES_MAX
   }
 
-  /** This replica may have the only intact copy of another batch, so the leader reads all of them, one step at a time. */
+  /**
+   * This replica may have the only intact copy of another batch, so the leader reads all of them, one step at a time.
+   */
   async #leaderHasAll(partition: Partition, damage: Damage): Promise<boolean> {
     const { topicId, index, highWatermark } = partition
     const { leader } = partition.image

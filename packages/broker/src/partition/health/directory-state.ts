@@ -1,15 +1,18 @@
 /**
- * Decides the state of one log directory, and logs when it becomes slow or hangs. The README of this folder has the effect of each state.
+ * Decides the state of one log directory, and logs when it becomes slow or hangs. The README of this folder has the
+ * effect of each state.
  *
- * A healthy disk is only observed. Once its fsyncs look slow, it is probed at each check, and compared with the disks of other brokers.
- * All times are counted in checks, so a pause of the process does not count.
+ * A healthy disk is only observed. Once its fsyncs look slow, it is probed at each check, and compared with the disks
+ * of other brokers. All times are counted in checks, so a pause of the process does not count.
  */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { CHECK_INTERVAL_MS, PROBE_MS_MAX, type SyncMeter } from './sync-meter.ts'
 
 /** The longest time without progress that is tolerated. It equals the default of `replica.lag.time.max.ms`. */
 export const HUNG_MS_MAX = 30_000
-/** The same, while the disks of other brokers respond. It needs the setting, because a failover can duplicate records. */
+/**
+ * The same, while the disks of other brokers respond. It needs the setting, because a failover can duplicate records.
+ */
 export const HUNG_ALONE_MS_MAX = 5_000
 /** A slow disk takes at least this long for an fsync, and SLOW_FACTOR times as long as at least half of its peers. */
 const SLOW_MS_MIN = 50
@@ -19,8 +22,8 @@ const SUSPECT_CHECKS = 3
 /** A disk is slow when the slow probes outnumber the others by this much. */
 const SLOW_PROBES = 7
 /**
- * How long a disk stays slow after its last slow probes, by the number of its recent demotions. A demotion takes load off the disk, so
- * it may only seem to have recovered.
+ * How long a disk stays slow after its last slow probes, by the number of its recent demotions. A demotion takes load
+ * off the disk, so it may only seem to have recovered.
  */
 const PROBATIONS_MS = [30_000, 300_000, 3_600_000]
 /** Demotions are forgotten when the disk has been fast for this long. */
@@ -183,7 +186,10 @@ export class DirectoryMonitor {
   }
 }
 
-/** A saturating counter of the observations for a verdict, less those against it. So one exception does not restart the count. */
+/**
+ * A saturating counter of the observations for a verdict, less those against it. So one exception does not restart the
+ * count.
+ */
 class Evidence {
   readonly #needed: number
   #count = 0

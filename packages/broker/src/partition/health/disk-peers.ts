@@ -1,4 +1,7 @@
-/** Asks other brokers about their disks. A broker that is down or late, or runs version 0.7.0 or earlier, vouches for nothing. */
+/**
+ * Asks other brokers about their disks. A broker that is down or late, or runs version 0.7.0 or earlier, vouches for
+ * nothing.
+ */
 import { type Timers, withTimeout } from '@ottla/base/time'
 import type { MetadataImage } from '@ottla/metadata'
 import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol'
@@ -28,7 +31,10 @@ export class DiskPeers {
     this.#options = options
   }
 
-  /** Resolves to the fsync times of some other hosts, with Infinity for one that gives none. The brokers of a host may share a disk. */
+  /**
+   * Resolves to the fsync times of some other hosts, with Infinity for one that gives none. The brokers of a host may
+   * share a disk.
+   */
   syncTimes(): Promise<number[]> {
     return this.#probeDisks(null)
   }

@@ -1,6 +1,7 @@
 /**
- * Checks the log directories and the damaged replicas every second, and derives from their states what this broker publishes: whether it
- * can write (`Registration.setDiskState`), and which of its replicas are impaired (`OfflineReplicas`).
+ * Checks the log directories and the damaged replicas every second, and derives from their states what this broker
+ * publishes: whether it can write (`Registration.setDiskState`), and which of its replicas are impaired
+ * (`OfflineReplicas`).
  */
 import type { SyncProgress } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -170,7 +171,10 @@ function isDispensable({ isInIsr, image, rules }: Replica): boolean {
   return isInIsr && image.isr.length > requiredInSync(image, rules.minInSyncReplicas)
 }
 
-/** A hang affects the whole broker only after HUNG_MS_MAX, because that also moves the partitions which gain nothing by it. */
+/**
+ * A hang affects the whole broker only after HUNG_MS_MAX, because that also moves the partitions which gain nothing by
+ * it.
+ */
 export function conditionOf(
   directories: readonly { readonly state: DirectoryState; readonly stalledMs: number }[],
   metadataStalledMs: number,

@@ -1,7 +1,7 @@
 /**
- * Measures the fsyncs of one log directory, for directory-state.ts. The broker's own fsyncs cost nothing to observe, but their time also
- * grows with their size, and with the load on the event loop. A probe is free of both: it fsyncs one block, and its time is counted in
- * ticks of a timer, which a starved or paused process does not get.
+ * Measures the fsyncs of one log directory, for directory-state.ts. The broker's own fsyncs cost nothing to observe,
+ * but their time also grows with their size, and with the load on the event loop. A probe is free of both: it fsyncs
+ * one block, and its time is counted in ticks of a timer, which a starved or paused process does not get.
  */
 import { deferred } from '@ottla/base'
 import type { Disk, SyncProgress, SyncQueue, SyncTimes } from '@ottla/base/disk'
@@ -44,7 +44,10 @@ export class SyncMeter {
     this.stall = new Stall(options.syncs.progressOf(path))
   }
 
-  /** The mean time of the fsyncs between the last two checks, or the time for which none has ended. Null if the disk was idle. */
+  /**
+   * The mean time of the fsyncs between the last two checks, or the time for which none has ended. Null if the disk was
+   * idle.
+   */
   get recentMs(): number | null {
     return this.stall.ms > 0 ? this.stall.ms : this.#meanMs
   }
@@ -64,7 +67,10 @@ export class SyncMeter {
     return this.#probe
   }
 
-  /** The time of an fsync that another broker compares with its own. It errs on the slow side, so that an overload accuses no disk. */
+  /**
+   * The time of an fsync that another broker compares with its own. It errs on the slow side, so that an overload
+   * accuses no disk.
+   */
   async upperBoundMs(): Promise<number | null> {
     const probe = await this.probe()
     return probe && Math.max(probe.elapsedMs, this.recentMs ?? 0)
@@ -108,7 +114,10 @@ export class SyncMeter {
   }
 }
 
-/** Measures for how long fsyncs have been pending while none has ended. The time is counted in checks, so a pause does not count. */
+/**
+ * Measures for how long fsyncs have been pending while none has ended. The time is counted in checks, so a pause does
+ * not count.
+ */
 export class Stall {
   readonly #progress: SyncProgress
   /** The number of ended fsyncs at the last check, or null if none was pending then. */

@@ -1,6 +1,6 @@
 /**
- * Decides when a producer's batch satisfies its `acks`: when it is written, fsynced, or below the high watermark. Tracks the producers that
- * wait on one partition, and the `acks=all` batches that are not fsynced yet.
+ * Decides when a producer's batch satisfies its `acks`: when it is written, fsynced, or below the high watermark.
+ * Tracks the producers that wait on one partition, and the `acks=all` batches that are not fsynced yet.
  */
 
 import { assert, type Deferred, deferred } from '@ottla/base'
@@ -20,7 +20,10 @@ export class Acknowledgements {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #unsynced = new UnsyncedBatches()
-  /** The waiters with `acks=1`, and those with `acks=all`. The queues are allocated lazily, because most partitions have no waiters. */
+  /**
+   * The waiters with `acks=1`, and those with `acks=all`. The queues are allocated lazily, because most partitions have
+   * no waiters.
+   */
   #unwritten: OffsetWaiters | null = null
   #uncommitted: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
@@ -42,7 +45,10 @@ export class Acknowledgements {
     return this.#unsynced.from
   }
 
-  /** Called for the batch that was just appended. With `acks=1` it waits for `written`, and with `acks=all` for `committed`. */
+  /**
+   * Called for the batch that was just appended. With `acks=1` it waits for `written`, and with `acks=all` for
+   * `committed`.
+   */
   appended(request: AckRequest, baseOffset: number): void {
     this.#lastBaseOffset = baseOffset
     if (request.acks === 0) return
@@ -52,16 +58,17 @@ export class Acknowledgements {
   }
 
   /**
-   * Called for a duplicate of the batch that ends at `lastOffset`. The original batch may have had a different `acks` value, so it can be
-   * visible before it is durable. The duplicate waits for the log end offset instead of its own last offset, because waiters must be added
-   * in ascending offset order.
+   * Called for a duplicate of the batch that ends at `lastOffset`. The original batch may have had a different `acks`
+   * value, so it can be visible before it is durable. The duplicate waits for the log end offset instead of its own
+   * last offset, because waiters must be added in ascending offset order.
    */
   duplicate(request: AckRequest, { lastOffset, highWatermark }: { lastOffset: number; highWatermark: number }): void {
     const { acks, waiter } = request
     const { releasedOffset, syncedOffset, logEndOffset, isCaching } = this.#log
     if (acks === 1 && lastOffset >= releasedOffset) this.#awaitWrite(request)
     if (acks !== -1 || waiter === undefined) return
-    // Both conditions are needed: an fsynced batch may be missing on followers, and a committed batch may not be fsynced locally.
+    // Both conditions are needed: an fsynced batch may be missing on followers, and a committed batch may not be
+    // fsynced locally.
     if (lastOffset < highWatermark && (isCaching || lastOffset < syncedOffset)) return
     // A waiter for an offset that the high watermark has already passed would never be woken.
     if (!isCaching && highWatermark >= logEndOffset) return this.#awaitSync(waiter)
@@ -69,7 +76,10 @@ export class Acknowledgements {
     this.#awaitCommit(request)
   }
 
-  /** Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync covers all such batches of an event loop iteration. */
+  /**
+   * Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync covers all such batches of an event
+   * loop iteration.
+   */
   #startSync(baseOffset: number): void {
     const log = this.#log
     if (!log.isCaching && this.#unsynced.add(baseOffset, log)) log.startSync()
@@ -122,8 +132,8 @@ export class Acknowledgements {
 }
 
 /**
- * Tracks the `acks=all` batches of a leader's log that are not fsynced yet. No record at or after the first of these batches is committed
- * before it is fsynced.
+ * Tracks the `acks=all` batches of a leader's log that are not fsynced yet. No record at or after the first of these
+ * batches is committed before it is fsynced.
  */
 class UnsyncedBatches {
   /** The base offset of the first unsynced batch of each event loop iteration, in ascending order. */
@@ -135,14 +145,14 @@ class UnsyncedBatches {
   }
 
   /**
-   * Records an appended or duplicate batch. Returns true if the caller must start an fsync, and false if the batch is already fsynced or
-   * covered by an fsync in progress.
+   * Records an appended or duplicate batch. Returns true if the caller must start an fsync, and false if the batch is
+   * already fsynced or covered by an fsync in progress.
    */
   add(baseOffset: number, log: Log): boolean {
     const { syncedOffset, logEndOffset } = log
     assert(baseOffset < logEndOffset, 'The base offset of the batch must be below the log end offset')
-    // A duplicate batch may already be fsynced, and be waiting only for followers. It must not be added, because no further fsync would
-    // remove the entry from the list.
+    // A duplicate batch may already be fsynced, and be waiting only for followers. It must not be added, because no
+    // further fsync would remove the entry from the list.
     if (syncedOffset >= logEndOffset) return false
     const last = this.#firsts.at(-1)
     // The batches of one event loop iteration are written and fsynced together.
@@ -162,7 +172,9 @@ class UnsyncedBatches {
 export class PromiseWaiter implements BatchWaiter {
   #done: Deferred<void> | null = null
 
-  /** A promise that settles when the batch satisfies its `acks`; null if `acks` was already satisfied at append time. */
+  /**
+   * A promise that settles when the batch satisfies its `acks`; null if `acks` was already satisfied at append time.
+   */
   get whenAcknowledged(): Promise<void> | null {
     return this.#done?.promise ?? null
   }
@@ -187,8 +199,9 @@ interface Entry {
 /**
  * A queue of batches that wait until a partition offset, such as the high watermark, has advanced past them.
  *
- * Waiters arrive in ascending offset order, so the queue is sorted. A single timer, set for the earliest deadline, serves all waiters. A
- * waiter is a callback instead of a promise, so that a request with a thousand batches needs only one promise.
+ * Waiters arrive in ascending offset order, so the queue is sorted. A single timer, set for the earliest deadline,
+ * serves all waiters. A waiter is a callback instead of a promise, so that a request with a thousand batches needs only
+ * one promise.
  */
 export class OffsetWaiters {
   readonly #clock: Clock
@@ -209,8 +222,8 @@ export class OffsetWaiters {
   }
 
   /**
-   * Settles the waiter when `passed` is called with this offset or a higher one. Otherwise fails it with REQUEST_TIMED_OUT, or with the
-   * error passed to `fail`.
+   * Settles the waiter when `passed` is called with this offset or a higher one. Otherwise fails it with
+   * REQUEST_TIMED_OUT, or with the error passed to `fail`.
    */
   add(waiter: BatchWaiter, { offset, timeoutMs }: { readonly offset: number; readonly timeoutMs: number }): void {
     const deadlineMs = timeoutMs === Infinity ? Infinity : Math.ceil(this.#clock.monotonicMs() + timeoutMs)
@@ -224,7 +237,8 @@ export class OffsetWaiters {
     for (let entry = this.#first; entry !== null && entry.offset <= offset; entry = this.#first) {
       this.#first = entry.next
       if (entry.next === null) this.#last = null
-      // Unlink the entry. Otherwise an entry in V8's old generation would keep all later entries alive until the next full collection.
+      // Unlink the entry. Otherwise an entry in V8's old generation would keep all later entries alive until the next
+      // full collection.
       entry.next = null
       this.#count--
       entry.waiter.settle(null)
@@ -277,8 +291,8 @@ export class OffsetWaiters {
   }
 
   /**
-   * Fails the waiters that have timed out. The timer is not cancelled when waiters complete, so it may fire for a completed waiter; it is
-   * then rescheduled here.
+   * Fails the waiters that have timed out. The timer is not cancelled when waiters complete, so it may fire for a
+   * completed waiter; it is then rescheduled here.
    */
   #expire(): void {
     const nowMs = this.#clock.monotonicMs()

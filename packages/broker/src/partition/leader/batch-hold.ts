@@ -1,11 +1,14 @@
 /**
- * Lets a move between log directories (maintenance/replica-moves.ts) hold back the producers of one partition. New batches wait in
- * handlers/produce/pending-partitions.ts. Batches that were admitted earlier are counted here until they reach the log, so that the move, or
- * a planned change of leader (transfer-hold.ts), can wait for them.
+ * Lets a move between log directories (maintenance/replica-moves.ts) hold back the producers of one partition. New
+ * batches wait in handlers/produce/pending-partitions.ts. Batches that were admitted earlier are counted here until
+ * they reach the log, so that the move, or a planned change of leader (transfer-hold.ts), can wait for them.
  */
 import type { Clock } from '@ottla/base/time'
 
-/** How long a move may hold batches: half of the clients' default request timeout. If the log is still closed then, they are rejected. */
+/**
+ * How long a move may hold batches: half of the clients' default request timeout. If the log is still closed then, they
+ * are rejected.
+ */
 const HOLD_MS_MAX = 15_000
 
 export class BatchHold {
@@ -36,7 +39,9 @@ export class BatchHold {
     this.#endMs = null
   }
 
-  /** Called for a batch that is appended later. The caller must call `settled` once it has been appended or rejected. */
+  /**
+   * Called for a batch that is appended later. The caller must call `settled` once it has been appended or rejected.
+   */
   admitted(): void {
     this.#admittedCount++
   }

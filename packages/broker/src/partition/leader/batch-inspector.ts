@@ -1,17 +1,19 @@
 /**
- * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
+ * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread
+ * (inspection-job.ts).
  *
- * A round trip to the worker costs CPU time, and delays the connection's next request. A batch is therefore inspected on the event loop if
- * its codecs need at most 2 ms, and the codec time budget of this event loop iteration is not exhausted. Any other batch outlives its
- * request's buffer, so it is copied once, into memory that the worker reads (shared-copies.ts). The copies are charged to the client's
- * request memory. The worker receives part of one request at a time, so that requests are served fairly.
+ * A round trip to the worker costs CPU time, and delays the connection's next request. A batch is therefore inspected
+ * on the event loop if its codecs need at most 2 ms, and the codec time budget of this event loop iteration is not
+ * exhausted. Any other batch outlives its request's buffer, so it is copied once, into memory that the worker reads
+ * (shared-copies.ts). The copies are charged to the client's request memory. The worker receives part of one request at
+ * a time, so that requests are served fairly.
  *
- * The estimate counts bytes. Frames, blocks, records and headers have a budget of their own (`StepBudget`), also for a batch and for an
- * iteration. A batch that needs no codec goes to the worker only if it exceeds that budget, because copying it takes longer than computing
- * its checksum.
+ * The estimate counts bytes. Frames, blocks, records and headers have a budget of their own (`StepBudget`), also for a
+ * batch and for an iteration. A batch that needs no codec goes to the worker only if it exceeds that budget, because
+ * copying it takes longer than computing its checksum.
  *
- * A batch with a schema id that the registry has not confirmed yet (schema-ids.ts) also goes through the worker's queue, and then waits for
- * the registry. This prevents later batches on the same connection from overtaking it.
+ * A batch with a schema id that the registry has not confirmed yet (schema-ids.ts) also goes through the worker's
+ * queue, and then waits for the registry. This prevents later batches on the same connection from overtaking it.
  */
 import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -46,7 +48,10 @@ import {
 import type { SchemaIds } from './schema-ids.ts'
 import { SharedCopies } from './shared-copies.ts'
 
-/** The limits on the estimated codec time on the event loop: for one batch, and for all batches of one event loop iteration. */
+/**
+ * The limits on the estimated codec time on the event loop: for one batch, and for all batches of one event loop
+ * iteration.
+ */
 const BATCH_MS_MAX = 2
 const TURN_MS_MAX = 8
 const TURN_STEPS_MAX = 2 * BATCH_STEPS_MAX
@@ -118,8 +123,8 @@ export class BatchInspector implements AsyncDisposable {
     const byteMs = msPerByte(batch, rules)
     const inspection = byteMs === 0 ? this.#inspectInSteps(batch, rules) : this.#inspectWithCodec(batch, rules, byteMs)
     if (inspection === null) return null
-    // The event loop uses a lower decompression limit, so the batch may still be valid. Pass it to the worker, which applies the full
-    // limits.
+    // The event loop uses a lower decompression limit, so the batch may still be valid. Pass it to the worker, which
+    // applies the full limits.
     if (inspection.kind === 'rejected')
       return byteMs > 0 && inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
     if (inspection.schemaUses === undefined) return inspection
@@ -201,7 +206,9 @@ export class BatchInspector implements AsyncDisposable {
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
   }
 
-  /** Handles a failure of the worker thread, for example in an application whose bundler has omitted the worker's file. */
+  /**
+   * Handles a failure of the worker thread, for example in an application whose bundler has omitted the worker's file.
+   */
   #threadFailed(error: unknown): null {
     const { clock, logger } = this.#options
     const nowMs = clock.monotonicMs()
@@ -232,8 +239,8 @@ export class RequestInspections {
   readonly #options: BatchInspectorOptions
   readonly #waiting: WaitingBatch[] = []
   /**
-   * The partition leaders that have a batch in the worker; null if there are none. Later batches for these partitions must not overtake
-   * that batch.
+   * The partition leaders that have a batch in the worker; null if there are none. Later batches for these partitions
+   * must not overtake that batch.
    */
   #delayed: Set<Leader> | null = null
   #unpacked = NOTHING_UNPACKED

@@ -214,7 +214,10 @@ test('the topic’s compression level is applied', () => {
   assert.ok(small.length < fast.length)
 })
 
-/** Returns a batch whose record offsets are 0, 2, 4 … or have the given spacing, as in compressed batches from old clients. */
+/**
+ * Returns a batch whose record offsets are 0, 2, 4 … or have the given spacing, as in compressed batches from old
+ * clients.
+ */
 function gapped(codec: Codec, fields: Omit<TestBatch, 'codec'> = {}, step = 2): Buffer {
   const plain = batchOf(fields)
   const section = Buffer.from(plain.subarray(BATCH_OVERHEAD))

@@ -1,16 +1,17 @@
 /**
- * Validates a producer's batch before it is assigned offsets, with the checks in Kafka's order, and applies the topic's timestamp type and
- * compression. Performs no I/O. Sequence numbers are checked by the log, and leadership by the partition.
+ * Validates a producer's batch before it is assigned offsets, with the checks in Kafka's order, and applies the topic's
+ * timestamp type and compression. Performs no I/O. Sequence numbers are checked by the log, and leadership by the
+ * partition.
  *
- * `checkProducedRecords` checks the framing. `inspectBatch` does all codec work and does not modify the batch, so it can run in another
- * thread (inspection-job.ts). It creates a new batch if the topic has a different codec, or the record offsets have gaps. `validateBatch`
- * sets the timestamps when the batch is appended.
+ * `checkProducedRecords` checks the framing. `inspectBatch` does all codec work and does not modify the batch, so it
+ * can run in another thread (inspection-job.ts). It creates a new batch if the topic has a different codec, or the
+ * record offsets have gaps. `validateBatch` sets the timestamps when the batch is appended.
  *
- * With `produce.validation=checksum`, most compressed batches are not decompressed (`isHeaderTrusted`). Code that reads stored records must
- * therefore expect anything inside them (protocol/src/records/stored-records.ts).
+ * With `produce.validation=checksum`, most compressed batches are not decompressed (`isHeaderTrusted`). Code that reads
+ * stored records must therefore expect anything inside them (protocol/src/records/stored-records.ts).
  *
- * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch is rejected with
- * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
+ * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch is
+ * rejected with MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
 
 import { assert } from '@ottla/base'
@@ -127,15 +128,18 @@ export interface BatchRejection {
 }
 
 /**
- * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2; `checkProducedRecords` does so for
- * producers.
+ * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2;
+ * `checkProducedRecords` does so for producers.
  */
 export interface BatchToValidate {
   readonly buffer: Buffer
   readonly at: number
   readonly end: number
   readonly nowMs: number
-  /** Whether a coordinator of this broker wrote the batch. A transactional offset commit has a producer id, but no sequence number. */
+  /**
+   * Whether a coordinator of this broker wrote the batch. A transactional offset commit has a producer id, but no
+   * sequence number.
+   */
   readonly isInternal?: boolean
   /** The decompression limit of the whole request. If omitted, only the per-batch limit applies. */
   readonly unpacking?: UnpackingLimit | undefined
@@ -199,9 +203,9 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
 const PRODUCER_ATTRIBUTES = 0x17
 
 /**
- * Whether the batch is stored without a look at its records. The log takes offsets and timestamps from the header, so a batch with an
- * unusual header is validated in full. In particular, a batch takes at most one offset for each of its bytes. Otherwise a few bytes could
- * roll a segment, and a few million batches could exhaust the offsets.
+ * Whether the batch is stored without a look at its records. The log takes offsets and timestamps from the header, so a
+ * batch with an unusual header is validated in full. In particular, a batch takes at most one offset for each of its
+ * bytes. Otherwise a few bytes could roll a segment, and a few million batches could exhaust the offsets.
  */
 export function isHeaderTrusted({ buffer, at, end, nowMs }: BatchToValidate, rules: AppendRules): boolean {
   if (rules.validatesChecksumOnly !== true) return false
@@ -250,16 +254,16 @@ interface Section {
 }
 
 /**
- * Returns the limit for the decompressed size of a batch. Records that would be accepted uncompressed are also accepted compressed, up to
- * the size that consumers can decompress.
+ * Returns the limit for the decompressed size of a batch. Records that would be accepted uncompressed are also accepted
+ * compressed, up to the size that consumers can decompress.
  */
 function decompressedBytesMax({ maxMessageBytes }: AppendRules): number {
   return Math.min(Math.max(DECOMPRESSED_BATCH_BYTES_MAX, maxMessageBytes), DECOMPRESSED_BYTES_MAX)
 }
 
 /**
- * Returns the records, which are valid until the next decompression in this thread. Returns the inspection instead if decompression has
- * already decided it.
+ * Returns the records, which are valid until the next decompression in this thread. Returns the inspection instead if
+ * decompression has already decided it.
  */
 function inflate(batch: BatchToValidate, rules: AppendRules, codec: Codec): Section | Inspection {
   const { buffer, at, end, unpacking, steps } = batch
@@ -282,8 +286,8 @@ function inflate(batch: BatchToValidate, rules: AppendRules, codec: Codec): Sect
 }
 
 /**
- * Inspects an lz4 batch without holding all its records, so that a large batch does not flush the CPU's cache. Returns null if
- * the records are needed: for a rule of the topic, or to say which of them are invalid.
+ * Inspects an lz4 batch without holding all its records, so that a large batch does not flush the CPU's cache. Returns
+ * null if the records are needed: for a rule of the topic, or to say which of them are invalid.
  */
 function inspectBlockwise(
   batch: BatchToValidate,
@@ -327,14 +331,15 @@ function checkUnpackedSizes(
 type GoodScan = Extract<ScanResult, { ok: true }>
 
 /**
- * Whether a record may lack its key or have an invalid timestamp, judged by the batch's minimum and maximum timestamps. Only such a batch is
- * scanned again, to list the invalid records.
+ * Whether a record may lack its key or have an invalid timestamp, judged by the batch's minimum and maximum timestamps.
+ * Only such a batch is scanned again, to list the invalid records.
  */
 function isAnyRecordSuspect(batch: BatchToValidate, rules: AppendRules, scan: GoodScan): boolean {
   const times = timeRules(batch, rules)
   const base = batchBaseTimestamp(batch.buffer, batch.at)
   const lacksKey = rules.compacted && scan.nullKeyIndex >= 0
-  // A record without a timestamp (−1) masks the minimum timestamp of the other records, so such a batch is also scanned again.
+  // A record without a timestamp (−1) masks the minimum timestamp of the other records, so such a batch is also scanned
+  // again.
   const oldestIsOutside = base + scan.minTimestampDelta < times.earliestMs
   const timeIsSuspect = times.flagged || oldestIsOutside || isOutside(base + scan.maxTimestampDelta, times)
   return lacksKey || timeIsSuspect
@@ -378,8 +383,9 @@ interface TimeRules {
 }
 
 /**
- * Returns the timestamp rules for the batch. On a CreateTime topic, each timestamp except −1 must be close to the current time. A
- * LogAppendTime bit set by the producer is rejected on a LogAppendTime topic, and in a batch without timestamps.
+ * Returns the timestamp rules for the batch. On a CreateTime topic, each timestamp except −1 must be close to the
+ * current time. A LogAppendTime bit set by the producer is rejected on a LogAppendTime topic, and in a batch without
+ * timestamps.
  */
 function timeRules({ buffer, at, nowMs }: BatchToValidate, rules: AppendRules): TimeRules {
   const flag = isLogAppendTime(batchAttributes(buffer, at))
@@ -433,7 +439,8 @@ function inTopicCodec(batch: BatchToValidate, rules: AppendRules, checked: Check
 }
 
 /**
- * Sets the batch's largest timestamp and its type. A header that is already correct is not changed, and keeps its checksum.
+ * Sets the batch's largest timestamp and its type. A header that is already correct is not changed, and keeps its
+ * checksum.
  */
 function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint; logAppendTime: boolean }): void {
   const flagged = (batchAttributes(buffer, at) & LOG_APPEND_TIME_FLAG) !== 0
@@ -442,8 +449,9 @@ function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint;
 }
 
 /**
- * Renumbers the records 0, 1, 2 … if their offsets are not consecutive. Kafka does so only for compressed batches, and stores uncompressed
- * batches with incorrect offsets. Elixir's kafka_ex, for example, gives all records the same offset.
+ * Renumbers the records 0, 1, 2 … if their offsets are not consecutive. Kafka does so only for compressed batches, and
+ * stores uncompressed batches with incorrect offsets. Elixir's kafka_ex, for example, gives all records the same
+ * offset.
  */
 function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): Inspection {
   const rewritten = renumbered(batch, { codec, decompressedBytesMax: decompressedBytesMax(rules) })
@@ -469,7 +477,10 @@ export function rejectBatch(error: ErrorName, message: string | null = null): Ba
 
 /** The number of header bytes up to and including the magic byte. Kafka does not treat anything shorter as a batch. */
 const HEADER_BYTES_TO_MAGIC = 17
-/** The size of Kafka's smallest record in any format version. A smaller length indicates corruption rather than an older format. */
+/**
+ * The size of Kafka's smallest record in any format version. A smaller length indicates corruption rather than an older
+ * format.
+ */
 const LENGTH_MIN = 14
 const ZSTD = compressionNumber('zstd')
 
@@ -478,8 +489,8 @@ type ProducedRecords =
   | { readonly error: ErrorName; readonly message: string }
 
 /**
- * Checks the framing of the records that a producer sends for one partition, after the partition lookup: exactly one complete batch of
- * magic 2, with a codec that the request's version allows. The checks run in Kafka's order.
+ * Checks the framing of the records that a producer sends for one partition, after the partition lookup: exactly one
+ * complete batch of magic 2, with a codec that the request's version allows. The checks run in Kafka's order.
  */
 export function checkProducedRecords(records: Buffer, options: { zstdAllowed: boolean }): ProducedRecords {
   const first = shapeOf(records, 0)

@@ -1,6 +1,6 @@
 /**
- * Reports records that are past their retention when they arrive, as in a backfill. They are acknowledged like any others, and the next
- * retention check may delete them, so the producer cannot notice the loss.
+ * Reports records that are past their retention when they arrive, as in a backfill. They are acknowledged like any
+ * others, and the next retention check may delete them, so the producer cannot notice the loss.
  */
 import { Counter } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'

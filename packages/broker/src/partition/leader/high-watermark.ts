@@ -1,6 +1,6 @@
 /**
- * The high watermark of one partition. It survives role changes, and both roles advance it: the leader from the progress of its ISR
- * (leader-role.ts), the follower from its leader's responses (follower-role.ts).
+ * The high watermark of one partition. It survives role changes, and both roles advance it: the leader from the
+ * progress of its ISR (leader-role.ts), the follower from its leader's responses (follower-role.ts).
  *
  * Invariant: logStartOffset ≤ high watermark ≤ logEndOffset. Records are deleted only after they are committed.
  */

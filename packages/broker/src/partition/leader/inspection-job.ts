@@ -1,6 +1,6 @@
 /**
- * The job that inspects batches of one Produce request in a worker thread, and the estimate of codec time. batch-inspector.ts decides which
- * batches go to the job.
+ * The job that inspects batches of one Produce request in a worker thread, and the estimate of codec time.
+ * batch-inspector.ts decides which batches go to the job.
  */
 import type { JobStep, ThreadJob } from '@ottla/base/threads'
 import { batchAttributes, type Codec, codecOf, compressionOf, STEP_MS, StepBudget } from '@ottla/protocol/records'
@@ -9,8 +9,8 @@ import { type AppendRules, type Inspection, inspectBatch, type UnpackingLimit } 
 /** The estimated codec time after which a job ends, so that the requests of other connections can use the worker. */
 const JOB_MS_MAX = 10
 /**
- * The approximate codec time per million uncompressed bytes. The time is estimated rather than measured, so that simulations are
- * deterministic.
+ * The approximate codec time per million uncompressed bytes. The time is estimated rather than measured, so that
+ * simulations are deterministic.
  */
 const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.4, snappy: 0.5, zstd: 1, gzip: 3 }
 const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
@@ -24,8 +24,8 @@ export interface InspectionInput {
 
 export interface InspectionResult {
   /**
-   * The results for the leading batches: the job may end early, but inspects at least the first batch. A Buffer in a result arrives as a
-   * Uint8Array when it is transferred to another thread.
+   * The results for the leading batches: the job may end early, but inspects at least the first batch. A Buffer in a
+   * result arrives as a Uint8Array when it is transferred to another thread.
    */
   readonly inspections: readonly Inspection[]
   readonly unpacked: DecompressionTotals
@@ -73,8 +73,8 @@ const FREE_BYTES = 512 * 1024 * 1024
 const ALLOWANCE_PER_BYTE = 100
 
 /**
- * The total size of the request's batches so far, before and after decompression. It is plain data, so that it can be passed to another
- * thread.
+ * The total size of the request's batches so far, before and after decompression. It is plain data, so that it can be
+ * passed to another thread.
  */
 interface DecompressionTotals {
   readonly packedBytes: number
@@ -84,8 +84,9 @@ interface DecompressionTotals {
 export const NOTHING_UNPACKED: DecompressionTotals = { packedBytes: 0, unpackedBytes: 0 }
 
 /**
- * Limits the total decompressed size of one Produce request's batches in the worker thread. Otherwise a small request with many batches
- * could occupy the thread for minutes. The limit grows with the size of the batches, and ordinary data stays far below it.
+ * Limits the total decompressed size of one Produce request's batches in the worker thread. Otherwise a small request
+ * with many batches could occupy the thread for minutes. The limit grows with the size of the batches, and ordinary
+ * data stays far below it.
  */
 export class UnpackedBytes implements UnpackingLimit, DecompressionTotals {
   packedBytes: number

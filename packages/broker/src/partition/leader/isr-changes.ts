@@ -1,10 +1,11 @@
 /**
- * Sends the ISR changes that this broker proposes as a leader to the controller (Kafka's AlterPartition). All proposals of one event loop
- * iteration share a request, and only one request is in flight.
+ * Sends the ISR changes that this broker proposes as a leader to the controller (Kafka's AlterPartition). All proposals
+ * of one event loop iteration share a request, and only one request is in flight.
  *
- * A proposal may have been committed although its response was lost. It is therefore retried until the image contains a newer state of the
- * partition; the partition epoch makes retries safe. Retries stop earlier only if a response proves that nothing was committed. For a
- * retried proposal, the controller ensures that no earlier attempt is committed later (isr-plans.ts).
+ * A proposal may have been committed although its response was lost. It is therefore retried until the image contains a
+ * newer state of the partition; the partition epoch makes retries safe. Retries stop earlier only if a response proves
+ * that nothing was committed. For a retried proposal, the controller ensures that no earlier attempt is committed later
+ * (isr-plans.ts).
  */
 
 import { assert } from '@ottla/base'
@@ -24,7 +25,10 @@ export interface ProposedIsr {
   readonly proposal: IsrProposal
   /** Whether the leader is still waiting for this proposal. */
   readonly isCurrent: () => boolean
-  /** Called if the controller has definitively rejected the change. The leader drops the proposal and may submit a new proposal. */
+  /**
+   * Called if the controller has definitively rejected the change. The leader drops the proposal and may submit a new
+   * proposal.
+   */
   readonly withdraw: () => void
 }
 
@@ -41,13 +45,13 @@ interface WaitingIsr extends ProposedIsr {
 }
 
 /**
- * An upper bound on the number of queued proposals. It exceeds the number of partitions that a broker can lead, and each partition has at
- * most one proposal at a time.
+ * An upper bound on the number of queued proposals. It exceeds the number of partitions that a broker can lead, and
+ * each partition has at most one proposal at a time.
  */
 const WAITING_MAX = 100_000
 /**
- * The maximum number of partitions in one request. The controller plans a request without yielding to its event loop, and a broker that
- * returns rejoins thousands of ISRs at once.
+ * The maximum number of partitions in one request. The controller plans a request without yielding to its event loop,
+ * and a broker that returns rejoins thousands of ISRs at once.
  */
 const REQUEST_PARTITIONS_MAX = 500
 const RETRY_MS = 100

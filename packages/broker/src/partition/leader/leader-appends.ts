@@ -1,9 +1,10 @@
 /**
- * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each batch and marker against the topic's
- * rules and the producer state. leader-role.ts decides when they are committed.
+ * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each batch and marker
+ * against the topic's rules and the producer state. leader-role.ts decides when they are committed.
  *
- * `append` contains no `await` between its checks and the append, so leadership, sequence number and offset are decided atomically. The
- * bytes are written at the end of the event loop iteration, and one fsync then covers all batches that need it.
+ * `append` contains no `await` between its checks and the append, so leadership, sequence number and offset are decided
+ * atomically. The bytes are written at the end of the event loop iteration, and one fsync then covers all batches that
+ * need it.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -93,7 +94,10 @@ interface LeaderAppendsOptions {
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
 
 export class LeaderAppends {
-  /** Keeps a delayed batch from reopening a transaction that has ended, which would block `read_committed` consumers (KIP-890). */
+  /**
+   * Keeps a delayed batch from reopening a transaction that has ended, which would block `read_committed` consumers
+   * (KIP-890).
+   */
   readonly guards: TransactionGuards
   readonly #leader: AppendingLeader
   readonly #partition: AppendingPartition
@@ -165,8 +169,8 @@ export class LeaderAppends {
       const rejection = this.guards.check(batch, at, { producers: log.producers, guard })
       if (rejection !== null) return rejectBatch(rejection)
     }
-    // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction verification, then sequence
-    // validation.
+    // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction
+    // verification, then sequence validation.
     if (sequence.kind === 'error') return rejectBatch(sequence.error)
     if (overtaking !== null) return overtaking
     if (request.guard !== undefined) {
@@ -176,7 +180,8 @@ export class LeaderAppends {
     }
     const { leaderEpoch } = this.#leader
     const baseOffset = log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs })
-    // If the segment is full or many bytes are buffered, the log writes to the disk immediately, and that write may have failed.
+    // If the segment is full or many bytes are buffered, the log writes to the disk immediately, and that write may
+    // have failed.
     if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#ports.probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
@@ -192,7 +197,10 @@ export class LeaderAppends {
     this.#ports.appendEvents.expired.add(this.#partition.topicName, expired)
   }
 
-  /** Returns the last step of an indirect append. It does not refer to the batch, whose memory is reused in the meantime. */
+  /**
+   * Returns the last step of an indirect append. It does not refer to the batch, whose memory is reused in the
+   * meantime.
+   */
   #referenceAppender(request: AppendRequest, { logAppendTimeMs }: ValidBatch) {
     const { acks, timeoutMs, waiter, guard } = request
     return (reference: Buffer | Error): AppendResult => {
@@ -209,7 +217,10 @@ export class LeaderAppends {
     }
   }
 
-  /** Appends a batch that was validated earlier. Leadership, the ISR, the sequence number and the transaction are checked now. */
+  /**
+   * Appends a batch that was validated earlier. Leadership, the ISR, the sequence number and the transaction are
+   * checked now.
+   */
   #appendLater(request: AppendRequest, logAppendTimeMs: number): AppendResult {
     const error = this.#leader.isOver ? 'NOT_LEADER_OR_FOLLOWER' : this.#partition.appendError
     if (error !== null) return rejectBatch(error)
@@ -218,8 +229,8 @@ export class LeaderAppends {
   }
 
   /**
-   * Appends the marker that ends a producer's transaction in this partition. A marker is appended even if the producer has written nothing
-   * here, because it records the producer's epoch and so fences earlier epochs.
+   * Appends the marker that ends a producer's transaction in this partition. A marker is appended even if the producer
+   * has written nothing here, because it records the producer's epoch and so fences earlier epochs.
    */
   appendMarker(marker: TransactionMarker, request: AckRequest): AppendResult {
     const { acks, timeoutMs } = request
@@ -264,10 +275,10 @@ export class LeaderAppends {
 }
 
 /**
- * Returns the abort marker that must precede the first batch of the producer's transaction with this epoch, or null if none is needed. A
- * coordinator never begins a transaction before all markers of the previous one are written. If the previous transaction is still open in
- * this log, its marker must therefore have been lost, for example in an unclean election. That transaction's outcome is unknown here, and
- * must not be decided by the marker of the next transaction.
+ * Returns the abort marker that must precede the first batch of the producer's transaction with this epoch, or null if
+ * none is needed. A coordinator never begins a transaction before all markers of the previous one are written. If the
+ * previous transaction is still open in this log, its marker must therefore have been lost, for example in an unclean
+ * election. That transaction's outcome is unknown here, and must not be decided by the marker of the next transaction.
  */
 export function forgottenTransaction(
   producers: ProducerStates,
@@ -278,7 +289,10 @@ export function forgottenTransaction(
   return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0, replacesLost: true } : null
 }
 
-/** Validates a marker according to Kafka's rules. See KIP-890 for transaction version 2, in which each marker bumps the producer epoch. */
+/**
+ * Validates a marker according to Kafka's rules. See KIP-890 for transaction version 2, in which each marker bumps the
+ * producer epoch.
+ */
 function markerError(
   producers: ProducerStates,
   { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,

@@ -461,7 +461,8 @@ test('records that a follower has only fetched neither advance the high watermar
 })
 
 test('a follower that always fetches ahead stays in the ISR only if it receives and fsyncs the records in time', () => {
-  // The leader appends a record each millisecond. A fetch arrives every 10 ms, and the report of an fsync crosses its response.
+  // The leader appends a record each millisecond. A fetch arrives every 10 ms, and the report of an fsync crosses its
+  // response.
   const rows: [fetchedAt: (ms: number) => number, syncedAt: (ms: number) => number, isInSync: boolean][] = [
     [(ms) => ms, (ms) => ms - 50, true],
     [(ms) => ms - 10, (ms) => ms - 50, true],

@@ -1,14 +1,15 @@
 /**
- * The leader's view of a partition's replicas, from which it derives the high watermark and ISR changes. Uses no clock, disk or network.
- * Each leader epoch has its own instance, so a follower's progress in an earlier epoch is ignored.
+ * The leader's view of a partition's replicas, from which it derives the high watermark and ISR changes. Uses no clock,
+ * disk or network. Each leader epoch has its own instance, so a follower's progress in an earlier epoch is ignored.
  *
- * Acknowledged records are durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced on each replica in
- * the ISR. A follower's fetch reports its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or
- * 1, or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
+ * Acknowledged records are durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced
+ * on each replica in the ISR. A follower's fetch reports its fsynced offset. On the leader, a written but unsynced
+ * batch also qualifies if it has acks 0 or 1, or the topic has `write.caching=true`, provided that no unsynced
+ * `acks=all` batch or unsynced record of an earlier epoch precedes it.
  *
- * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed ISR (Kafka's maximal
- * ISR). The high watermark therefore waits for a joining follower as soon as the ISR expansion is proposed, and for a leaving follower
- * until the controller has committed the shrink.
+ * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed
+ * ISR (Kafka's maximal ISR). The high watermark therefore waits for a joining follower as soon as the ISR expansion is
+ * proposed, and for a leaving follower until the controller has committed the shrink.
  */
 import { assert } from '@ottla/base'
 import { requiredInSync } from '@ottla/metadata'
@@ -30,7 +31,10 @@ export interface FollowerFetch {
   readonly brokerEpoch: number
   /** The follower's log end offset. */
   readonly fetchOffset: number
-  /** The follower's fsynced offset. It is below `fetchOffset`, the default, while the follower fetches ahead of its fsync. */
+  /**
+   * The follower's fsynced offset. It is below `fetchOffset`, the default, while the follower fetches ahead of its
+   * fsync.
+   */
   readonly syncedOffset?: number | undefined
   readonly logStartOffset: number
   /** The leader's log end offset when the fetch was read. */
@@ -43,16 +47,16 @@ export interface FollowerFetch {
 }
 
 /**
- * The follower progress that incremental fetches imply for a partition that they omit. Once a follower has caught up, its fetches omit the
- * partition, but each fetch still confirms that the follower is caught up. Otherwise the follower of a long-idle partition
- * would be considered lagging at the next append.
+ * The follower progress that incremental fetches imply for a partition that they omit. Once a follower has caught up,
+ * its fetches omit the partition, but each fetch still confirms that the follower is caught up. Otherwise the follower
+ * of a long-idle partition would be considered lagging at the next append.
  */
 export interface ImpliedProgress {
   /** The time of the last fetch that confirmed that the follower is caught up; −Infinity if there was none. */
   readonly caughtUpMs: number
   /**
-   * A lower bound on when the follower sent that fetch: the time at which this broker completed the preceding response. −Infinity if there
-   * was none. The arrival time of the fetch cannot be used, because the network may have delayed it.
+   * A lower bound on when the follower sent that fetch: the time at which this broker completed the preceding response.
+   * −Infinity if there was none. The arrival time of the fetch cannot be used, because the network may have delayed it.
    */
   readonly sentAfterMs: number
 }
@@ -87,13 +91,22 @@ interface Follower {
   /** −1 if the follower has not fetched in this leader epoch. */
   syncedOffset: number
   fetchOffset: number
-  /** A follower joins the ISR only with the leader's log start offset, or deleted records would reappear if it were elected. */
+  /**
+   * A follower joins the ISR only with the leader's log start offset, or deleted records would reappear if it were
+   * elected.
+   */
   logStartOffset: number
-  /** Identifies the process that has fetched, so that its progress is not credited to a successor with an empty disk (KIP-903). */
+  /**
+   * Identifies the process that has fetched, so that its progress is not credited to a successor with an empty disk
+   * (KIP-903).
+   */
   brokerEpoch: number
   /** When the follower was last caught up, according to the fetches that listed the partition. */
   caughtUpMs: number
-  /** Like `caughtUpMs`, but reset when the follower leaves the ISR, restarts, or loses its log; −Infinity until it catches up again. */
+  /**
+   * Like `caughtUpMs`, but reset when the follower leaves the ISR, restarts, or loses its log; −Infinity until it
+   * catches up again.
+   */
   reachedEndMs: number
   claim: ImpliedProgress | undefined
   lastFetchMs: number
@@ -123,8 +136,8 @@ export interface KnownBrokers {
 }
 
 /**
- * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this time, even if there are
- * no new records.
+ * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this
+ * time, even if there are no new records.
  */
 export const UNRESPONSIVE_FOLLOWER_MS = 1000
 /** An out-of-sync follower that has made no progress for this long is considered absent. */
@@ -136,18 +149,21 @@ const NO_FOLLOWERS: ReadonlyMap<number, Follower> = new Map()
 
 export class LeaderEpochState {
   readonly #localId: number
-  /** Part of each proposal, so that the controller does not admit a broker that has since restarted with an empty disk (KIP-903). */
+  /**
+   * Part of each proposal, so that the controller does not admit a broker that has since restarted with an empty disk
+   * (KIP-903).
+   */
   readonly #localBrokerEpoch: number
   /**
-   * A follower must reach this offset to join the ISR. A new leader's high watermark can lag behind its predecessor's, so a follower that
-   * has reached only the high watermark may lack committed records.
+   * A follower must reach this offset to join the ISR. A new leader's high watermark can lag behind its predecessor's,
+   * so a follower that has reached only the high watermark may lack committed records.
    */
   readonly #epochStartOffset: number
   #followers: ReadonlyMap<number, Follower> = NO_FOLLOWERS
   #set: ReplicaSet
   /**
-   * The pending ISR change, if any. The high watermark waits for its members too, because the controller may already have accepted it, and
-   * could then elect a new member that lacks acknowledged records.
+   * The pending ISR change, if any. The high watermark waits for its members too, because the controller may already
+   * have accepted it, and could then elect a new member that lacks acknowledged records.
    */
   #proposal: IsrProposal | null = null
 
@@ -189,16 +205,18 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether `acks=all` requests are rejected. They are also rejected while there are electable replicas outside the ISR, because those
-   * replicas remain electable only as long as nothing is committed without them. Comparing the ISR size is not enough: the controller's
-   * `min.insync.replicas` can differ from this broker's during a rolling change.
+   * Whether `acks=all` requests are rejected. They are also rejected while there are electable replicas outside the
+   * ISR, because those replicas remain electable only as long as nothing is committed without them. Comparing the ISR
+   * size is not enough: the controller's `min.insync.replicas` can differ from this broker's during a rolling change.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
     const { isr, elr = NO_BROKERS, lastKnownElr = NO_BROKERS } = this.#set
     return elr.length > 0 || lastKnownElr.length > 0 || isr.length < requiredInSync(this.#set, minInSyncReplicas)
   }
 
-  /** Applies the latest partition state from the controller. This clears a proposal that was based on an older state. */
+  /**
+   * Applies the latest partition state from the controller. This clears a proposal that was based on an older state.
+   */
   update(set: ReplicaSet, nowMs: number): void {
     assert(set.partitionEpoch >= this.#set.partitionEpoch, 'The partition epoch must not decrease')
     for (const id of this.#set.isr) if (!set.isr.includes(id)) forgetCatchUp(this.#followers.get(id))
@@ -208,8 +226,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Records a follower's fetch. Returns `rejected` if the fetch comes from an earlier incarnation of the follower, or from a broker that is
-   * not a replica.
+   * Records a follower's fetch. Returns `rejected` if the fetch comes from an earlier incarnation of the follower, or
+   * from a broker that is not a replica.
    */
   observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'rejected' {
     const follower = this.#followers.get(fetch.replicaId)
@@ -234,8 +252,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether the ISR has followers, and all of them are fetching. A follower that has discovered a newer leader would fetch from that leader
-   * instead.
+   * Whether the ISR has followers, and all of them are fetching. A follower that has discovered a newer leader would
+   * fetch from that leader instead.
    */
   isFollowed(nowMs: number): boolean {
     return !this.isAloneInSync && this.unresponsiveFollowers(nowMs).length === 0
@@ -247,15 +265,18 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether this broker is proven to have been the leader at the given time, barring an unclean election. That is proven if each electable
-   * replica has received a response sent since that time, and has then fetched from this leader again. The clock is used only to order two
-   * events of this process, so clock drift does not matter.
+   * Whether this broker is proven to have been the leader at the given time, barring an unclean election. That is
+   * proven if each electable replica has received a response sent since that time, and has then fetched from this
+   * leader again. The clock is used only to order two events of this process, so clock drift does not matter.
    */
   followersConfirmSince(ms: number): boolean {
     return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) >= ms)
   }
 
-  /** The replicas that the controller could elect, including after a partition change that this broker has not received yet. */
+  /**
+   * The replicas that the controller could elect, including after a partition change that this broker has not received
+   * yet.
+   */
   get #possibleLeaders(): readonly number[] {
     const { isr, elr = [], lastKnownElr = [] } = this.#set
     return [...isr, ...elr, ...lastKnownElr, ...(this.#proposal?.isr.map(({ id }) => id) ?? [])]
@@ -282,8 +303,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Returns the in-sync followers whose logs contain the offset or end exactly at that offset, most caught-up first. Out-of-sync followers
-   * are excluded: their lag is unbounded, so their consumers could also lag without bound.
+   * Returns the in-sync followers whose logs contain the offset or end exactly at that offset, most caught-up first.
+   * Out-of-sync followers are excluded: their lag is unbounded, so their consumers could also lag without bound.
    */
   followersWith(offset: number): number[] {
     const holders = this.#set.isr.flatMap((id) => {
@@ -298,8 +319,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * The offset below which all replicas of the maximal ISR have every record. −1 if that offset is not known yet, or if the high watermark
-   * must not advance because the ISR is below `min.insync.replicas` (KIP-966).
+   * The offset below which all replicas of the maximal ISR have every record. −1 if that offset is not known yet, or if
+   * the high watermark must not advance because the ISR is below `min.insync.replicas` (KIP-966).
    */
   highWatermark(own: LeaderProgress, minInSyncReplicas: number): number {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
@@ -312,10 +333,11 @@ export class LeaderEpochState {
   }
 
   /**
-   * Returns the lowest log end offset of the out-of-sync followers that need only one more fetch to join the ISR; Infinity if there are
-   * none. The high watermark waits for these followers. Otherwise a follower whose fetch takes longer than the interval between two batches
-   * would never reach the high watermark, and never join. Unlike in Kafka, a follower qualifies only if it has caught up at least once
-   * since it fell out of sync, so that a follower that returns with a large backlog does not block producers.
+   * Returns the lowest log end offset of the out-of-sync followers that need only one more fetch to join the ISR;
+   * Infinity if there are none. The high watermark waits for these followers. Otherwise a follower whose fetch takes
+   * longer than the interval between two batches would never reach the high watermark, and never join. Unlike in Kafka,
+   * a follower qualifies only if it has caught up at least once since it fell out of sync, so that a follower that
+   * returns with a large backlog does not block producers.
    */
   endOfJoiners(rules: JoiningRules): number {
     let end = Number.POSITIVE_INFINITY
@@ -333,8 +355,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Returns the offset below which records are permanently deleted, that is, deleted on all live replicas and all electable offline
-   * replicas. Returns −1 if one of these replicas has not fetched in this leader epoch.
+   * Returns the offset below which records are permanently deleted, that is, deleted on all live replicas and all
+   * electable offline replicas. Returns −1 if one of these replicas has not fetched in this leader epoch.
    */
   lowWatermark(ownStartOffset: number, brokers: KnownBrokers): number {
     const possibleLeaders = this.#possibleLeaders
@@ -355,9 +377,10 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether this replica may be proposed for the ISR. The replica must be alive and not yet in the ISR, no proposal may be pending, and the
-   * replica must have all committed records and have reached the start offset of this leader epoch. It must also have applied the leader's
-   * log start offset. Otherwise records that were deleted while it was offline would reappear when it becomes the leader.
+   * Whether this replica may be proposed for the ISR. The replica must be alive and not yet in the ISR, no proposal may
+   * be pending, and the replica must have all committed records and have reached the start offset of this leader epoch.
+   * It must also have applied the leader's log start offset. Otherwise records that were deleted while it was offline
+   * would reappear when it becomes the leader.
    */
   mayJoin(
     replicaId: number,
@@ -382,8 +405,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Proposes an ISR shrink that removes the followers that have not caught up for longer than `replica.lag.time.max.ms`. Returns null if
-   * there is no such follower, or a proposal is pending.
+   * Proposes an ISR shrink that removes the followers that have not caught up for longer than
+   * `replica.lag.time.max.ms`. Returns null if there is no such follower, or a proposal is pending.
    */
   proposeWithoutLagging(options: { leaderEndOffset: number; nowMs: number; lagMaxMs: number }): IsrProposal | null {
     if (this.#proposal !== null) return null
@@ -415,7 +438,10 @@ export class LeaderEpochState {
     return id === this.#localId ? this.#localBrokerEpoch : (this.#followers.get(id)?.brokerEpoch ?? -1)
   }
 
-  /** Returns the offset that a replica has confirmed. The leader's own offset is limited separately, by `localCommitBound`. */
+  /**
+   * Returns the offset that a replica has confirmed. The leader's own offset is limited separately, by
+   * `localCommitBound`.
+   */
   #confirmedEndOf(id: number): number {
     return id === this.#localId ? Number.POSITIVE_INFINITY : (this.#followers.get(id)?.syncedOffset ?? -1)
   }
@@ -451,7 +477,10 @@ export class LeaderEpochState {
     }
   }
 
-  /** A new follower's caught-up time starts at the current time, so that it is considered lagging only after it has had time to fetch. */
+  /**
+   * A new follower's caught-up time starts at the current time, so that it is considered lagging only after it has had
+   * time to fetch.
+   */
   #makeFollowers(nowMs: number): void {
     const ids = this.#set.replicas.filter((id) => id !== this.#localId)
     if (ids.length === 0) this.#followers = NO_FOLLOWERS
@@ -459,7 +488,10 @@ export class LeaderEpochState {
   }
 }
 
-/** Returns the leader's local bound on the high watermark: the offset below which all batches are as durable as their `acks` require. */
+/**
+ * Returns the leader's local bound on the high watermark: the offset below which all batches are as durable as their
+ * `acks` require.
+ */
 export function localCommitBound({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }: LeaderProgress): number {
   return Math.max(syncedOffset, Math.min(writtenOffset, firstUnsyncedAcksAll))
 }
@@ -474,13 +506,15 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
 }
 
 /**
- * Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies no such time. Under a
- * steady load, a follower that fetches ahead has never fsynced all that it has received, so a catch-up counts when its fsync is reported.
+ * Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies
+ * no such time. Under a steady load, a follower that fetches ahead has never fsynced all that it has received, so a
+ * catch-up counts when its fsync is reported.
  */
 function noteCatchUp(follower: Follower, fetch: FollowerFetch, syncedOffset: number): number {
   const { fetchOffset } = fetch
   const receivedMs = receivedEndMsOf(follower, fetch)
-  // The report of an fsync may cross a response. The follower cannot have received what was appended after that response.
+  // The report of an fsync may cross a response. The follower cannot have received what was appended after that
+  // response.
   const isOnlyReport = fetchOffset === follower.fetchOffset && syncedOffset > follower.syncedOffset
   if (!isOnlyReport) {
     follower.lastLeaderEndOffset = fetch.leaderEndOffset
@@ -502,7 +536,10 @@ function receivedEndMsOf(follower: Follower, { fetchOffset, leaderEndOffset, now
   return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastLeaderEndMs : Number.NEGATIVE_INFINITY
 }
 
-/** A follower that has restarted, lost its log, or left the ISR must catch up again before the high watermark waits for it. */
+/**
+ * A follower that has restarted, lost its log, or left the ISR must catch up again before the high watermark waits for
+ * it.
+ */
 function forgetCatchUp(follower: Follower | undefined): void {
   if (follower === undefined) return
   follower.reachedEndMs = Number.NEGATIVE_INFINITY

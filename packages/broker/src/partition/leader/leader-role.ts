@@ -1,9 +1,9 @@
 /**
- * Replicates a partition that this broker leads: tracks the followers, advances the high watermark, completes the appends that wait for it,
- * and proposes ISR changes. leader-appends.ts decides what is appended.
+ * Replicates a partition that this broker leads: tracks the followers, advances the high watermark, completes the
+ * appends that wait for it, and proposes ISR changes. leader-appends.ts decides what is appended.
  *
- * The role spans several leader epochs, as long as this broker remains the leader. The follower state is reset with each epoch
- * (leader-epoch-state.ts).
+ * The role spans several leader epochs, as long as this broker remains the leader. The follower state is reset with
+ * each epoch (leader-epoch-state.ts).
  */
 import { assert } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
@@ -68,11 +68,13 @@ const TIMED_OUT = errorWithoutStack('REQUEST_TIMED_OUT')
 
 export class LeaderRole {
   readonly appends: LeaderAppends
-  /** Lets pending batches commit before a planned change of leader, so that producers do not retry and duplicate them. */
+  /**
+   * Lets pending batches commit before a planned change of leader, so that producers do not retry and duplicate them.
+   */
   readonly transferHold: TransferHold
   /**
-   * Set while this leader asks to be replaced because its disk hangs. That disk may keep it from learning of its successor, so it accepts no
-   * batches, and expects a new leader as if its session had expired.
+   * Set while this leader asks to be replaced because its disk hangs. That disk may keep it from learning of its
+   * successor, so it accepts no batches, and expects a new leader as if its session had expired.
    */
   isHandingOver = false
   readonly #partition: LedPartition
@@ -82,13 +84,19 @@ export class LeaderRole {
   readonly #acknowledgements: Acknowledgements
   #image: PartitionImage
   #rules: LeaderRules
-  /** Replaced in each leader epoch, because the followers may have truncated the records that they had confirmed in an earlier one. */
+  /**
+   * Replaced in each leader epoch, because the followers may have truncated the records that they had confirmed in an
+   * earlier one.
+   */
   #epochState: LeaderEpochState
   /** Keeps a leader that was deposed without knowing it from returning stale offsets. Created on first use. */
   #confirmations: LeadershipConfirmations | null = null
   /** Whether this broker no longer hosts the partition. */
   #isResigned = false
-  /** Whether another broker has become the leader. A late fsync or fetch must then not commit records that the new leader may lack. */
+  /**
+   * Whether another broker has become the leader. A late fsync or fetch must then not commit records that the new
+   * leader may lack.
+   */
   #isOver = false
   /** The log end offset for which the followers' fetches were last woken. */
   #announcedOffset = -1
@@ -108,8 +116,8 @@ export class LeaderRole {
   }
 
   /**
-   * Called when this broker remains the leader in a new epoch, or the log was truncated after the election. The caller must call `advance`
-   * next.
+   * Called when this broker remains the leader in a new epoch, or the log was truncated after the election. The caller
+   * must call `advance` next.
    */
   beginEpoch(image: PartitionImage): void {
     assert(!this.#isOver, 'Cannot begin a leader epoch because this broker is no longer the leader')
@@ -147,23 +155,27 @@ export class LeaderRole {
     this.advance()
   }
 
-  /** Whether the controller may have elected a follower as the new leader, because this broker's session has expired, or it hands over. */
+  /**
+   * Whether the controller may have elected a follower as the new leader, because this broker's session has expired, or
+   * it hands over.
+   */
   get mayHaveNewLeader(): boolean {
     return !this.#epochState.isAlone && (this.#ports.session.isExpired || this.isHandingOver)
   }
 
   /**
-   * Whether a new leader may have been elected, and an in-sync follower has stopped fetching from this broker. Followers stop fetching when
-   * they discover a new leader, so in this state the broker forces clients to refresh their metadata.
+   * Whether a new leader may have been elected, and an in-sync follower has stopped fetching from this broker.
+   * Followers stop fetching when they discover a new leader, so in this state the broker forces clients to refresh
+   * their metadata.
    */
   get isAbandoned(): boolean {
     return this.mayHaveNewLeader && !this.#epochState.isFollowed(this.#ports.clock.monotonicMs())
   }
 
   /**
-   * Whether a consumer may read or wait at this offset. Committed records are the same on every leader. A consumer may wait for the next
-   * ones as long as all in-sync followers fetch from this broker, as they do while the metadata store is down. Only a new leader can
-   * judge an offset beyond the high watermark.
+   * Whether a consumer may read or wait at this offset. Committed records are the same on every leader. A consumer may
+   * wait for the next ones as long as all in-sync followers fetch from this broker, as they do while the metadata store
+   * is down. Only a new leader can judge an offset beyond the high watermark.
    */
   servesConsumerAt(offset: number): boolean {
     const highWatermark = this.#highWatermark.offset
@@ -175,13 +187,19 @@ export class LeaderRole {
     return this.#epochState.isAlone || this.#ports.session.isLive
   }
 
-  /** Whether it is already proven that no other broker had taken over by the given monotonic time (leadership-confirmations.ts). */
+  /**
+   * Whether it is already proven that no other broker had taken over by the given monotonic time
+   * (leadership-confirmations.ts).
+   */
   wasLeaderAt(ms: number): boolean {
     if (this.#isOver || this.#isResigned) return false
     return this.#epochState.followersConfirmSince(ms) || this.#ports.imageFreshness.currentAtMs >= ms
   }
 
-  /** Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or a leader change. */
+  /**
+   * Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or
+   * a leader change.
+   */
   confirmLeadership(ms: number, done: (isConfirmed: boolean) => void): void {
     if (this.#isOver || this.#isResigned) return done(false)
     if (this.wasLeaderAt(ms)) return done(true)
@@ -195,7 +213,10 @@ export class LeaderRole {
     this.#partition.waiters.wakeFollowers()
   }
 
-  /** A follower's fetch helps to confirm leadership only if it is sent after this time; −Infinity if no confirmation is needed. */
+  /**
+   * A follower's fetch helps to confirm leadership only if it is sent after this time; −Infinity if no confirmation is
+   * needed.
+   */
   get confirmationNeededMs(): number {
     return this.#confirmations?.neededMs ?? Number.NEGATIVE_INFINITY
   }
@@ -261,7 +282,10 @@ export class LeaderRole {
     this.#acknowledgements.appended(request, baseOffset)
   }
 
-  /** Notifies the request's waiter when the records up to `lastOffset`, which are already in the log, satisfy its `acks`. */
+  /**
+   * Notifies the request's waiter when the records up to `lastOffset`, which are already in the log, satisfy its
+   * `acks`.
+   */
   awaitAppended(request: AckRequest, lastOffset: number): void {
     this.#acknowledgements.duplicate(request, { lastOffset, highWatermark: this.#highWatermark.offset })
   }
@@ -282,8 +306,8 @@ export class LeaderRole {
   }
 
   /**
-   * Advances the high watermark as far as the ISR allows, and completes the requests that were waiting for the new value. Called after
-   * every event that may advance a leader's high watermark:
+   * Advances the high watermark as far as the ISR allows, and completes the requests that were waiting for the new
+   * value. Called after every event that may advance a leader's high watermark:
    * 1. a write has completed (`written`),
    * 2. an fsync has completed (`synced`),
    * 3. a follower has fetched, and so confirmed its offset (`observeFollower`),
@@ -299,17 +323,21 @@ export class LeaderRole {
     this.#advance()
   }
 
-  /** Like `advance`, for the first three events, after which a follower's fetch finds nothing new unless the log has grown. */
+  /**
+   * Like `advance`, for the first three events, after which a follower's fetch finds nothing new unless the log has
+   * grown.
+   */
   #advance(): void {
-    // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when the truncation
-    // completes.
+    // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when
+    // the truncation completes.
     if (this.#isOver || this.#log.changes.isTruncating) return
     const epochState = this.#epochState
     if (!epochState.isAlone) {
       if (this.#announcedOffset !== this.#log.logEndOffset) this.#partition.waiters.wakeFollowers()
       this.#announcedOffset = this.#log.logEndOffset
-      // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which then survive any
-      // election. A leader that is the only ISR member could commit records that a new leader does not have.
+      // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which
+      // then survive any election. A leader that is the only ISR member could commit records that a new leader does not
+      // have.
       if (!this.#ports.session.isLive && epochState.isAloneInSync) return
     }
     const { writtenOffset, isCaching } = this.#log
@@ -323,7 +351,10 @@ export class LeaderRole {
     this.#partition.waiters.committed()
   }
 
-  /** Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise never catch up. */
+  /**
+   * Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise
+   * never catch up.
+   */
   #cappedByJoiningReplicas(next: number): number {
     if (next <= this.#highWatermark.offset || !this.#epochState.isAnyOutOfSync) return next
     const joined = this.#epochState.endOfJoiners(this.#joiningRules)
@@ -347,8 +378,9 @@ export class LeaderRole {
   }
 
   /**
-   * Records a follower's fetch, which confirms that it has fsynced everything below `syncedOffset`. The high watermark may advance, and
-   * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of a replica.
+   * Records a follower's fetch, which confirms that it has fsynced everything below `syncedOffset`. The high watermark
+   * may advance, and the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier
+   * incarnation of a replica.
    */
   observeFollower(progress: FollowerProgress): boolean {
     const epochState = this.#epochState
@@ -389,8 +421,9 @@ export class LeaderRole {
   }
 
   /**
-   * Whether a further fetch can change nothing: the follower is caught up, and it is in the ISR, proposed for it, or fenced. Its fetch
-   * session is notified when the high watermark advances, and when a proposal is accepted or rejected.
+   * Whether a further fetch can change nothing: the follower is caught up, and it is in the ISR, proposed for it, or
+   * fenced. Its fetch session is notified when the high watermark advances, and when a proposal is accepted or
+   * rejected.
    */
   isFollowerIdle(replicaId: number, { isFenced }: { readonly isFenced: boolean }): boolean {
     if (this.#epochState.syncedOffsetOf(replicaId) !== this.#log.logEndOffset) return false
@@ -407,9 +440,10 @@ export class LeaderRole {
   }
 
   /**
-   * Whether the follower must fetch this log from its start, because its log may differ in a way that leader epochs do not reveal. For
-   * example, the leader may have removed tombstones before they were replicated. This is never true for ISR and ELR members: they have all
-   * committed records, including all tombstones, and must not reset their logs because they may be elected at any time.
+   * Whether the follower must fetch this log from its start, because its log may differ in a way that leader epochs do
+   * not reveal. For example, the leader may have removed tombstones before they were replicated. This is never true for
+   * ISR and ELR members: they have all committed records, including all tombstones, and must not reset their logs
+   * because they may be elected at any time.
    */
   needsReset(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
@@ -421,9 +455,9 @@ export class LeaderRole {
   }
 
   /**
-   * Whether the follower arrives with an empty log that starts after this log. It has no epoch to compare, and its start offset may predate
-   * an unclean election. If it were elected, it would then delete the new records below that offset. Only its first fetch is checked,
-   * because its own retention may empty its log while it catches up.
+   * Whether the follower arrives with an empty log that starts after this log. It has no epoch to compare, and its
+   * start offset may predate an unclean election. If it were elected, it would then delete the new records below that
+   * offset. Only its first fetch is checked, because its own retention may empty its log while it catches up.
    */
   #hasUnverifiedStart({ replicaId }: ReplicaProcess, { fetchOffset, logStartOffset }: CopiedRange): boolean {
     const isFirstFetch = this.#epochState.syncedOffsetOf(replicaId) < 0
@@ -431,8 +465,9 @@ export class LeaderRole {
   }
 
   /**
-   * Whether a follower that is about to join the ISR has an open transaction that has already ended in this log. Only such a follower is
-   * checked, because the leader cannot determine which transactions are open at the fetch offset of a follower that lags further behind.
+   * Whether a follower that is about to join the ISR has an open transaction that has already ended in this log. Only
+   * such a follower is checked, because the leader cannot determine which transactions are open at the fetch offset of
+   * a follower that lags further behind.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
     if (firstOpenOffset < 0 || firstOpenOffset >= this.#partition.removedTombstones.endOffset) return false
@@ -475,7 +510,8 @@ export class LeaderRole {
       index,
       leaderEpoch,
       proposal,
-      // Stop retrying if the partition has since been deleted or reassigned, because no later image will contain the outcome.
+      // Stop retrying if the partition has since been deleted or reassigned, because no later image will contain the
+      // outcome.
       isCurrent: () => !this.#isResigned && isSameEpoch() && epochState.isCurrent(proposal),
       withdraw: () => {
         epochState.withdraw(proposal)
@@ -492,8 +528,8 @@ export class LeaderRole {
   }
 
   /**
-   * Called repeatedly while `mayHaveNewLeader`. Fails the pending produce requests if the followers have stopped fetching from
-   * this leader, so that the producers discover the new leader.
+   * Called repeatedly while `mayHaveNewLeader`. Fails the pending produce requests if the followers have stopped
+   * fetching from this leader, so that the producers discover the new leader.
    */
   sessionExpired(): void {
     if (!this.isAbandoned) return
@@ -513,7 +549,10 @@ export class LeaderRole {
     this.#confirmations?.failAll()
   }
 
-  /** Called when another broker has become the leader. This replica must not acknowledge records that the new leader may lack. */
+  /**
+   * Called when another broker has become the leader. This replica must not acknowledge records that the new leader may
+   * lack.
+   */
   end(): void {
     this.#isOver = true
     this.failProducers(NOT_LEADER)

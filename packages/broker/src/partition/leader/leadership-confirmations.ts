@@ -1,19 +1,24 @@
 /**
- * Holds the requests that may be served only if this broker was still the partition's leader when they arrived, like Raft's ReadIndex. A
- * live session does not prove leadership: a reassignment, an election or a session revocation can replace a leader whose image is stale.
+ * Holds the requests that may be served only if this broker was still the partition's leader when they arrived, like
+ * Raft's ReadIndex. A live session does not prove leadership: a reassignment, an election or a session revocation can
+ * replace a leader whose image is stale.
  *
  * Either of two proofs is sufficient:
- * - Each electable replica has fetched from this leader since that time (`LeaderEpochState.followersConfirmSince`). While a request waits, the leader
- *   completes its followers' fetches immediately, so this proof takes one round trip and does not need the metadata store.
- * - The image includes everything that the metadata store had committed by that time. The leader requests this proof only if a follower is
- *   slow or unavailable.
+ * - Each electable replica has fetched from this leader since that time (`LeaderEpochState.followersConfirmSince`).
+ *   While a request waits, the leader completes its followers' fetches immediately, so this proof takes one round trip
+ *   and does not need the metadata store.
+ * - The image includes everything that the metadata store had committed by that time. The leader requests this proof
+ *   only if a follower is slow or unavailable.
  */
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { UNRESPONSIVE_FOLLOWER_MS } from './leader-epoch-state.ts'
 
 /** The maximum time that a request waits for either proof. */
 export const CONFIRMATION_TIMEOUT_MS = UNRESPONSIVE_FOLLOWER_MS
-/** The time after which the metadata store is queried, and the interval at which its result and the timeouts are checked. */
+/**
+ * The time after which the metadata store is queried, and the interval at which its result and the timeouts are
+ * checked.
+ */
 const CHECK_INTERVAL_MS = 20
 
 export interface LeadershipConfirmationsOptions {

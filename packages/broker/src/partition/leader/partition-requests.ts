@@ -7,8 +7,9 @@ import type { SentBatch } from './rejected-batches.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
- * `internal` is for a coordinator's records. As with acks=all, these records are committed only once they are fsynced. However, they are
- * appended regardless of the ISR size, and have no waiter, because the coordinator watches the high watermark itself.
+ * `internal` is for a coordinator's records. As with acks=all, these records are committed only once they are fsynced.
+ * However, they are appended regardless of the ISR size, and have no waiter, because the coordinator watches the high
+ * watermark itself.
  */
 export type Acks = -1 | 0 | 1 | 'internal'
 
@@ -21,13 +22,15 @@ export interface AckRequest {
 }
 
 /**
- * Waits until one batch satisfies its `acks`. The leader calls these methods while it is updating its state, so they must not access any
- * partition's log.
+ * Waits until one batch satisfies its `acks`. The leader calls these methods while it is updating its state, so they
+ * must not access any partition's log.
  */
 export interface BatchWaiter {
   /** Set for the batch of an idempotent producer. */
   readonly sent?: SentBatch | null
-  /** Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows. */
+  /**
+   * Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows.
+   */
   expect(): void
   /** `error` is null if the batch satisfies its `acks`. */
   settle(error: Error | null): void
@@ -40,8 +43,8 @@ export interface AppendRequest extends AckRequest {
   /** The result of `inspectBatch` with the leader's `rules`. If omitted, the leader inspects the batch itself. */
   readonly inspection?: Inspection | undefined
   /**
-   * The result of the coordinator's verification, for a batch that may begin a transaction on this partition. Omitted if the batch is not
-   * transactional, or belongs to an open transaction.
+   * The result of the coordinator's verification, for a batch that may begin a transaction on this partition. Omitted
+   * if the batch is not transactional, or belongs to an open transaction.
    */
   readonly guard?: TransactionGuard | 'none needed' | undefined
 }
@@ -52,7 +55,10 @@ export interface TransactionMarker {
   readonly epoch: number
   readonly coordinatorEpoch: number
   readonly outcome: 'commit' | 'abort'
-  /** The transaction version. With version 2, each transaction has its own producer epoch, and its marker has the next epoch. */
+  /**
+   * The transaction version. With version 2, each transaction has its own producer epoch, and its marker has the next
+   * epoch.
+   */
   readonly version: number
   /** Whether this marker aborts a transaction whose original marker was lost. See `forgottenTransaction`. */
   readonly replacesLost?: true
@@ -91,9 +97,9 @@ export interface ReadRequest {
 }
 
 /**
- * Listens for changes of a partition: a fetch or fetch session that reads from it, a coordinator, or a request that waits for the
- * high watermark. Later fetches skip a partition until it reports a change. Any code that changes the result of a fetch must therefore call
- * one of these methods.
+ * Listens for changes of a partition: a fetch or fetch session that reads from it, a coordinator, or a request that
+ * waits for the high watermark. Later fetches skip a partition until it reports a change. Any code that changes the
+ * result of a fetch must therefore call one of these methods.
  */
 export interface PartitionListener {
   /** Whether the listener is a follower. A follower also reads uncommitted records, so every append wakes it. */
@@ -102,7 +108,10 @@ export interface PartitionListener {
   readonly ignoresCommits?: boolean
   /** Called when there may be more to read, or the partition has changed. */
   wake(): void
-  /** Called when another field of the fetch response has changed, such as the log start offset. This does not complete a waiting fetch. */
+  /**
+   * Called when another field of the fetch response has changed, such as the log start offset. This does not complete a
+   * waiting fetch.
+   */
   changed?(): void
 }
 

@@ -1,6 +1,7 @@
 /**
- * Two new producers each pipeline five batches to four partitions of a broker that rejects batches at random. As in Kafka, a log accepts any
- * sequence from a producer that it does not know, so only `RejectedBatches` keeps a batch from overtaking the first.
+ * Two new producers each pipeline five batches to four partitions of a broker that rejects batches at random. As in
+ * Kafka, a log accepts any sequence from a producer that it does not know, so only `RejectedBatches` keeps a batch from
+ * overtaking the first.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

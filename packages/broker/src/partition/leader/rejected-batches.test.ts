@@ -16,7 +16,10 @@ interface Batch {
   readonly idleTime?: { totalMs(): number }
 }
 
-/** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or idle or busy milliseconds that pass. */
+/**
+ * A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or idle or busy
+ * milliseconds that pass.
+ */
 type Step =
   | (Batch & { readonly error: ErrorName })
   | (Batch & { readonly outcome: ErrorName })

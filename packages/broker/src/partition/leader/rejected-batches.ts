@@ -1,14 +1,16 @@
 /**
- * Remembers the batches that this broker has asked idempotent producers to retry. A log accepts any sequence number from a producer that it
- * does not know, because the producer's state may have expired. A producer has up to five batches in flight, so its second batch could be
- * stored after the first was rejected. The retry of the first would then be out of order, and librdkafka would report it as delivered.
+ * Remembers the batches that this broker has asked idempotent producers to retry. A log accepts any sequence number
+ * from a producer that it does not know, because the producer's state may have expired. A producer has up to five
+ * batches in flight, so its second batch could be stored after the first was rejected. The retry of the first would
+ * then be out of order, and librdkafka would report it as delivered.
  *
- * Invariant: no batch overtakes one behind which it was in flight, and which this broker has rejected with a retriable error, whether or
- * not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that is held back in error is only delayed.
+ * Invariant: no batch overtakes one behind which it was in flight, and which this broker has rejected with a retriable
+ * error, whether or not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that
+ * is held back in error is only delayed.
  *
- * A batch that the producer sends after it has seen the rejection is accepted, as in Kafka, because aiokafka abandons a batch without
- * beginning a new epoch. The idle time of the rejected batch's connection distinguishes the two. Elapsed time would not, because a quota
- * or a slow link can delay a pipelined batch for any length of time.
+ * A batch that the producer sends after it has seen the rejection is accepted, as in Kafka, because aiokafka abandons a
+ * batch without beginning a new epoch. The idle time of the rejected batch's connection distinguishes the two. Elapsed
+ * time would not, because a quota or a slow link can delay a pipelined batch for any length of time.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -28,7 +30,10 @@ import { type BatchRejection, rejectBatch } from './batch-validation.ts'
 const ENTRIES_DEFAULT = 100_000
 /** One call removes at most this many expired entries, which takes about a millisecond. */
 const REMOVALS_MAX = 5_000
-/** A batch that was in flight arrives before its connection has been idle for this long, even after several TCP retransmissions. */
+/**
+ * A batch that was in flight arrives before its connection has been idle for this long, even after several TCP
+ * retransmissions.
+ */
 const IDLE_MS_MAX = 3_000
 /** How long a rejection is retained if its connection never becomes idle. */
 const RETENTION_MS_MAX = 300_000
@@ -130,7 +135,10 @@ export class RejectedBatches {
     this.#earliest.set(key, { topic, epoch, sequence, idleTime, rejectedMs, idleMsMax, lastSequence: sequence })
   }
 
-  /** Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the rejection then. */
+  /**
+   * Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the
+   * rejection then.
+   */
   admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
     const { topicId, topicName, index, log } = partition
     this.#removeExpired()
@@ -147,8 +155,8 @@ export class RejectedBatches {
   }
 
   /**
-   * Called with the names of deleted topics. Another broker may have stored the retries of their rejected batches, so these must not block
-   * the producers in a new topic of the same name.
+   * Called with the names of deleted topics. Another broker may have stored the retries of their rejected batches, so
+   * these must not block the producers in a new topic of the same name.
    */
   forgetTopics(names: ReadonlySet<string>): void {
     if (names.size === 0) return
@@ -161,8 +169,8 @@ export class RejectedBatches {
   }
 
   /**
-   * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another broker may have stored
-   * that retry although the log does not know the producer.
+   * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another
+   * broker may have stored that retry although the log does not know the producer.
    */
   #blocks(rejection: Rejection, { epoch, sequence }: Pick<SentBatch, 'epoch' | 'sequence'>): boolean {
     if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false

@@ -1,13 +1,17 @@
 /**
- * Schema id validation (`confluent.key.schema.validation`, `confluent.value.schema.validation`): finds the schema ids in a batch, and
- * declares the interface that verifies them. The broker has no other schema support, and does not decode the records.
+ * Schema id validation (`confluent.key.schema.validation`, `confluent.value.schema.validation`): finds the schema ids
+ * in a batch, and declares the interface that verifies them. The broker has no other schema support, and does not
+ * decode the records.
  *
- * An id is encoded as the byte 0 followed by an int32, or as the byte 1 followed by a GUID. It is in the header `__key_schema_id` or
- * `__value_schema_id`, or else at the start of the key or value. A null key or value needs no id.
+ * An id is encoded as the byte 0 followed by an int32, or as the byte 1 followed by a GUID. It is in the header
+ * `__key_schema_id` or `__value_schema_id`, or else at the start of the key or value. A null key or value needs no id.
  */
 import type { RecordCursor } from '@ottla/protocol/records'
 
-/** The maximum number of distinct schema ids in a batch. It is limited because each id may require a request to the registry. */
+/**
+ * The maximum number of distinct schema ids in a batch. It is limited because each id may require a request to the
+ * registry.
+ */
 const BATCH_IDS_MAX = 256
 const ID_BYTES = 5
 const GUID_BYTES = 17
@@ -16,7 +20,10 @@ const PARTS = ['key', 'value'] as const
 export type RecordPart = (typeof PARTS)[number]
 export type SubjectNameStrategy = 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
 
-/** The subject name strategies for the key and the value. A strategy is null if that part of the record is not validated. */
+/**
+ * The subject name strategies for the key and the value. A strategy is null if that part of the record is not
+ * validated.
+ */
 export interface SchemaRules extends Readonly<Record<RecordPart, SubjectNameStrategy | null>> {
   readonly topic: string
 }
@@ -32,8 +39,8 @@ export interface SchemaUse {
 /** Verifies schema ids. The application that hosts the broker supplies the implementation. */
 export interface SchemaIds {
   /**
-   * Returns null if the id is valid for the topic, and otherwise the reason. Returns a promise if it has to query the registry. The
-   * promise rejects if the registry is unavailable, and the caller may ignore the promise.
+   * Returns null if the id is valid for the topic, and otherwise the reason. Returns a promise if it has to query the
+   * registry. The promise rejects if the registry is unavailable, and the caller may ignore the promise.
    */
   check(use: SchemaUse, rules: SchemaRules): null | Promise<string | null>
 }

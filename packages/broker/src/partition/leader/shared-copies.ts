@@ -1,9 +1,10 @@
 /**
- * Copies batches out of their requests into memory that a worker thread can read. A message to the worker would copy an ordinary buffer
- * twice more, and leave garbage in that thread.
+ * Copies batches out of their requests into memory that a worker thread can read. A message to the worker would copy an
+ * ordinary buffer twice more, and leave garbage in that thread.
  *
- * Copies follow each other in one block, which is reused once all of them are released. A batch that does not fit gets an ordinary buffer,
- * so the block drains under any load. More shared blocks would not be bounded, because only the worker's garbage collector can free one.
+ * Copies follow each other in one block, which is reused once all of them are released. A batch that does not fit gets
+ * an ordinary buffer, so the block drains under any load. More shared blocks would not be bounded, because only the
+ * worker's garbage collector can free one.
  */
 import { freeBuffer } from '@ottla/base'
 

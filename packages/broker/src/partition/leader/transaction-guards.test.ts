@@ -44,7 +44,10 @@ type Guard = Partial<TransactionGuard> | 'none needed' | 'ended' | null
 const OLD_PROTOCOL = { raisesEpoch: false }
 const PLAIN = { transactional: false }
 
-/** The log has one batch of producer 7 with epoch 5, or none. The next batch is transactional and has that epoch, unless stated. */
+/**
+ * The log has one batch of producer 7 with epoch 5, or none. The next batch is transactional and has that epoch, unless
+ * stated.
+ */
 const CHECKS: [rule: string, log: 'empty' | 'idempotent' | 'open', TestBatch, Guard, TransactionError | null][] = [
   ['an idempotent batch needs no guard', 'idempotent', PLAIN, null, null],
   ['an idempotent batch must not interrupt a transaction', 'open', PLAIN, null, 'INVALID_TXN_STATE'],

@@ -1,8 +1,9 @@
 /**
- * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction (KIP-890). Before the
- * leader sends the verification request, it acquires a guard for the producer, and the batch is appended only while that guard is valid. A
- * transaction marker, which may arrive while the request is in flight, invalidates the guard. A delayed response therefore cannot reopen a
- * completed transaction, which would block read_committed consumers indefinitely.
+ * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction
+ * (KIP-890). Before the leader sends the verification request, it acquires a guard for the producer, and the batch is
+ * appended only while that guard is valid. A transaction marker, which may arrive while the request is in flight,
+ * invalidates the guard. A delayed response therefore cannot reopen a completed transaction, which would block
+ * read_committed consumers indefinitely.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import {
@@ -19,25 +20,31 @@ export interface TransactionGuard {
   readonly epoch: number
   /** Whether each transaction of the producer has its own epoch, and so begins with sequence 0. */
   readonly raisesEpoch: boolean
-  /** The lowest sequence that the producer has sent with this guard. It prevents a later batch from overtaking an earlier one. */
+  /**
+   * The lowest sequence that the producer has sent with this guard. It prevents a later batch from overtaking an
+   * earlier one.
+   */
   lowestSequence: number
 }
 
 export type TransactionError = 'INVALID_PRODUCER_EPOCH' | 'INVALID_TXN_STATE' | 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
 /**
- * The limit on the producer ids with guards in all partitions, unless the broker derives one from its memory. A producer whose guard was
- * evicted aborts its transaction and begins another.
+ * The limit on the producer ids with guards in all partitions, unless the broker derives one from its memory. A
+ * producer whose guard was evicted aborts its transaction and begins another.
  */
 const GUARDED_PRODUCERS_DEFAULT = 100_000
 /** The maximum number of guards per producer id: one for the current epoch, and one for the previous, fenced epoch. */
 const GUARDS_OF_PRODUCER_MAX = 2
 
-/** Holds the guards of all leaders on a broker. The guard of a failed verification, or of a former leader, stays until it is evicted. */
+/**
+ * Holds the guards of all leaders on a broker. The guard of a failed verification, or of a former leader, stays until
+ * it is evicted.
+ */
 export class GuardTable {
   /**
-   * The guards by leader and producer id, oldest entry first. Each producer epoch has its own guard, highest epoch first, so that a delayed batch of a
-   * fenced producer does not affect its successor's guard.
+   * The guards by leader and producer id, oldest entry first. Each producer epoch has its own guard, highest epoch
+   * first, so that a delayed batch of a fenced producer does not affect its successor's guard.
    */
   readonly #guards: Map<string, readonly TransactionGuard[]>
   readonly #producersMax: number
@@ -78,7 +85,8 @@ export class TransactionGuards {
     if (known?.raisesEpoch === requested.raisesEpoch) {
       // A guard that is used again is evicted last.
       this.#guards.set(key, guards)
-      // Update the existing guard in place with the lower sequence number, so that the batches that hold this guard stay valid.
+      // Update the existing guard in place with the lower sequence number, so that the batches that hold this guard
+      // stay valid.
       return Object.assign(known, { lowestSequence: Math.min(known.lowestSequence, requested.lowestSequence) })
     }
     const guard = { ...requested }
@@ -97,7 +105,8 @@ export class TransactionGuards {
   }
 
   /**
-   * Called when a marker has been appended. If each transaction has its own epoch, the marker invalidates only the guards of lower epochs.
+   * Called when a marker has been appended. If each transaction has its own epoch, the marker invalidates only the
+   * guards of lower epochs.
    */
   ended(producerId: number, markerEpoch: number): void {
     this.#keep(producerId, (guard) => guard.raisesEpoch && guard.epoch >= markerEpoch)
@@ -112,7 +121,10 @@ export class TransactionGuards {
     else this.#guards.delete(key)
   }
 
-  /** Validates a batch with a producer id against the producer's transaction state. Returns the error, or null if the batch is allowed. */
+  /**
+   * Validates a batch with a producer id against the producer's transaction state. Returns the error, or null if the
+   * batch is allowed.
+   */
   check(
     batch: Buffer,
     at: number,

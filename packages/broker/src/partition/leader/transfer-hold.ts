@@ -1,20 +1,24 @@
 /**
- * The leader's part of a planned change of leader (cluster/controller/leader-transfers.ts): it holds new batches, and waits until the earlier
- * ones are committed. The held batches wait in handlers/produce/pending-partitions.ts, and are rejected once another broker leads.
+ * The leader's part of a planned change of leader (cluster/controller/leader-transfers.ts): it holds new batches, and
+ * waits until the earlier ones are committed. The held batches wait in handlers/produce/pending-partitions.ts, and are
+ * rejected once another broker leads.
  *
- * Batches with `acks=0` are held only until the earlier ones are in the log, which is usually at once. Their producer would not send them
- * again, whereas most of the appended ones still reach the next leader.
+ * Batches with `acks=0` are held only until the earlier ones are in the log, which is usually at once. Their producer
+ * would not send them again, whereas most of the appended ones still reach the next leader.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import type { TransferRequest } from '../../cluster/commands/partition-commands.ts'
 
 /**
- * If the leader does not change after all, as when the controller fails, the hold lasts this many times the drain's timeout.
- * A slow disk gets a longer timeout, and also needs longer to store the metadata with the new leader.
+ * If the leader does not change after all, as when the controller fails, the hold lasts this many times the drain's
+ * timeout. A slow disk gets a longer timeout, and also needs longer to store the metadata with the new leader.
  */
 const HOLD_TIMEOUTS = 3
 const HOLD_MS_MAX = 12_000
-/** The minimum time between the starts of two holds, so that a change that fails again and again does not block the producers. */
+/**
+ * The minimum time between the starts of two holds, so that a change that fails again and again does not block the
+ * producers.
+ */
 const HOLD_INTERVAL_MS_MIN = 30_000
 const DRAIN_CHECK_MS = 2
 
@@ -23,7 +27,10 @@ export class TransferHold {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #startMs: number | null = null
   #durationMs = 0
-  /** Set once the drain knows its end offset. Until then, a stream of admitted batches with `acks=0` could keep it waiting. */
+  /**
+   * Set once the drain knows its end offset. Until then, a stream of admitted batches with `acks=0` could keep it
+   * waiting.
+   */
   isEndKnown = false
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -66,8 +73,9 @@ interface DrainOptions {
 }
 
 /**
- * Holds the new batches of these partitions, and resolves with true when all earlier ones are committed and acknowledged. Resolves with false
- * at the timeout, or if a partition cannot be drained. Ignores partitions that this broker does not lead, or leads in a later epoch.
+ * Holds the new batches of these partitions, and resolves with true when all earlier ones are committed and
+ * acknowledged. Resolves with false at the timeout, or if a partition cannot be drained. Ignores partitions that this
+ * broker does not lead, or leads in a later epoch.
  */
 export async function drainForTransfer(request: TransferRequest, options: DrainOptions): Promise<boolean> {
   const { partitions, clock, timers } = options
@@ -86,7 +94,10 @@ export async function drainForTransfer(request: TransferRequest, options: DrainO
 
 class Drain {
   readonly #partition: LedPartition
-  /** The end of the batches to wait for, once they are all in the log. The log still grows by coordinators' records and with `acks=0`. */
+  /**
+   * The end of the batches to wait for, once they are all in the log. The log still grows by coordinators' records and
+   * with `acks=0`.
+   */
   #endOffset: number | null = null
 
   constructor(partition: LedPartition, { timeoutMs }: TransferRequest) {

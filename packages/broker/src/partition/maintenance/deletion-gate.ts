@@ -1,12 +1,12 @@
 /**
  * Decides whether retention and compaction may delete records now.
  *
- * Invariant: a round deletes only with an image that includes every change committed before the round began. A broker that is cut off from
- * the metadata store would otherwise apply a limit that has since been raised, and the other replicas would adopt its log start offset once
- * it leads the partition.
+ * Invariant: a round deletes only with an image that includes every change committed before the round began. A broker
+ * that is cut off from the metadata store would otherwise apply a limit that has since been raised, and the other
+ * replicas would adopt its log start offset once it leads the partition.
  *
- * While the image cannot be confirmed, deletion is paused. The exception is a disk that is nearly full: a full disk takes its partitions
- * offline, so the last known settings apply there.
+ * While the image cannot be confirmed, deletion is paused. The exception is a disk that is nearly full: a full disk
+ * takes its partitions offline, so the last known settings apply there.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -48,8 +48,9 @@ export class DeletionGate implements Disposable {
   }
 
   /**
-   * Resolves to whether a round that began at the monotonic time `sinceMs` may delete records of the log in `directory`. The caller must
-   * read the log's settings afterwards. Concurrent rounds share one read from the metadata store.
+   * Resolves to whether a round that began at the monotonic time `sinceMs` may delete records of the log in
+   * `directory`. The caller must read the log's settings afterwards. Concurrent rounds share one read from the metadata
+   * store.
    */
   async permits(directory: string, sinceMs: number): Promise<boolean> {
     const neededMs = Math.max(sinceMs, this.#options.clock.monotonicMs() - CONFIRMATION_AGE_MS_MAX)
@@ -70,7 +71,10 @@ export class DeletionGate implements Disposable {
     this.#confirming?.resolve()
   }
 
-  /** Retries until the image is confirmed. A short outage, or a session that is still starting, only delays the waiting rounds. */
+  /**
+   * Retries until the image is confirmed. A short outage, or a session that is still starting, only delays the waiting
+   * rounds.
+   */
   async #confirm(): Promise<void> {
     const { confirm, clock, timers } = this.#options
     const { signal } = this.#closed

@@ -1,6 +1,7 @@
 /**
- * Monitors whether a broker's log directories are writable: writes the checkpoints periodically, and probes failed directories. As in
- * Kafka, a broker stops when all its directories have failed. It does not stop for transient errors, such as a full disk.
+ * Monitors whether a broker's log directories are writable: writes the checkpoints periodically, and probes failed
+ * directories. As in Kafka, a broker stops when all its directories have failed. It does not stop for transient errors,
+ * such as a full disk.
  */
 import { DiskError } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -12,14 +13,17 @@ import { remedyFor } from '../storage/storage-failures.ts'
 export interface DirectoryHealthOptions {
   readonly directories: readonly LogDirectory[]
   /**
-   * The log directory that also holds the cluster's metadata. If its files are removed, metadata changes would be lost when the process
-   * exits.
+   * The log directory that also holds the cluster's metadata. If its files are removed, metadata changes would be lost
+   * when the process exits.
    */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly held: () => Iterable<Held>
   readonly timers: Timers
   readonly logger: Logger
-  /** Called when the broker must stop: every log directory has failed with a permanent error, or the metadata files were removed. */
+  /**
+   * Called when the broker must stop: every log directory has failed with a permanent error, or the metadata files were
+   * removed.
+   */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -47,8 +51,9 @@ export class DirectoryHealth implements Disposable {
   }
 
   /**
-   * Writes the checkpoints without rejecting. A stale checkpoint only lengthens the next recovery, but a failed write may indicate a failed
-   * directory. Resolves when all writes have completed. A slow directory does not delay the writes to the others.
+   * Writes the checkpoints without rejecting. A stale checkpoint only lengthens the next recovery, but a failed write
+   * may indicate a failed directory. Resolves when all writes have completed. A slow directory does not delay the
+   * writes to the others.
    */
   async tryCheckpoint(): Promise<void> {
     this.#noteOffsets()
@@ -61,7 +66,8 @@ export class DirectoryHealth implements Disposable {
     } catch (error) {
       this.#failed(directory, error)
     }
-    // The flush writes nothing if no offset has changed, so probe the directory to determine whether it is still failing.
+    // The flush writes nothing if no offset has changed, so probe the directory to determine whether it is still
+    // failing.
     if (directory.isOffline && !this.#isOver) void this.probe(directory)
   }
 

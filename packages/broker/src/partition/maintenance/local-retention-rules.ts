@@ -17,8 +17,8 @@ export function localRetentionRules(partition: RetainedReplica): RetentionRules 
   const { remote, retention } = partition.rules
   if (remote === null) return retention
   if (partition.tiering.remote !== null) return remote.local
-  // Time-based retention needs all records, because older records that exist only in the object store may have newer timestamps. Size-based
-  // retention needs only the local records, because the size is measured from the newest record.
+  // Time-based retention needs all records, because older records that exist only in the object store may have newer
+  // timestamps. Size-based retention needs only the local records, because the size is measured from the newest record.
   const hasAll = (partition.tiering.knownStartOffset ?? 0) >= partition.log.logStartOffset
   return hasAll ? retention : { ...retention, retentionMs: -1 }
 }

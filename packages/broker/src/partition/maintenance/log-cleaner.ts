@@ -1,14 +1,15 @@
 /**
- * Schedules the compaction of logs. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time, the dirtiest first.
- * packages/storage/src/compaction/compact-log.ts performs the compaction in a worker thread. `cleaner-offset-checkpoint` records its
- * progress.
+ * Schedules the compaction of logs. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time, the
+ * dirtiest first. packages/storage/src/compaction/compact-log.ts performs the compaction in a worker thread.
+ * `cleaner-offset-checkpoint` records its progress.
  *
- * A pass scans all logs once, cleans those that are due, and then writes the checkpoints once. Passes repeat until no log is due.
+ * A pass scans all logs once, cleans those that are due, and then writes the checkpoints once. Passes repeat until no
+ * log is due.
  *
  * A log is compacted only while deletion-gate.ts permits it.
  *
- * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the cause was a full disk. If a log is deleted or
- * truncated during its cleaning, the cleaning is aborted.
+ * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the cause was a full disk. If a
+ * log is deleted or truncated during its cleaning, the cleaning is aborted.
  */
 
 import { Counter, Gauge } from '@ottla/base'
@@ -33,7 +34,10 @@ import { tombstonesDueMs } from './tombstone-retention.ts'
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
 /** The minimum read size of one compaction step. With smaller reads, the per-step overhead would dominate. */
 const READ_BYTES_MIN = 16 * 1024
-/** A pass starts no compaction after this time, so that its progress is saved, and a log that has become dirtier can go next. */
+/**
+ * A pass starts no compaction after this time, so that its progress is saved, and a log that has become dirtier can go
+ * next.
+ */
 const PASS_MS_MAX = 15_000
 /** The error codes that are considered transient. */
 const TRANSIENT_CODES = new Set<string | null>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
@@ -42,7 +46,10 @@ export interface LogCleanerOptions extends WithProbes {
   readonly partitions: {
     all(): Iterable<Partition>
     checkpointsOf(partition: Partition): LogDirectoryCheckpoints
-    /** A replica that is moving to another log directory is not compacted, because its segments would have to be copied again. */
+    /**
+     * A replica that is moving to another log directory is not compacted, because its segments would have to be copied
+     * again.
+     */
     isMoving(partition: Partition): boolean
   }
   readonly threads: Threads
@@ -96,7 +103,10 @@ export class LogCleaner implements AsyncDisposable {
     return Array.from(this.#keeping).filter((partition) => outOfSync(partition).length > 0).length
   }
 
-  /** Starts the periodic cleaning. Does nothing without `log.cleaner.enable`, and pauses while `log.cleaner.threads` is 0. */
+  /**
+   * Starts the periodic cleaning. Does nothing without `log.cleaner.enable`, and pauses while `log.cleaner.threads`
+   * is 0.
+   */
   start(): void {
     if (this.#options.config().boolean('log.cleaner.enable')) this.#rest()
   }
@@ -188,8 +198,8 @@ export class LogCleaner implements AsyncDisposable {
     for (const checkpoints of this.#unsaved) {
       this.#unsaved.delete(checkpoints)
       try {
-        // A compacted log without an entry for its removed tombstones is treated as written by an earlier version, which may have removed
-        // any of them.
+        // A compacted log without an entry for its removed tombstones is treated as written by an earlier version,
+        // which may have removed any of them.
         await checkpoints.removedTombstones.flush()
         await checkpoints.cleanerOffsets.flush()
       } catch (error) {
@@ -296,7 +306,8 @@ export class LogCleaner implements AsyncDisposable {
   }
 
   /**
-   * Logs that tombstones are retained for out-of-sync replicas. Only the first such partition is logged, but the metrics count all of them.
+   * Logs that tombstones are retained for out-of-sync replicas. Only the first such partition is logged, but the
+   * metrics count all of them.
    */
   #logRetainedTombstones(partition: Partition, deletions: number): void {
     const replicas = outOfSync(partition)
@@ -371,8 +382,9 @@ export function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapByt
 }
 
 /**
- * Returns the load factor of the offset map. Kafka's documentation describes the setting as a percentage, but its default is 0.9, so both
- * 0.9 and 90 are accepted. With 0 or less no key would fit into the map, so the default is used instead.
+ * Returns the load factor of the offset map. Kafka's documentation describes the setting as a percentage, but its
+ * default is 0.9, so both 0.9 and 90 are accepted. With 0 or less no key would fit into the map, so the default is used
+ * instead.
  */
 function loadFactorOf(config: BrokerConfig): number {
   const written = Number(config.text(LOAD_FACTOR))
@@ -380,7 +392,10 @@ function loadFactorOf(config: BrokerConfig): number {
   return factor > 0 && factor <= 1 ? factor : Number(BROKER_KEYS.get(LOAD_FACTOR)!.defaultValue)
 }
 
-/** Returns the cleaner's I/O rate limit. A setting of 0 is treated as unlimited, because a rate of 0 would prevent all compaction. */
+/**
+ * Returns the cleaner's I/O rate limit. A setting of 0 is treated as unlimited, because a rate of 0 would prevent all
+ * compaction.
+ */
 function paceOf(config: BrokerConfig): number {
   const bytesPerSecond = Number(config.text('log.cleaner.io.max.bytes.per.second'))
   return bytesPerSecond > 0 ? bytesPerSecond : Number.POSITIVE_INFINITY

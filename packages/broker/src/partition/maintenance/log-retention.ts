@@ -1,21 +1,22 @@
 /**
- * Applies retention to all logs of the broker. packages/storage/src/retention.ts decides which segments to delete. The same check expires
- * producers that have been inactive for `producer.id.expiration.ms`.
+ * Applies retention to all logs of the broker. packages/storage/src/retention.ts decides which segments to delete. The
+ * same check expires producers that have been inactive for `producer.id.expiration.ms`.
  *
- * Segments are removed one at a time, and each removal is durable before the next starts (`LogChanges.removeOldest`). Retention therefore
- * needs no free space, and works on a full disk, even in a log that is offline because the disk was full. Only two operations need free
- * space:
+ * Segments are removed one at a time, and each removal is durable before the next starts (`LogChanges.removeOldest`).
+ * Retention therefore needs no free space, and works on a full disk, even in a log that is offline because the disk was
+ * full. Only two operations need free space:
  *
  * - The active segment is deleted only if a new segment can be created.
  * - DeleteRecords moves the log start offset into the middle of a segment, and the new offset must be checkpointed.
  *
- * The topic's limits apply only while deletion-gate.ts permits it. Segments below the log start offset are always deleted.
+ * The topic's limits apply only while deletion-gate.ts permits it. Segments below the log start offset are always
+ * deleted.
  *
- * Each log directory is checked independently, so that a slow disk does not block the other directories. A log that is closed, is being
- * truncated, or has failed for another reason is skipped until the next check.
+ * Each log directory is checked independently, so that a slow disk does not block the other directories. A log that is
+ * closed, is being truncated, or has failed for another reason is skipped until the next check.
  *
- * A check of a tiered log may wait for the object store. These checks have their own queue and timer, so that an outage of the store delays
- * neither the retention of other logs nor DeleteRecords.
+ * A check of a tiered log may wait for the object store. These checks have their own queue and timer, so that an outage
+ * of the store delays neither the retention of other logs nor DeleteRecords.
  */
 
 import { Counter, type Deferred, deferred, util } from '@ottla/base'
@@ -103,11 +104,15 @@ interface Decision {
   /** Whether the active segment is deleted as well. */
   readonly rolls: boolean
   /**
-   * The retention settings used for this decision. If they change before the deletion, the decision is discarded and is recomputed at the
-   * next check: an operator may have reverted a mistaken limit, or the segments may have to be uploaded first.
+   * The retention settings used for this decision. If they change before the deletion, the decision is discarded and is
+   * recomputed at the next check: an operator may have reverted a mistaken limit, or the segments may have to be
+   * uploaded first.
    */
   readonly rules: Pick<PartitionRules, 'retention' | 'remote' | 'expiresAfterMs'>
-  /** The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold different records. */
+  /**
+   * The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold
+   * different records.
+   */
   readonly truncations: number
 }
 
@@ -120,7 +125,10 @@ export class LogRetention implements AsyncDisposable {
   }
   readonly deletedBytes = new Counter()
   readonly #timers = new Map<Queue, Timer>()
-  /** For each queue, a promise that settles when its latest check has completed. The next check in that queue waits for it. */
+  /**
+   * For each queue, a promise that settles when its latest check has completed. The next check in that queue waits for
+   * it.
+   */
   readonly #checking: Record<Queue, Promise<void>> = { local: Promise.resolve(), tiered: Promise.resolve() }
   #isStopped = false
   /** The partitions for which a future timestamp has been logged, with the base offset of the affected segment. */
@@ -132,7 +140,10 @@ export class LogRetention implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Checks all logs after the initial delay, and then with a fixed interval between the end of one check and the start of the next. */
+  /**
+   * Checks all logs after the initial delay, and then with a fixed interval between the end of one check and the start
+   * of the next.
+   */
   start(schedule: Schedule): void {
     for (const queue of QUEUES) this.#schedule(queue, schedule)
   }
@@ -146,7 +157,8 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Calls `deleteBelow` if the log starts below `offset`. Resolves to the log start offset. Rejects with ProtocolError KAFKA_STORAGE_ERROR.
+   * Calls `deleteBelow` if the log starts below `offset`. Resolves to the log start offset. Rejects with ProtocolError
+   * KAFKA_STORAGE_ERROR.
    */
   async advanceStart(held: RetainedPartition, offset: number): Promise<number> {
     const { partition } = held
@@ -160,9 +172,9 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Advances the log start offset to `offset`. When the promise resolves, the new start offset is durable; the old segments are deleted
-   * later. All calls in one event loop iteration share one checkpoint write. Rejects with DiskError or LogOfflineError, or with
-   * ProtocolError if the log is truncated in the meantime.
+   * Advances the log start offset to `offset`. When the promise resolves, the new start offset is durable; the old
+   * segments are deleted later. All calls in one event loop iteration share one checkpoint write. Rejects with
+   * DiskError or LogOfflineError, or with ProtocolError if the log is truncated in the meantime.
    */
   deleteBelow(held: RetainedPartition, offset: number): Promise<void> {
     const moved = deferred<void>()
@@ -179,8 +191,8 @@ export class LogRetention implements AsyncDisposable {
 
   async #moveStartsIn(directory: LogDirectory, moves: readonly Move[]): Promise<void> {
     const { movable = [], late = [] } = Object.groupBy(moves, (move) => (isMovable(move) ? 'movable' : 'late'))
-    // Reject the changes for logs that are being truncated. The truncation may complete before the checkpoint is written, but the
-    // checkpoint would not contain these logs' start offsets.
+    // Reject the changes for logs that are being truncated. The truncation may complete before the checkpoint is
+    // written, but the checkpoint would not contain these logs' start offsets.
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
@@ -196,8 +208,8 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Advances start offsets when the disk is too full to write a checkpoint. Whole segments can still be deleted, which frees space shortly
-   * afterwards.
+   * Advances start offsets when the disk is too full to write a checkpoint. Whole segments can still be deleted, which
+   * frees space shortly afterwards.
    */
   async #moveWithoutCheckpoint(moves: readonly Move[], error: unknown): Promise<void> {
     await this.#removeBelow(moves)
@@ -290,8 +302,8 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Applies retention to a tiered partition on a broker without an object store. The deletion also advances the partition's start offset in
-   * the object store. Followers learn the new offset from their leader.
+   * Applies retention to a tiered partition on a broker without an object store. The deletion also advances the
+   * partition's start offset in the object store. Followers learn the new offset from their leader.
    */
   #expireStoreless(check: Check, endOffset: number): void {
     const { partition } = check
@@ -424,8 +436,8 @@ function limitsOf({ rules: { retention, remote, expiresAfterMs } }: Partition): 
 }
 
 /**
- * Whether the start offset change can still be applied. The log may be truncated at any time between the request and the moment when the
- * new start offset is durable.
+ * Whether the start offset change can still be applied. The log may be truncated at any time between the request and
+ * the moment when the new start offset is durable.
  */
 function isMovable({ partition, offset }: Move): boolean {
   return !partition.log.changes.isTruncating && offset <= partition.logEndOffset

@@ -1,11 +1,11 @@
 /**
- * Detects logs whose files were removed while the broker is running: by a /tmp cleaner, by `rm`, or because a volume was unmounted. The
- * kernel lets a process keep using a deleted file that it has open. No write or fsync would therefore fail, and the acknowledged records
- * would be lost when the process exits.
+ * Detects logs whose files were removed while the broker is running: by a /tmp cleaner, by `rm`, or because a volume
+ * was unmounted. The kernel lets a process keep using a deleted file that it has open. No write or fsync would
+ * therefore fail, and the acknowledged records would be lost when the process exits.
  *
- * Up to 500 logs are visited each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. A log
- * that has grown is checked at every visit, because it is acknowledging records. Idle logs are checked in rotation. The journal files are
- * checked too.
+ * Up to 500 logs are visited each second, sequentially. Each check costs one `stat` of the newest segment, and no
+ * request waits for it. A log that has grown is checked at every visit, because it is acknowledging records. Idle logs
+ * are checked in rotation. The journal files are checked too.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Job, Timer, Timers } from '@ottla/base/time'
@@ -95,8 +95,8 @@ export class LostFiles implements Disposable {
 }
 
 /**
- * Returns the path of the log's newest segment if the file is missing, or is empty although records were written to it. Otherwise returns
- * null.
+ * Returns the path of the log's newest segment if the file is missing, or is empty although records were written to it.
+ * Otherwise returns null.
  */
 export function lostFileOf(log: Log, disk: Disk): string | null {
   // The log may have failed after removing its segments and before creating the next one.
@@ -114,9 +114,9 @@ export function lostFileOf(log: Log, disk: Disk): string | null {
 }
 
 /**
- * Whether a replica whose files are lost may continue with an empty log. This is not allowed while the replica is electable, because the
- * followers would truncate their logs to match the empty log. It is also not allowed before the controller has recorded the loss
- * (`isReported`): the leader may already have proposed adding the replica to the ISR.
+ * Whether a replica whose files are lost may continue with an empty log. This is not allowed while the replica is
+ * electable, because the followers would truncate their logs to match the empty log. It is also not allowed before the
+ * controller has recorded the loss (`isReported`): the leader may already have proposed adding the replica to the ISR.
  */
 export function mayStartEmpty(
   partition: PartitionImage,

@@ -21,7 +21,10 @@ async function open(fixture: PartitionsFixture): Promise<void> {
   await fixture.until(fixture.partitions.renameStrays())
 }
 
-/** A log of several segments whose start offset is inside a segment, and whose newest records are durable only in the journal. */
+/**
+ * A log of several segments whose start offset is inside a segment, and whose newest records are durable only in the
+ * journal.
+ */
 async function filled(seed: string) {
   const fixture = new PartitionsFixture({ paths: [ONE, TWO], seed })
   await open(fixture)

@@ -1,15 +1,18 @@
 /**
  * Moves replicas between the log directories of this broker (KIP-113), one at a time:
  *
- * 1. Create `<topic>-<partition>.<topic id>-future` in the destination. It is the durable record of the request, so a restart resumes the move.
+ * 1. Create `<topic>-<partition>.<topic id>-future` in the destination. It is the durable record of the request, so a
+ *    restart resumes the move.
  * 2. Copy the log while it is in use (log-copy.ts), until little remains.
  * 3. Hold new batches (batch-hold.ts), and wait until the leader has drained (`isDrained`).
  * 4. Close the log cleanly, copy the rest, and write its offsets to the checkpoints of the destination.
  * 5. Rename the copy to the partition's name. This commits the move.
- * 6. Reopen the log in the same leader epoch, and release the batches. partition-directories.ts first deletes the old directory.
+ * 6. Reopen the log in the same leader epoch, and release the batches. partition-directories.ts first deletes the old
+ *    directory.
  *
- * Invariant: a directory with the partition's name always holds the complete log, and while there are two, they are equal and closed.
- * Before step 5 a failure or crash leaves the replica where it was. After it, the next attempt to open the log performs step 6.
+ * Invariant: a directory with the partition's name always holds the complete log, and while there are two, they are
+ * equal and closed. Before step 5 a failure or crash leaves the replica where it was. After it, the next attempt to
+ * open the log performs step 6.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
@@ -24,7 +27,10 @@ import type { LogDirectory } from '../storage/log-directories.ts'
 import type { FutureDirectory, PartitionDirectories } from '../storage/partition-directories.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 
-/** The log is closed for the last pass once at most this many bytes remain. They determine how long the replica is unavailable. */
+/**
+ * The log is closed for the last pass once at most this many bytes remain. They determine how long the replica is
+ * unavailable.
+ */
 const REMAINING_BYTES_MAX = 8 * 1024 * 1024
 /** How often a move checks whether its log has come online, or the throttle has been raised. */
 const RECHECK_MS = 1000
@@ -46,8 +52,8 @@ export interface ReplicaMovesOptions {
   readonly isAssigned: (topicId: string, index: number) => boolean
   readonly heldAt: (topicId: string, index: number) => Held | undefined
   /**
-   * Closes the log, calls `whileClosed` if that has succeeded, and opens the log again. Resolves afterwards. Returns null if the log cannot be
-   * closed now.
+   * Closes the log, calls `whileClosed` if that has succeeded, and opens the log again. Resolves afterwards. Returns
+   * null if the log cannot be closed now.
    */
   readonly reopen: (held: Held, whileClosed: () => Promise<void>) => Promise<void> | null
 }
@@ -58,7 +64,10 @@ export interface MoveProgress {
   readonly destination: LogDirectory
   readonly copiedBytes: number
   readonly offsetLag: number
-  /** The directory of a replica that is closed for the last steps, and so is not among the open partitions. Otherwise null. */
+  /**
+   * The directory of a replica that is closed for the last steps, and so is not among the open partitions. Otherwise
+   * null.
+   */
   readonly closedIn: LogDirectory | null
 }
 
@@ -100,8 +109,9 @@ export class ReplicaMoves implements AsyncDisposable {
   }
 
   /**
-   * Starts to move the replica, and cancels its move to any other directory. Starts nothing if the replica is already in the destination.
-   * Resolves when the request is durable. Rejects with DiskError, also if the destination lacks space.
+   * Starts to move the replica, and cancels its move to any other directory. Starts nothing if the replica is already
+   * in the destination. Resolves when the request is durable. Rejects with DiskError, also if the destination lacks
+   * space.
    */
   async request({ partition, directory }: Held, destination: LogDirectory): Promise<void> {
     const { partitionDirectories, reserves, logger } = this.#options
@@ -175,7 +185,10 @@ export class ReplicaMoves implements AsyncDisposable {
     if (this.#moves.get(key) === move) this.#moves.delete(key)
   }
 
-  /** Gives each move one pass in turn, so that a replica that is offline, or grows faster than it is copied, does not block the others. */
+  /**
+   * Gives each move one pass in turn, so that a replica that is offline, or grows faster than it is copied, does not
+   * block the others.
+   */
   async #run(): Promise<void> {
     const { timers } = this.#options
     const { signal } = this.#stop
@@ -189,7 +202,10 @@ export class ReplicaMoves implements AsyncDisposable {
     this.#running = null
   }
 
-  /** Runs one pass, and completes the move if little remains. Returns false if the move has to wait for its log. Never rejects. */
+  /**
+   * Runs one pass, and completes the move if little remains. Returns false if the move has to wait for its log. Never
+   * rejects.
+   */
   async #advance(move: Move): Promise<boolean> {
     const { heldAt, clock } = this.#options
     const { future, copy, stop } = move
@@ -291,8 +307,9 @@ export class ReplicaMoves implements AsyncDisposable {
 }
 
 /**
- * Whether a new leader role can replace this one within its epoch. A producer that is still waiting would receive an error, and send its
- * batch again. A pending ISR change would be forgotten, so that records could be committed without a follower that then joins the ISR.
+ * Whether a new leader role can replace this one within its epoch. A producer that is still waiting would receive an
+ * error, and send its batch again. A pending ISR change would be forgotten, so that records could be committed without
+ * a follower that then joins the ISR.
  */
 function isDrained({ leaderRole, batchHold }: Partition): boolean {
   return leaderRole === null || (leaderRole.producersWaiting === 0 && !leaderRole.hasProposal && !batchHold.hasAdmitted)

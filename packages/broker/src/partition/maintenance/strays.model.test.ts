@@ -1,7 +1,7 @@
 /**
- * Two topics with two partitions each, in two log directories, are deleted, moved or forgotten while their broker is down or paused, and
- * are then created again. A copy that is left behind may be the last one, so it must stay until confirmed metadata proves it obsolete, and
- * then go. A copy that an operator has restored must stay.
+ * Two topics with two partitions each, in two log directories, are deleted, moved or forgotten while their broker is
+ * down or paused, and are then created again. A copy that is left behind may be the last one, so it must stay until
+ * confirmed metadata proves it obsolete, and then go. A copy that an operator has restored must stay.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

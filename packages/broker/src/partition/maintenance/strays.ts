@@ -1,6 +1,7 @@
 /**
- * Lists the strays in this broker's log directories, and removes those that the metadata proves obsolete (storage/stray-rules.ts) or that
- * an operator names. A stray is first renamed to `-delete`, so that a crash cannot leave a part of it. A broker without strays does nothing.
+ * Lists the strays in this broker's log directories, and removes those that the metadata proves obsolete
+ * (storage/stray-rules.ts) or that an operator names. A stray is first renamed to `-delete`, so that a crash cannot
+ * leave a part of it. A broker without strays does nothing.
  */
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'

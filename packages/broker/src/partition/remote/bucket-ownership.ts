@@ -1,11 +1,11 @@
 /**
- * Decides whether this process may modify the cluster's objects. A clone or a restored backup has the same cluster id, topic ids and epochs
- * as the original, but its metadata lacks the original's later positions.
+ * Decides whether this process may modify the cluster's objects. A clone or a restored backup has the same cluster id,
+ * topic ids and epochs as the original, but its metadata lacks the original's later positions.
  *
- * A process owns the bucket while the owner object (packages/storage/src/remote/owner-object.ts) lists it, and has a position that its
- * history contains. Any process with such a history may add itself. The controller advances the history before each renewal, so every
- * backup falls behind the object within one interval, even in an idle cluster. Only `ottla bucket claim` moves the object to another
- * history.
+ * A process owns the bucket while the owner object (packages/storage/src/remote/owner-object.ts) lists it, and has a
+ * position that its history contains. Any process with such a history may add itself. The controller advances the
+ * history before each renewal, so every backup falls behind the object within one interval, even in an idle cluster.
+ * Only `ottla bucket claim` moves the object to another history.
  */
 import { createHash } from 'node:crypto'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -45,8 +45,8 @@ export interface BucketOwnershipOptions extends WithProbes {
 type Standing = 'owner' | 'waiting' | 'foreign'
 
 /**
- * Derives the id that identifies a process in the object store. The incarnation id is not used directly, because it must not be exposed
- * outside the cluster.
+ * Derives the id that identifies a process in the object store. The incarnation id is not used directly, because it
+ * must not be exposed outside the cluster.
  */
 export function processIdOf(incarnation: Uuid): Uuid {
   return createHash('sha256').update(incarnation).digest().subarray(0, 16).toString('base64url')

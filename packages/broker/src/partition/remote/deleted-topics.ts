@@ -1,14 +1,14 @@
 /**
  * Deletes the objects of topics that no longer exist in the cluster.
  *
- * If this broker's metadata watch reported a topic's removal, a request has deleted it. Any other missing topic may be absent only
- * because the metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the
- * topic. The logs on disk are also retained in this case. Each controller measures the three days from when it first finds the topic
- * missing.
+ * If this broker's metadata watch reported a topic's removal, a request has deleted it. Any other missing topic may be
+ * absent only because the metadata was restored from an older backup. Its objects are retained for three days, during
+ * which an operator can restore the topic. The logs on disk are also retained in this case. Each controller measures
+ * the three days from when it first finds the topic missing.
  *
- * When tiering is enabled again, a topic moves to a new folder, and the old one is deleted in the same way. But if this broker has not seen
- * the move, or the topic was not known to use the old folder, that folder is retained for as long as its topic exists, because a restore
- * may have forgotten that it is in use.
+ * When tiering is enabled again, a topic moves to a new folder, and the old one is deleted in the same way. But if this
+ * broker has not seen the move, or the topic was not known to use the old folder, that folder is retained for as long
+ * as its topic exists, because a restore may have forgotten that it is in use.
  */
 import { evictOldest, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -30,7 +30,10 @@ export interface DeletedTopicsOptions extends WithProbes {
 }
 
 const MISSING_MS_MAX = 3 * DAY_MS
-/** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
+/**
+ * The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated
+ * as missing.
+ */
 const SEEN_MAX = 100_000
 
 export class DeletedTopicSweep {
@@ -38,11 +41,13 @@ export class DeletedTopicSweep {
   readonly #folders = new TopicFolders()
   #topics: MetadataImage['topicsById'] | null = null
   /**
-   * The topics that were deleted while this broker was running. They stay in this set after their objects were swept, because an upload may
-   * still be in flight.
+   * The topics that were deleted while this broker was running. They stay in this set after their objects were swept,
+   * because an upload may still be in flight.
    */
   readonly #seen = new Set<Uuid>()
-  /** For each missing topic whose deletion this broker did not observe, the time when it was first found to be missing. */
+  /**
+   * For each missing topic whose deletion this broker did not observe, the time when it was first found to be missing.
+   */
   readonly #missing = new Map<Uuid, number>()
 
   constructor(options: DeletedTopicsOptions) {
@@ -74,8 +79,8 @@ export class DeletedTopicSweep {
       failure ??= error
     }
     for await (const topicId of topicIdsIn(store, image().clusterId)) {
-      // Topic ids are never reused, and a topic is created before its objects. But the image may not contain a new topic yet, so `hasTopic`
-      // is checked too.
+      // Topic ids are never reused, and a topic is created before its objects. But the image may not contain a new
+      // topic yet, so `hasTopic` is checked too.
       const isThere =
         this.#folders.topicIn(image(), topicId) !== undefined ||
         (await hasTopic(topicId)) ||
@@ -112,7 +117,8 @@ export class DeletedTopicSweep {
   async #deleteAll(topicId: Uuid, prefix: string): Promise<void> {
     const { store, logger, probes, hasTopic } = this.#options
     probes?.reach('remote.topic-cleanup-begun')
-    // `ottla bucket attach` may still be copying into this folder, and must be able to detect that its copy is now incomplete.
+    // `ottla bucket attach` may still be copying into this folder, and must be able to detect that its copy is now
+    // incomplete.
     if (!this.#seen.has(topicId)) {
       await store.delete([prefix + ORIGIN_NAME])
       // `ottla bucket attach` may have created the topic before the deletion above took effect.

@@ -1,4 +1,7 @@
-/** The produce path of a diskless partition: uploads the records of a batch, and then lets the leader append the reference to them. */
+/**
+ * The produce path of a diskless partition: uploads the records of a batch, and then lets the leader append the
+ * reference to them.
+ */
 import { deferred } from '@ottla/base'
 import { batchSize } from '@ottla/protocol/records'
 import { rejectBatch } from '../leader/batch-validation.ts'

@@ -22,7 +22,10 @@ interface Case {
   readonly deposedDuring?: 'read' | 'save' | 'restart'
 }
 
-/** Returns the effects in their order. The log has the offsets 0 to 5, and those from 4 on are newer than the first uploaded segment. */
+/**
+ * Returns the effects in their order. The log has the offsets 0 to 5, and those from 4 on are newer than the first
+ * uploaded segment.
+ */
 async function restart(given: Case) {
   const { listedFrom = 1, sharedEndOffset = 3, logStartOffset = 0, producersWaiting = 0 } = given
   const objects = new MemoryObjectStore()

@@ -25,7 +25,10 @@ interface Restart {
   readonly sharedEndOffset: number
 }
 
-/** Resets a leader's log to the end of the manifest, because it lacks committed records. The leader is recovering from now on. */
+/**
+ * Resets a leader's log to the end of the manifest, because it lacks committed records. The leader is recovering from
+ * now on.
+ */
 export async function restartLog(host: RestartHost, restart: Restart, leaderEpoch: number): Promise<void> {
   const { partition, parts } = host
   partition.tiering.recovery.begin()
@@ -58,8 +61,8 @@ export async function restartLog(host: RestartHost, restart: Restart, leaderEpoc
 }
 
 /**
- * Saves the records that differ from the uploaded ones, as a follower does before it truncates, and returns the path of the copy. Records
- * below the first uploaded segment have expired, unless they are newer than that segment.
+ * Saves the records that differ from the uploaded ones, as a follower does before it truncates, and returns the path of
+ * the copy. Records below the first uploaded segment have expired, unless they are newer than that segment.
  */
 async function saveTail(host: RestartHost, restart: Restart, leaderEpoch: number): Promise<string | null> {
   const { partition } = host
@@ -74,7 +77,10 @@ async function saveTail(host: RestartHost, restart: Restart, leaderEpoch: number
   return await partition.truncatedRecords.save(log, { topicId, topicName, index, offset, reason, isWanted })
 }
 
-/** The partition is unavailable until its records are saved, unless the topic allows unclean elections and so prefers availability. */
+/**
+ * The partition is unavailable until its records are saved, unless the topic allows unclean elections and so prefers
+ * availability.
+ */
 function notSaved(host: RestartHost, error: unknown): null {
   if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
   if (!host.partition.rules.mayLoseRecords) throw host.errors.unsaved(error)

@@ -1,7 +1,7 @@
 /**
- * The recovery of a tiered partition's leader. A leader whose log is not known to be complete (completeness.ts) serves nobody until
- * it has taken over the manifest. This class tracks that state, and applies the outcome of the takeover to the partition.
- * remote-log.ts runs the takeover itself.
+ * The recovery of a tiered partition's leader. A leader whose log is not known to be complete (completeness.ts) serves
+ * nobody until it has taken over the manifest. This class tracks that state, and applies the outcome of the takeover to
+ * the partition. remote-log.ts runs the takeover itself.
  */
 import type { Clock } from '@ottla/base/time'
 import type { Log } from '@ottla/storage'

@@ -45,7 +45,9 @@ interface Case {
   readonly runs?: number
 }
 
-/** Cleans a partition that was clean before. Returns the writes, deletions and failures, and a `scan` for the listings. */
+/**
+ * Cleans a partition that was clean before. Returns the writes, deletions and failures, and a `scan` for the listings.
+ */
 async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [], ...given }: Case): Promise<string> {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, {

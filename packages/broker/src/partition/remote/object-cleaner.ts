@@ -1,12 +1,13 @@
 /**
  * Deletes a partition's objects on its leader.
  *
- * The partition's start offset advances durably, the segment is removed from the manifest, and then its object is deleted. So a crash
- * between two steps leaves at most an unlisted object.
+ * The partition's start offset advances durably, the segment is removed from the manifest, and then its object is
+ * deleted. So a crash between two steps leaves at most an unlisted object.
  *
- * Only retention, DeleteRecords and disabling tiering delete a segment immediately. Any other unlisted object is usually an interrupted
- * upload. It is deleted once it is three days old and the manifest has passed its first offset. An object's name contains the leader epoch
- * in which it was created, so a leader never touches the objects of a later leader.
+ * Only retention, DeleteRecords and disabling tiering delete a segment immediately. Any other unlisted object is
+ * usually an interrupted upload. It is deleted once it is three days old and the manifest has passed its first offset.
+ * An object's name contains the leader epoch in which it was created, so a leader never touches the objects of a later
+ * leader.
  */
 
 import { assert } from '@ottla/base'
@@ -50,7 +51,10 @@ export class ObjectCleaner {
     await this.#recordStart(leaderEpoch)
   }
 
-  /** Handles `remote.storage.enable=false` with `remote.log.delete.on.disable=true`, after which only the local log remains. */
+  /**
+   * Handles `remote.storage.enable=false` with `remote.log.delete.on.disable=true`, after which only the local log
+   * remains.
+   */
   async deleteAll(leaderEpoch: number): Promise<void> {
     this.#remote.parts.probes?.reach('remote.tiering-cleanup-begun')
     try {
@@ -64,8 +68,8 @@ export class ObjectCleaner {
   }
 
   /**
-   * Removes the records below `offset` from the manifest, and deletes their objects. This is not left to the orphan scan, which deletes
-   * nothing in a full store, and runs only once an hour.
+   * Removes the records below `offset` from the manifest, and deletes their objects. This is not left to the orphan
+   * scan, which deletes nothing in a full store, and runs only once an hour.
    */
   async deleteBelow(offset: number, leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
@@ -76,7 +80,8 @@ export class ObjectCleaner {
     if (known.length === 0 || known[0]!.startOffset >= offset) return
     const expired = namesBelow(known, offset)
     const { pageNames } = this.#remote
-    // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start offset from it.
+    // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start
+    // offset from it.
     const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, offset), leaderEpoch)
     try {
       await update()
@@ -90,8 +95,8 @@ export class ObjectCleaner {
   }
 
   /**
-   * Writes the start offset to a manifest that lists no segments. Otherwise a recovery from the object store would serve the deleted
-   * records of an unlisted upload.
+   * Writes the start offset to a manifest that lists no segments. Otherwise a recovery from the object store would
+   * serve the deleted records of an unlisted upload.
    */
   async #recordStart(leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
@@ -101,8 +106,9 @@ export class ObjectCleaner {
   }
 
   /**
-   * Frees space in a full store. Writing the manifest needs free space too, so expired segments are deleted before the manifest is updated.
-   * Only segments that no electable replica needs are deleted, which is safe regardless of which leader wrote the manifest last.
+   * Frees space in a full store. Writing the manifest needs free space too, so expired segments are deleted before the
+   * manifest is updated. Only segments that no electable replica needs are deleted, which is safe regardless of which
+   * leader wrote the manifest last.
    */
   async #freeSpace(): Promise<void> {
     const { logStartOffset, leaderRole, rules } = this.#remote.partition
@@ -174,8 +180,8 @@ export class ObjectCleaner {
     assert(known !== null, 'The leader must have taken over the manifest')
     const isEarlier = (name: string): boolean => (parseObjectName(name)?.leaderEpoch ?? Infinity) <= leaderEpoch
     const left = new Set(page.map(({ key }) => key).filter(isEarlier))
-    // The set is built from the listing page rather than from the segment list, because there may be tens of thousands of segments, and
-    // this runs once for each listing page of a thousand objects.
+    // The set is built from the listing page rather than from the segment list, because there may be tens of thousands
+    // of segments, and this runs once for each listing page of a thousand objects.
     for (const { name } of known) left.delete(name)
     for (const name of this.#remote.pageNames) left.delete(name)
     const pending = this.#uploader.reserveRetry()

@@ -1,4 +1,7 @@
-/** Decides whether a leader deletes an object that the manifest does not list. Pure: object-cleaner.ts finds and deletes the objects. */
+/**
+ * Decides whether a leader deletes an object that the manifest does not list. Pure: object-cleaner.ts finds and deletes
+ * the objects.
+ */
 import type { ObjectEntry } from '@ottla/base/objects'
 import { parseObjectName, rejectedFrom, segmentInName } from '@ottla/storage/remote'
 
@@ -28,7 +31,10 @@ export function orphanFate(object: Pick<ObjectEntry, 'key' | 'modifiedMs'>, fact
   return mayAge(object.key, facts) && facts.nowMs - object.modifiedMs >= facts.unlistedMsMax ? 'aged' : 'kept'
 }
 
-/** Returns the segments among the unlisted objects that have records which a `quarantine` object among them has rejected. */
+/**
+ * Returns the segments among the unlisted objects that have records which a `quarantine` object among them has
+ * rejected.
+ */
 export function rejectedSegments(names: readonly string[]): ReadonlySet<string> {
   const ofKind = (kind: string): string[] => names.filter((name) => parseObjectName(name)!.kind === kind)
   const quarantines = ofKind('quarantine')
@@ -37,7 +43,10 @@ export function rejectedSegments(names: readonly string[]): ReadonlySet<string> 
   return new Set(ofKind('segment').filter(isRejected))
 }
 
-/** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A manifest page has no records. */
+/**
+ * Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A manifest page has no
+ * records.
+ */
 function isDeleted(name: string, facts: OrphanFacts): boolean {
   const { isTiered, retentionMs, logStartOffset, inheritedStartOffset, nowMs } = facts
   if (!isTiered || parseObjectName(name)!.kind === 'chapter') return true
@@ -49,8 +58,8 @@ function isDeleted(name: string, facts: OrphanFacts): boolean {
 }
 
 /**
- * An object beyond the manifest's end stays, because a rolled-back manifest may have listed it. The segments that a `quarantine` object
- * has rejected were once listed, so their age says nothing, and they stay too.
+ * An object beyond the manifest's end stays, because a rolled-back manifest may have listed it. The segments that a
+ * `quarantine` object has rejected were once listed, so their age says nothing, and they stay too.
  */
 function mayAge(name: string, { recordedEndOffset, rejected }: OrphanFacts): boolean {
   const { kind, firstOffset } = parseObjectName(name)!

@@ -1,11 +1,12 @@
 /**
- * Owns the records that one broker downloads for its readers, from the first request until they have been served. A read never waits for
- * the object store: it queues a download, returns `pending`, and the partition wakes its listeners when the download has ended.
+ * Owns the records that one broker downloads for its readers, from the first request until they have been served. A
+ * read never waits for the object store: it queues a download, returns `pending`, and the partition wakes its listeners
+ * when the download has ended.
  *
- * Downloads start in FIFO order, within one memory budget. A result that has not been served is evicted only after it has been waiting for
- * `WAIT_MS_MAX`, and only for a download that has been requested for just as long. However slow the store is, and however many partitions
- * are read, a reader that keeps fetching therefore receives each download. The budget is divided among the readers, and what a reader's
- * share leaves beyond its request is read ahead.
+ * Downloads start in FIFO order, within one memory budget. A result that has not been served is evicted only after it
+ * has been waiting for `WAIT_MS_MAX`, and only for a download that has been requested for just as long. However slow
+ * the store is, and however many partitions are read, a reader that keeps fetching therefore receives each download.
+ * The budget is divided among the readers, and what a reader's share leaves beyond its request is read ahead.
  */
 import { freeBuffer } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -31,7 +32,10 @@ const DOWNLOADS_MAX = 2000
 const WAIT_MS_MAX = 5000
 /** A result that no reader has asked for in this time is evicted as readily as one that was served. */
 const IDLE_MS_MAX = 30_000
-/** The interval at which pending reads are woken. A queued download is dropped if its reader misses `MISSED_POLLS_MAX` of them. */
+/**
+ * The interval at which pending reads are woken. A queued download is dropped if its reader misses `MISSED_POLLS_MAX`
+ * of them.
+ */
 const POLL_INTERVAL_MS = 1000
 const MISSED_POLLS_MAX = 2
 
@@ -98,7 +102,10 @@ export class DownloadSource {
     this.options = options
   }
 
-  /** A download is valid only in the version in which it was queued, because the same offsets may have other records afterwards. */
+  /**
+   * A download is valid only in the version in which it was queued, because the same offsets may have other records
+   * afterwards.
+   */
   get version(): string {
     return `${this.partition.leaderEpoch} ${this.partition.log.truncations}`
   }
@@ -107,7 +114,10 @@ export class DownloadSource {
     return this.find(request) !== undefined
   }
 
-  /** Like `Log.read`, but returns `pending` until the records are downloaded. Waits only for memory. Throws the error of the download. */
+  /**
+   * Like `Log.read`, but returns `pending` until the records are downloaded. Waits only for memory. Throws the error of
+   * the download.
+   */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     return this.options.downloads.read(this, request)
   }
@@ -128,7 +138,10 @@ export class DownloadSource {
 export interface RemoteDownloadsOptions extends WithProbes {
   readonly clock: Clock
   readonly timers: Timers
-  /** The response memory. Each read copies its records there, so a client that does not read its socket holds no download. */
+  /**
+   * The response memory. Each read copies its records there, so a client that does not read its socket holds no
+   * download.
+   */
   readonly readBlocks: BlockPool
   readonly bytesMax: number
   /** `remote.log.reader.threads` */
@@ -280,7 +293,9 @@ export class RemoteDownloads implements Disposable {
     }
   }
 
-  /** A reader takes its `maxBytes` at once, so only the bytes beyond that stay in memory, and are limited by its share. */
+  /**
+   * A reader takes its `maxBytes` at once, so only the bytes beyond that stay in memory, and are limited by its share.
+   */
   #sizeOf({ maxBytes, isSequential }: Download): number {
     const aheadBytes = Math.min(this.#shareBytes, isSequential ? SEQUENTIAL_BYTES_MAX : LARGE_BLOCK_BYTES)
     return Math.max(aheadBytes, Math.min(maxBytes, LARGE_BLOCK_BYTES))
@@ -305,7 +320,8 @@ export class RemoteDownloads implements Disposable {
       Object.assign(download, { state, sinceMs: clock.monotonicMs() })
       source.partition.waiters.wake()
     }
-    // An error is delayed, because a client would otherwise retry without backoff. It must still reach the fetch that is waiting.
+    // An error is delayed, because a client would otherwise retry without backoff. It must still reach the fetch that
+    // is waiting.
     let failure: State | null = null
     let isErrorDue = false
     const backoff = timers.after(fetchWaitMs() / 2, () => {

@@ -88,7 +88,10 @@ export class RemoteErrors {
     )
   }
 
-  /** Logs that the leader cannot read the producer state that it needs to reset its log, and returns the error for the caller. */
+  /**
+   * Logs that the leader cannot read the producer state that it needs to reset its log, and returns the error for the
+   * caller.
+   */
   lastMissing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
     const fields = { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key }
     this.#report('error', this.#unlessForeign(LAST_MISSING), fields)
@@ -101,7 +104,10 @@ export class RemoteErrors {
     )
   }
 
-  /** Logs that the leader cannot take over the manifest, with the command that resolves it, and returns the error for the caller. */
+  /**
+   * Logs that the leader cannot take over the manifest, with the command that resolves it, and returns the error for
+   * the caller.
+   */
   stopped(
     problem: keyof typeof PROBLEMS,
     details: { readonly firstOffset: number } | { readonly error: Error },

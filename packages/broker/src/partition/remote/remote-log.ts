@@ -1,9 +1,10 @@
 /**
- * Tracks which segments of one partition are in the object store. The leader adds and removes them (remote-writer.ts), and all replicas
- * read them (remote-reader.ts).
+ * Tracks which segments of one partition are in the object store. The leader adds and removes them (remote-writer.ts),
+ * and all replicas read them (remote-reader.ts).
  *
- * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each leader takes it over by writing its own epoch, which
- * fences all earlier writers. takeover.ts decides whether it may. This class holds the resulting state, which ends with the leader epoch.
+ * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each leader takes it over by writing its
+ * own epoch, which fences all earlier writers. takeover.ts decides whether it may. This class holds the resulting
+ * state, which ends with the leader epoch.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, type ObjectEntry, ObjectStoreError } from '@ottla/base/objects'
@@ -52,7 +53,8 @@ interface View {
 interface State {
   /**
    * - `current`: the leader of `leaderEpoch` has written the manifest.
-   * - `unfenced`: this leader's log agrees with the manifest, but it has not written its epoch, so an earlier leader may still add to it.
+   * - `unfenced`: this leader's log agrees with the manifest, but it has not written its epoch, so an earlier leader
+   *   may still add to it.
    * - `stopped`: the manifest needs an operator. The view has the segments that this leader can still serve.
    */
   readonly kind: 'current' | 'unfenced' | 'stopped'
@@ -78,7 +80,10 @@ export class RemoteLog implements RemoteRecords {
   readonly #folder: string
   readonly #sizes = new RemoteSizes()
   readonly #manifests: ManifestObjects
-  /** Writes the takeover of a recovering leader. It changes no entry and adds no page, and so need not wait: see `claimStore`. */
+  /**
+   * Writes the takeover of a recovering leader. It changes no entry and adds no page, and so need not wait: see
+   * `claimStore`.
+   */
   readonly #claims: ManifestObjects
   /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string
@@ -177,7 +182,10 @@ export class RemoteLog implements RemoteRecords {
     this.segments().catch(() => undefined)
   }
 
-  /** Returns the current segments. A leader first takes over the manifest. Rejects with ObjectStoreError or RemoteLogError. */
+  /**
+   * Returns the current segments. A leader first takes over the manifest. Rejects with ObjectStoreError or
+   * RemoteLogError.
+   */
   async segments({ ageMsMax = Infinity }: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
     const { leaderEpoch, isLeader, recovery } = this.partition
     const state = this.#now
@@ -232,8 +240,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Writes this leader's epoch into the manifest. A recovering leader also resumes if the store refuses the write, or if there is a gap,
-   * because it must serve the DeleteRecords request that ends either condition.
+   * Writes this leader's epoch into the manifest. A recovering leader also resumes if the store refuses the write, or
+   * if there is a gap, because it must serve the DeleteRecords request that ends either condition.
    */
   async #takeOver(leaderEpoch: number): Promise<View> {
     for (let attempt = 1; ; attempt++) {
@@ -306,8 +314,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * If neither the manifest nor this replica knows of records below the log, they were deleted before anything was uploaded. An unlisted
-   * object that extends to the log contradicts that, and the leader then reports a gap.
+   * If neither the manifest nor this replica knows of records below the log, they were deleted before anything was
+   * uploaded. An unlisted object that extends to the log contradicts that, and the leader then reports a gap.
    */
   #startOffsetOf({ segments, startOffset }: View, unlisted: readonly string[]): number {
     const { log, tiering } = this.partition
@@ -336,7 +344,10 @@ export class RemoteLog implements RemoteRecords {
     return error
   }
 
-  /** Lists the partition's objects whose names come after `afterName`, one page at a time. The keys exclude the partition's prefix. */
+  /**
+   * Lists the partition's objects whose names come after `afterName`, one page at a time. The keys exclude the
+   * partition's prefix.
+   */
   async *list(afterName = ''): AsyncGenerator<readonly ObjectEntry[]> {
     const { prefix } = this
     for (let after = prefix + afterName; ; ) {
@@ -361,9 +372,10 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * On the leader, writes the manifest with a new segment list. Resolves when the write has definitely succeeded, after which no earlier
-   * write can take effect. Rejects with ObjectStoreError if the outcome is unknown, and with RemoteLogError if this broker no longer leads
-   * in `leaderEpoch`, the epoch in which the caller decided on the change.
+   * On the leader, writes the manifest with a new segment list. Resolves when the write has definitely succeeded, after
+   * which no earlier write can take effect. Rejects with ObjectStoreError if the outcome is unknown, and with
+   * RemoteLogError if this broker no longer leads in `leaderEpoch`, the epoch in which the caller decided on the
+   * change.
    */
   async update(
     change: (segments: readonly RemoteSegment[]) => readonly RemoteSegment[],
@@ -387,7 +399,9 @@ export class RemoteLog implements RemoteRecords {
     }
   }
 
-  /** Replaces the version that the view is based on. Returns false if the write has failed, and the caller may retry. */
+  /**
+   * Replaces the version that the view is based on. Returns false if the write has failed, and the caller may retry.
+   */
   async #write(
     { version, ...content }: View,
     { leaderEpoch, isClaim, isLast }: { leaderEpoch: number; isClaim: boolean; isLast: boolean },
@@ -464,7 +478,9 @@ export class RemoteLog implements RemoteRecords {
   }
 }
 
-/** Whether the error means that the store rejects writes until an operator intervenes. Its objects are still readable. */
+/**
+ * Whether the error means that the store rejects writes until an operator intervenes. Its objects are still readable.
+ */
 function isRejected(error: unknown): boolean {
   return hasFailed(error, 'full') || hasFailed(error, 'denied')
 }

@@ -33,7 +33,9 @@ export interface RemoteParts extends WithProbes {
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
   readonly downloads: RemoteDownloads
-  /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */
+  /**
+   * Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once.
+   */
   readonly readShared: ReadObject
   readonly isSharedCached: PrefetchOptions['isCached']
   /** Called when cached data is corrupt, so that the next read goes to the object store. */

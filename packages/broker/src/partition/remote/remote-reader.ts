@@ -1,5 +1,6 @@
 /**
- * Reads the records of one partition from the object store, by offset and by timestamp. remote-log.ts tracks which segments contain them.
+ * Reads the records of one partition from the object store, by offset and by timestamp. remote-log.ts tracks which
+ * segments contain them.
  */
 import { hasFailed } from '@ottla/base/objects'
 import { batchMaxTimestamp, endOffsetOf } from '@ottla/protocol/records'
@@ -79,8 +80,8 @@ export class RemoteReader implements RemoteReads {
   }
 
   /**
-   * Downloads the records of references to deleted objects. Returns null if no merged segment has the records either. A follower may have
-   * to reload the manifest, because the leader keeps uploading.
+   * Downloads the records of references to deleted objects. Returns null if no merged segment has the records either. A
+   * follower may have to reload the manifest, because the leader keeps uploading.
    */
   async downloadCopy(wanted: Wanted): Promise<Downloaded | null> {
     for (const ageMsMax of [Number.POSITIVE_INFINITY, 0]) {
@@ -132,8 +133,8 @@ export class RemoteReader implements RemoteReads {
   }
 
   /**
-   * Returns the error for an offset that the manifest does not list. Only the leader reports a gap, because a follower may not have learned
-   * of a deletion yet.
+   * Returns the error for an offset that the manifest does not list. Only the leader reports a gap, because a follower
+   * may not have learned of a deletion yet.
    */
   #notListed({ offset, from }: { readonly offset: number; readonly from: number }): RemoteLogError {
     if (this.#partition.isLeader) return this.#host.errors.gap({ firstOffset: offset, endOffset: from })
@@ -142,7 +143,8 @@ export class RemoteReader implements RemoteReads {
   }
 
   /**
-   * The first segment with records at or after `offset`. A follower may have to reload the manifest, because the leader keeps uploading.
+   * The first segment with records at or after `offset`. A follower may have to reload the manifest, because the leader
+   * keeps uploading.
    */
   async #segmentFrom(offset: number): Promise<RemoteSegment | undefined> {
     const known = segmentFrom(await this.#host.readable(), offset)
@@ -181,7 +183,10 @@ export class RemoteReader implements RemoteReads {
     })
   }
 
-  /** Returns the gap that ends at `from`, if any. A search that ends right after a gap has probably skipped the record that it wanted. */
+  /**
+   * Returns the gap that ends at `from`, if any. A search that ends right after a gap has probably skipped the record
+   * that it wanted.
+   */
   async #gapBefore(from: number): Promise<{ readonly offset: number; readonly from: number } | null> {
     const previous = (await this.#host.readable()).findLast(({ startOffset }) => startOffset < from)
     const offset = Math.max(previous?.endOffset ?? 0, this.#partition.logStartOffset)
@@ -211,8 +216,8 @@ export class RemoteReader implements RemoteReads {
   }
 
   /**
-   * Returns the newest of the segment's valid records. An unclean election or DeleteRecords may have removed the record that the manifest
-   * describes, and the search then reads all batch headers, so its result is cached.
+   * Returns the newest of the segment's valid records. An unclean election or DeleteRecords may have removed the record
+   * that the manifest describes, and the search then reads all batch headers, so its result is cached.
    */
   async #newestIn(segment: RemoteSegment): Promise<TimestampOffset | null> {
     const { log, logStartOffset } = this.#partition

@@ -1,6 +1,7 @@
 /**
- * The interface between a partition and tiered storage (`remote.storage.enable`), for the records that exist only in the object store.
- * remote-log.ts implements it. Types only, because most brokers have no object store and load none of that code.
+ * The interface between a partition and tiered storage (`remote.storage.enable`), for the records that exist only in
+ * the object store. remote-log.ts implements it. Types only, because most brokers have no object store and load none of
+ * that code.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -45,7 +46,10 @@ export interface TieredPartition {
     readonly retention: RetentionRules
   }
   readonly tiering: {
-    /** The partition's start offset; null if this broker has lost it, in which case it is recovered from the object store. */
+    /**
+     * The partition's start offset; null if this broker has lost it, in which case it is recovered from the object
+     * store.
+     */
     readonly knownStartOffset: number | null
     /** Called with the first offset in the object store. Does nothing if the partition's start offset is higher. */
     remoteStartsAt(offset: number): void
@@ -72,8 +76,8 @@ export interface TieredRecovery {
   /** Called when the manifest shows that this leader lacks committed records. */
   begin(): void
   /**
-   * Resets a leader's log to the end of the uploaded records, because the log is older than the object store. No producer may be waiting
-   * for an acknowledgement.
+   * Resets a leader's log to the end of the uploaded records, because the log is older than the object store. No
+   * producer may be waiting for an acknowledgement.
    */
   restartAfter(history: History): Promise<void>
   /** Commits the records that the manifest lists, and durably deletes the earlier ones. Rejects with ProtocolError. */
@@ -112,9 +116,14 @@ export interface RemoteMetrics {
 
 /** Reads from the object store. The methods reject in the same cases as those of `RemoteRecords`. */
 export interface RemoteReads {
-  /** A segment that is in the manifest and needed by a consumer, but whose object is missing. Set only on the leader. */
+  /**
+   * A segment that is in the manifest and needed by a consumer, but whose object is missing. Set only on the leader.
+   */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
-  /** Like `Log.read`, for an offset below the local log start. Never waits for the object store: see `DownloadSource.read`. */
+  /**
+   * Like `Log.read`, for an offset below the local log start. Never waits for the object store: see
+   * `DownloadSource.read`.
+   */
   read(request: ReadRequest): ReadLease | Promise<ReadLease>
   /** Like `Log.offsetForTimestamp`, for the records below the local log start. */
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
@@ -123,8 +132,8 @@ export interface RemoteReads {
 }
 
 /**
- * The records of a partition in the object store. All methods reject with RemoteLogError while the object store is unavailable, or until
- * the leader has taken over the manifest.
+ * The records of a partition in the object store. All methods reject with RemoteLogError while the object store is
+ * unavailable, or until the leader has taken over the manifest.
  */
 export interface RemoteRecords {
   readonly stats: RemoteMetrics
@@ -142,8 +151,8 @@ export interface RemoteRecords {
   /** Returns the offset below which all records of the local log are in the object store. */
   copiedEndOffset(): Promise<number>
   /**
-   * Returns the leader epochs and producer state that a log starting near this offset needs; null if the object store has nothing below the
-   * offset.
+   * Returns the leader epochs and producer state that a log starting near this offset needs; null if the object store
+   * has nothing below the offset.
    */
   historyBelow(offset: number): Promise<History | null>
 }

@@ -1,10 +1,16 @@
-/** Applies a tiered partition's total retention on its leader. object-cleaner.ts then deletes the objects below the new start offset. */
+/**
+ * Applies a tiered partition's total retention on its leader. object-cleaner.ts then deletes the objects below the new
+ * start offset.
+ */
 import { deletionTime } from '@ottla/base/time'
 import { decideRetention, type RetainedSegment, type RetentionRules } from '@ottla/storage'
 import type { RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteLog } from './remote-log.ts'
 
-/** Advances the partition's start offset past the segments that exceed `retention.ms` or `retention.bytes`, in either tier. */
+/**
+ * Advances the partition's start offset past the segments that exceed `retention.ms` or `retention.bytes`, in either
+ * tier.
+ */
 export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Promise<void> {
   const { partition, parts } = remote
   const { log } = partition
@@ -24,7 +30,8 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
       continue
     }
     const nextOffset = verdict.deletions.at(-1)?.endOffset ?? 0
-    // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the segment after it.
+    // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the
+    // segment after it.
     const endOffset =
       copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
     if (endOffset <= logStartOffset) return
@@ -41,8 +48,8 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
 }
 
 /**
- * Time-based retention is suspended until the manifest is known, because older remote records may have newer timestamps. The size limit
- * still applies, because it is measured from the newest record.
+ * Time-based retention is suspended until the manifest is known, because older remote records may have newer
+ * timestamps. The size limit still applies, because it is measured from the newest record.
  */
 function rulesOf(remote: RemoteLog): RetentionRules {
   const { rules, log, logStartOffset } = remote.partition
@@ -50,7 +57,10 @@ function rulesOf(remote: RemoteLog): RetentionRules {
   return isKnown ? rules.retention : { ...rules.retention, retentionMs: -1 }
 }
 
-/** The uploaded segments, followed by those that are only local. `localFrom` is the index that the log's first segment would have. */
+/**
+ * The uploaded segments, followed by those that are only local. `localFrom` is the index that the log's first segment
+ * would have.
+ */
 function allSegments(remote: RemoteLog): {
   segments: readonly RetainedSegment[]
   localFrom: number
@@ -80,8 +90,8 @@ function allSegments(remote: RemoteLog): {
 }
 
 /**
- * Estimates the segment's bytes from the offset on. Replicas roll segments at different offsets, so an earlier leader may already have
- * uploaded the first records. Counting them twice would make `retention.bytes` delete too much.
+ * Estimates the segment's bytes from the offset on. Replicas roll segments at different offsets, so an earlier leader
+ * may already have uploaded the first records. Counting them twice would make `retention.bytes` delete too much.
  */
 function bytesFrom(
   offset: number,

@@ -1,6 +1,7 @@
 /**
- * Runs the object store work of a tiered partition's leader, one step at a time: rolls the active segment, uploads closed segments
- * (segment-uploader.ts), applies retention (remote-retention.ts), and deletes objects (object-cleaner.ts).
+ * Runs the object store work of a tiered partition's leader, one step at a time: rolls the active segment, uploads
+ * closed segments (segment-uploader.ts), applies retention (remote-retention.ts), and deletes objects
+ * (object-cleaner.ts).
  */
 import { hasFailed } from '@ottla/base/objects'
 import { RemoteLogError } from '@ottla/storage'
@@ -13,8 +14,8 @@ import { SegmentUploader } from './segment-uploader.ts'
 const VERIFY_INTERVAL_MS = 600_000
 
 /**
- * The value of `sinceMs` for records of unknown age. They are merged immediately, so that restarts and elections do not delay the point at
- * which they become recoverable from the object store.
+ * The value of `sinceMs` for records of unknown age. They are merged immediately, so that restarts and elections do not
+ * delay the point at which they become recoverable from the object store.
  */
 const UNKNOWN_AGE = Number.NEGATIVE_INFINITY
 
@@ -61,13 +62,15 @@ export class RemoteWriter {
       this.#rollIfOld()
       waitMs = await this.#uploader.uploadDue(leaderEpoch)
     } catch (error) {
-      // A failed upload must not block the deletions. In a full store, they also free the space that the takeover needs.
+      // A failed upload must not block the deletions. In a full store, they also free the space that the takeover
+      // needs.
       const segments = hasFailed(error, 'full') ? this.#remote.foundSegments : this.#remote.knownSegments
       if (segments === null || error instanceof RemoteLogError) throw error
       failure = error
     } finally {
-      // Apply retention even while the store is unavailable, because the local disk would otherwise fill up. But the settings of a
-      // restored backup must not delete the records that were uploaded after it, until an operator has claimed the bucket.
+      // Apply retention even while the store is unavailable, because the local disk would otherwise fill up. But the
+      // settings of a restored backup must not delete the records that were uploaded after it, until an operator has
+      // claimed the bucket.
       if (this.#remote.leads(leaderEpoch) && !this.#remote.parts.isForeign())
         await applyRetention(this.#remote, leaderEpoch)
     }
@@ -78,8 +81,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Rolls a segment of diskless references early, because the shared objects cannot be deleted until the segment is merged. Followers also
-   * roll their segments, because they can delete only whole segments.
+   * Rolls a segment of diskless references early, because the shared objects cannot be deleted until the segment is
+   * merged. Followers also roll their segments, because they can delete only whole segments.
    */
   rollInTime(): void {
     const { partition, parts } = this.#remote
@@ -98,8 +101,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Rolls the active segment after `segment.ms`. Appends do this too, but without this check the records of an idle partition would never
-   * be uploaded.
+   * Rolls the active segment after `segment.ms`. Appends do this too, but without this check the records of an idle
+   * partition would never be uploaded.
    */
   #rollIfOld(): void {
     const { partition, parts } = this.#remote

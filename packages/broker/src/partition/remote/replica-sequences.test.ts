@@ -1,6 +1,6 @@
 /**
- * Enumerates short sequences of events for one replica of a tiered partition. After each sequence, the replica must be the leader and have
- * every uploaded record.
+ * Enumerates short sequences of events for one replica of a tiered partition. After each sequence, the replica must be
+ * the leader and have every uploaded record.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

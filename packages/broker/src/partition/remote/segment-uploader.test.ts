@@ -177,8 +177,8 @@ for (const corruptOffsets of [[1], [2], [2, 3], [1, 2, 3, 4]]) {
 }
 
 /**
- * A store that asks for a second between the writes to a key. `ends` has the end offset of each manifest that was written. `stored` is
- * called after the upload of each segment, with the number of uploads so far.
+ * A store that asks for a second between the writes to a key. `ends` has the end offset of each manifest that was
+ * written. `stored` is called after the upload of each segment, with the number of uploads so far.
  */
 function limitedStore(stored: (uploads: number) => void = () => {}) {
   const objects = Object.assign(new MemoryObjectStore(), { rewriteIntervalMs: 1000 })

@@ -1,11 +1,12 @@
 /**
  * Uploads the closed segments of a partition's leader, oldest first, and adds them to the manifest.
  *
- * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt. The object is
- * written before the manifest that lists it, so a crash between the two writes leaves at most unlisted objects.
+ * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt.
+ * The object is written before the manifest that lists it, so a crash between the two writes leaves at most unlisted
+ * objects.
  *
- * While the store's limit for one key delays the manifest's next write, further segments are uploaded, and that write lists the whole
- * group. In a store without such a limit, each group has one segment.
+ * While the store's limit for one key delays the manifest's next write, further segments are uploaded, and that write
+ * lists the whole group. In a store without such a limit, each group has one segment.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -35,7 +36,10 @@ const GROUPS_PER_RUN_MAX = 10
 /** The maximum number of segments in a group. It bounds the uploads that a new leader repeats. */
 const GROUP_SEGMENTS_MAX = 100
 
-/** After this many consecutive failed uploads, the writer backs off by skipping runs: first 1, then 2, then 4, and then the maximum. */
+/**
+ * After this many consecutive failed uploads, the writer backs off by skipping runs: first 1, then 2, then 4, and then
+ * the maximum.
+ */
 const FAILURES_WITHOUT_BACKOFF = 3
 const SKIPPED_RUNS_MAX = 7
 
@@ -47,7 +51,10 @@ interface Closed {
   readonly index: number
 }
 
-/** The state of the attempts to upload one group. All attempts use the same keys, so that failed attempts do not fill the object store. */
+/**
+ * The state of the attempts to upload one group. All attempts use the same keys, so that failed attempts do not fill
+ * the object store.
+ */
 interface Upload {
   readonly leaderEpoch: number
   readonly truncations: number
@@ -67,7 +74,10 @@ export class SegmentUploader {
   readonly #remote: RemoteLog
   readonly #cleaner: ObjectCleaner
   #upload: Upload | null = null
-  /** The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. */
+  /**
+   * The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or
+   * else −1.
+   */
   #lacksRecordsIn = -1
 
   constructor(remote: RemoteLog, cleaner: ObjectCleaner) {
@@ -91,8 +101,8 @@ export class SegmentUploader {
   }
 
   /**
-   * Returns the random part of the name that the next upload will reuse, or null. Any other failed upload is abandoned, so the caller may
-   * delete its object.
+   * Returns the random part of the name that the next upload will reuse, or null. Any other failed upload is abandoned,
+   * so the caller may delete its object.
    */
   reserveRetry(): string | null {
     if (this.#upload !== null && !this.#isPending(this.#upload)) this.#upload = null
@@ -127,7 +137,8 @@ export class SegmentUploader {
       const isListed = await this.#list(upload)
       this.#upload = null
       if (!isListed) {
-        // The manifest does not list the uploaded objects, for example because their records were deleted in the meantime.
+        // The manifest does not list the uploaded objects, for example because their records were deleted in the
+        // meantime.
         this.#cleaner.scheduleScan()
         return false
       }
@@ -149,7 +160,10 @@ export class SegmentUploader {
     }
   }
 
-  /** Fills `upload.stored`. The error of a segment other than the first is returned, because the earlier ones can still be listed. */
+  /**
+   * Fills `upload.stored`. The error of a segment other than the first is returned, because the earlier ones can still
+   * be listed.
+   */
   async #storeGroup(first: Closed, upload: Upload): Promise<{ readonly error: unknown } | null> {
     for (let next: Closed | null = first; next !== null; next = this.#nextInGroup(upload)) {
       if (next !== first) this.#remote.traffic.copies.add()
@@ -186,7 +200,8 @@ export class SegmentUploader {
   async #list({ stored, leaderEpoch, truncations }: Upload): Promise<boolean> {
     const remote = this.#remote
     const { partition } = remote
-    // Check the leader epoch: another leader may have deleted the objects as orphans, even if this broker is the leader again.
+    // Check the leader epoch: another leader may have deleted the objects as orphans, even if this broker is the leader
+    // again.
     remote.assertLeads(leaderEpoch)
     // If the partition now starts after all listed segments, they are dropped from the list.
     if ((remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#cleaner.scheduleScan()
@@ -253,8 +268,8 @@ export class SegmentUploader {
   }
 
   /**
-   * Records in the manifest that the offsets before the next upload were deleted without being uploaded. If the upload were interrupted
-   * otherwise, a recovery from the object store could not distinguish them from lost offsets.
+   * Records in the manifest that the offsets before the next upload were deleted without being uploaded. If the upload
+   * were interrupted otherwise, a recovery from the object store could not distinguish them from lost offsets.
    */
   async #recordSkipped(leaderEpoch: number): Promise<void> {
     const { logStartOffset } = this.#remote.partition
@@ -287,7 +302,8 @@ export class SegmentUploader {
     const lost = batches.filter((batch, at) => batch !== left[at])
     if (lost.length > 0) {
       await this.#assertNotMerged(batchBaseOffset(lost[0]!, 0))
-      // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have merged these records.
+      // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have
+      // merged these records.
       await this.#remote.update((segments) => segments, leaderEpoch)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
@@ -349,8 +365,8 @@ export class SegmentUploader {
 }
 
 /**
- * Verifies a segment before it is uploaded. All replicas later delete their local copies, so a corrupt segment from this disk must not
- * become the only copy. Rejects with CorruptLogError.
+ * Verifies a segment before it is uploaded. All replicas later delete their local copies, so a corrupt segment from
+ * this disk must not become the only copy. Rejects with CorruptLogError.
  */
 async function assertIntact(segment: Segment): Promise<void> {
   const range = { from: 0, to: segment.writtenBytes, depth: 'whole' } as const

@@ -1,7 +1,8 @@
 /**
- * Decides when a partition's start offset is saved in `LogDirectoryCheckpoints.remoteStarts`. The log of a tiered partition does not show
- * where the partition starts. A broker with an object store also saves the start of other partitions: tiering may be enabled before the
- * next checkpoint, and records that were deleted earlier would then be treated as a gap after a crash.
+ * Decides when a partition's start offset is saved in `LogDirectoryCheckpoints.remoteStarts`. The log of a tiered
+ * partition does not show where the partition starts. A broker with an object store also saves the start of other
+ * partitions: tiering may be enabled before the next checkpoint, and records that were deleted earlier would then be
+ * treated as a gap after a crash.
  */
 import { DiskError } from '@ottla/base/disk'
 import { RemoteLogError } from '@ottla/storage'
@@ -32,8 +33,8 @@ export function refreshRemoteStart(replica: Replica): void {
 }
 
 /**
- * Checkpoints the partition's start offset. Another replica may upload older records, and without the checkpoint the offsets between
- * those records and this log would be treated as a gap after a crash.
+ * Checkpoints the partition's start offset. Another replica may upload older records, and without the checkpoint the
+ * offsets between those records and this log would be treated as a gap after a crash.
  */
 export function saveRemoteStart(replica: Replica): void {
   noteRemoteStart(replica)
@@ -57,19 +58,19 @@ export function lowerRemoteStart({ partition, directory }: Replica, offset: numb
 }
 
 /**
- * Returns the offset below which the local segments of a tiered partition may be deleted: they are uploaded, and the partition's start
- * offset is saved. remote-retention.ts applies the partition's total retention.
+ * Returns the offset below which the local segments of a tiered partition may be deleted: they are uploaded, and the
+ * partition's start offset is saved. remote-retention.ts applies the partition's total retention.
  */
 export async function deletableEndOffset({ partition, directory: { checkpoints } }: Replica): Promise<number> {
   const { topicName: topic, index, log, tiering } = partition
   try {
     const endOffset = await tiering.remote!.copiedEndOffset()
-    // Delete nothing while the partition's start offset is unknown, because that offset would advance together with the local log start
-    // offset.
+    // Delete nothing while the partition's start offset is unknown, because that offset would advance together with the
+    // local log start offset.
     if (tiering.knownStartOffset === null) return 0
     if (endOffset > log.logStartOffset && checkpoints.remoteStarts.get(topic, index) === undefined) {
-      // Checkpoint the partition's start offset first. Otherwise, after a crash, the partition would appear to start where the local log
-      // starts.
+      // Checkpoint the partition's start offset first. Otherwise, after a crash, the partition would appear to start
+      // where the local log starts.
       checkpoints.noteRemoteStart({ topic, partition: index }, partition.logStartOffset)
       await checkpoints.remoteStarts.flush()
     }
@@ -83,8 +84,8 @@ export async function deletableEndOffset({ partition, directory: { checkpoints }
 }
 
 /**
- * Persists the start offset that a log without tiering will have once its oldest segment is deleted. Resolves to false if the segment must
- * not be deleted.
+ * Persists the start offset that a log without tiering will have once its oldest segment is deleted. Resolves to false
+ * if the segment must not be deleted.
  */
 export async function saveNextStart(
   { partition, directory: { checkpoints } }: Replica,
@@ -98,7 +99,8 @@ export async function saveNextStart(
   try {
     await remoteStarts.flush()
   } catch (error) {
-    // Ignore disk errors, because retention must work on a full disk. The periodic checkpoint retries the write, and logs the error.
+    // Ignore disk errors, because retention must work on a full disk. The periodic checkpoint retries the write, and
+    // logs the error.
     if (!(error instanceof DiskError)) throw error
   }
   if (mayRemove()) return true

@@ -1,9 +1,10 @@
 /**
- * Decides whether this broker's `object.store` is the store of its cluster. A mistyped prefix, a missing mount and a first use all look
- * the same in the store, so the metadata records whether the cluster has initialized one (`ObjectStoreImage`).
+ * Decides whether this broker's `object.store` is the store of its cluster. A mistyped prefix, a missing mount and a
+ * first use all look the same in the store, so the metadata records whether the cluster has initialized one
+ * (`ObjectStoreImage`).
  *
- * A store is recognized by its content: the cluster's owner object, or an object in its folder. Locations are compared only before the
- * first use, so a bucket may be copied elsewhere, and brokers may reach it through different endpoints.
+ * A store is recognized by its content: the cluster's owner object, or an object in its folder. Locations are compared
+ * only before the first use, so a bucket may be copied elsewhere, and brokers may reach it through different endpoints.
  */
 import { assert } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -33,15 +34,18 @@ export interface StoreLocationOptions {
 
 type Recorded = ObjectStoreDocument | null
 
-/** Whether a broker may take an empty store for a first use. Without a record, an earlier release has created tiered topics. */
+/**
+ * Whether a broker may take an empty store for a first use. Without a record, an earlier release has created tiered
+ * topics.
+ */
 export function mayInitialize(recorded: Recorded, location: string): boolean {
   return recorded?.proposedBy !== undefined && recorded.location === location
 }
 
 /**
- * Whether a starting broker records its location as the one to initialize. The first broker does, so that brokers with different settings
- * never initialize two stores. That broker may correct its proposal until a tiered topic exists, whose records may be in
- * the proposed store before it is recorded as initialized.
+ * Whether a starting broker records its location as the one to initialize. The first broker does, so that brokers with
+ * different settings never initialize two stores. That broker may correct its proposal until a tiered topic exists,
+ * whose records may be in the proposed store before it is recorded as initialized.
  */
 export function shouldPropose(
   recorded: Recorded,
@@ -73,7 +77,10 @@ export class StoreLocation {
     return this.#verdict === null ? this.#failure !== null : !this.isRight
   }
 
-  /** Why a rolling restart must not proceed, or null. An outage of the store is no reason, unless the setting has changed. */
+  /**
+   * Why a rolling restart must not proceed, or null. An outage of the store is no reason, unless the setting has
+   * changed.
+   */
   get problem(): string | null {
     const { location, image } = this.#options
     if (this.#verdict === 'right') return null
@@ -102,14 +109,20 @@ export class StoreLocation {
     if (!this.isRight) throw new NotOwnerError(this.#wrongMessage, 'denied')
   }
 
-  /** Called after each read of the owner object. Resolves to whether the store is the cluster's. Rejects with ObjectStoreError. */
+  /**
+   * Called after each read of the owner object. Resolves to whether the store is the cluster's. Rejects with
+   * ObjectStoreError.
+   */
   async recognize({ hasOwner }: { readonly hasOwner: boolean }): Promise<boolean> {
     if (hasOwner) this.#enter('right')
     else await this.#check()
     return this.isRight
   }
 
-  /** Called while the store has an owner object. Each process records its location once, so the record follows a moved bucket. */
+  /**
+   * Called while the store has an owner object. Each process records its location once, so the record follows a moved
+   * bucket.
+   */
   async record(): Promise<void> {
     const { location, image } = this.#options
     assert(this.#verdict !== null, 'Only a store that was checked may be recorded')

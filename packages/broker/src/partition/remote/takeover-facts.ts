@@ -8,7 +8,10 @@ import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 import { disputedRange, isFiller, type TakeoverFacts } from './takeover.ts'
 
-/** The listing starts this many segments before the end of the manifest, so that its cost does not grow with the partition. */
+/**
+ * The listing starts this many segments before the end of the manifest, so that its cost does not grow with the
+ * partition.
+ */
 const LISTED_SEGMENTS_MAX = 500
 const ONE_BATCH = { maxBytes: 1, minOneBatch: true }
 

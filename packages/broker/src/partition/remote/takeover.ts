@@ -1,6 +1,6 @@
 /**
- * Decides what a leader does with the manifest that it has read. Pure: remote-log.ts gathers the facts, and acts on the plan. README.md
- * states the invariants.
+ * Decides what a leader does with the manifest that it has read. Pure: remote-log.ts gathers the facts, and acts on the
+ * plan. README.md states the invariants.
  */
 import type { EpochStart } from '@ottla/storage'
 import {
@@ -24,7 +24,10 @@ export interface LogSummary {
 
 export interface TakeoverFacts {
   readonly leaderEpoch: number
-  /** Whether this process has already written the manifest in `leaderEpoch`, or tried to. Objects of that epoch are then its own. */
+  /**
+   * Whether this process has already written the manifest in `leaderEpoch`, or tried to. Objects of that epoch are then
+   * its own.
+   */
   readonly hasClaimed: boolean
   /** `unclean.leader.election.enable` */
   readonly mayLoseRecords: boolean
@@ -32,7 +35,9 @@ export interface TakeoverFacts {
   /** The partition's start offset, or 0 if it is unknown. */
   readonly startOffset: number
   readonly manifest: Manifest | null
-  /** The names of segment objects that the manifest does not list. They can stop a takeover, but never supply records. */
+  /**
+   * The names of segment objects that the manifest does not list. They can stop a takeover, but never supply records.
+   */
   readonly unlisted: readonly string[]
   /** Whether compaction has left the log or the uploaded segments without a record in `disputedRange`. */
   readonly isDisputeEmpty: boolean
@@ -43,9 +48,14 @@ export interface TakeoverFacts {
 export type TakeoverPlan =
   /** The log has all records of the manifest. */
   | { readonly kind: 'keep' }
-  /** The log lacks records of the manifest. Its own records from `sharedEndOffset` on are saved, and it restarts at `offset`. */
+  /**
+   * The log lacks records of the manifest. Its own records from `sharedEndOffset` on are saved, and it restarts at
+   * `offset`.
+   */
   | { readonly kind: 'restart'; readonly offset: number; readonly sharedEndOffset: number }
-  /** Another writer has used this epoch, which is at least the leader's. It is a later leader, or predates a restore. */
+  /**
+   * Another writer has used this epoch, which is at least the leader's. It is a later leader, or predates a restore.
+   */
   | { readonly kind: 'superseded'; readonly epoch: number }
   /** Only an operator can continue. The problem begins at `offset`. */
   | { readonly kind: 'stop'; readonly problem: 'missing' | 'outdated' | 'conflict'; readonly offset: number }
@@ -57,10 +67,12 @@ export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
   if (manifest === null) return planWithoutManifest(facts)
   const outdatedOffset = outdatedFrom(manifest, { unlisted, startOffset: facts.startOffset })
   if (outdatedOffset !== null) return { kind: 'stop', problem: 'outdated', offset: outdatedOffset }
-  // The log was not tiered until now, so it has all its records, and the manifest can yield to it from the log's start on.
+  // The log was not tiered until now, so it has all its records, and the manifest can yield to it from the log's start
+  // on.
   if (facts.isEpochReused) return { kind: 'stop', problem: 'conflict', offset: log.startOffset }
   const endOffset = manifestEndOffset(manifest)
-  // An unfinished upload has committed records. If the log lacks them, only a topic that prefers availability continues without them.
+  // An unfinished upload has committed records. If the log lacks them, only a topic that prefers availability continues
+  // without them.
   if (!facts.mayLoseRecords && unfinishedUploads(manifest, unlisted).some((upload) => lacks(log, upload)))
     return { kind: 'stop', problem: 'outdated', offset: endOffset }
   const sharedEnd = sharedEndOf(log, manifest)
@@ -71,9 +83,9 @@ export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
 }
 
 /**
- * Returns the offsets at the manifest's end to which the log attributes other leader epochs, or null if there are none, or if the log ends
- * earlier. A replica never learns of an epoch whose records were all compacted before it fetched them, so such offsets prove a divergence
- * only if both sides have records there.
+ * Returns the offsets at the manifest's end to which the log attributes other leader epochs, or null if there are none,
+ * or if the log ends earlier. A replica never learns of an epoch whose records were all compacted before it fetched
+ * them, so such offsets prove a divergence only if both sides have records there.
  */
 export function disputedRange(log: LogSummary, manifest: Manifest): { from: number; to: number } | null {
   const [from, to] = [sharedEndOf(log, manifest), manifestEndOffset(manifest)]
@@ -93,8 +105,9 @@ function planWithoutManifest({ unlisted, log }: TakeoverFacts): TakeoverPlan {
 }
 
 /**
- * Whether the log, which lacks uploaded records, has records of a leader that came after their upload. That leader has appended without a
- * takeover, so both sides may have acknowledged records at one offset. README.md lists the causes, which are all beyond the fault model.
+ * Whether the log, which lacks uploaded records, has records of a leader that came after their upload. That leader has
+ * appended without a takeover, so both sides may have acknowledged records at one offset. README.md lists the causes,
+ * which are all beyond the fault model.
  */
 function isLaterHistory(log: LogSummary, { manifest, sharedEnd }: { manifest: Manifest; sharedEnd: number }): boolean {
   const lastEpoch = epochAt(log, log.endOffset - 1)

@@ -1,9 +1,10 @@
 /**
- * Chooses a partition's storage from its topic's settings: its log alone, or the `Tiers`. Tiering can be enabled at any time, so every
- * partition has this component, which also tracks whether the log is complete.
+ * Chooses a partition's storage from its topic's settings: its log alone, or the `Tiers`. Tiering can be enabled at any
+ * time, so every partition has this component, which also tracks whether the log is complete.
  *
- * Replication and reads use only `storage`, and the partition reports its events: a new image, role or rules, and a move. The other members
- * serve the code whose subject is the object store: this folder, retention, metrics, and the requests that describe the tiers.
+ * Replication and reads use only `storage`, and the partition reports its events: a new image, role or rules, and a
+ * move. The other members serve the code whose subject is the object store: this folder, retention, metrics, and the
+ * requests that describe the tiers.
  */
 import { LogOnlyStorage, type PartitionStorage } from '../partition-storage.ts'
 import { Completeness, type ImageChange } from './completeness.ts'
@@ -12,7 +13,10 @@ import { ManifestRecovery, type ManifestRecoveryOptions, type RecoveringPartitio
 import type { RemoteRecords, RemoteStorage, TieredPartition } from './remote-records.ts'
 import { Tiers } from './tiers.ts'
 
-/** What a partition is given when it is opened. The default is a broker without an object store, and no saved start offset. */
+/**
+ * What a partition is given when it is opened. The default is a broker without an object store, and no saved start
+ * offset.
+ */
 export interface TieringSetup {
   /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
   readonly remoteStorage?: RemoteStorage | null
@@ -102,7 +106,10 @@ export class Tiering {
     return this.#tiers?.knownStartOffset ?? null
   }
 
-  /** Whether the start offset is saved in `LogDirectoryCheckpoints.remoteStarts`: if the partition is tiered, or could become so. */
+  /**
+   * Whether the start offset is saved in `LogDirectoryCheckpoints.remoteStarts`: if the partition is tiered, or could
+   * become so.
+   */
   get hasRemoteStart(): boolean {
     return this.isEnabled || this.#remoteStorage !== null
   }

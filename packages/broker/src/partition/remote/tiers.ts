@@ -1,7 +1,7 @@
 /**
- * The two tiers of a partition: the records that exist only in the object store, followed by this broker's local log. Owns the partition's
- * start offset. If this broker has no object store, the remote tier is unreadable, but not lost. For a diskless partition, the log holds
- * references, and `diskless` supplies the records.
+ * The two tiers of a partition: the records that exist only in the object store, followed by this broker's local log.
+ * Owns the partition's start offset. If this broker has no object store, the remote tier is unreadable, but not lost.
+ * For a diskless partition, the log holds references, and `diskless` supplies the records.
  */
 import { batchBaseOffset } from '@ottla/protocol/records'
 import {
@@ -46,7 +46,9 @@ export class Tiers implements PartitionStorage {
   /** Null if this broker has no object store, or the topic is not diskless. */
   readonly diskless: DisklessRecords | null
   readonly #partition: TieredPartition
-  /** The partition's start offset; null if it is unknown, in which case it is obtained from the manifest or the leader. */
+  /**
+   * The partition's start offset; null if it is unknown, in which case it is obtained from the manifest or the leader.
+   */
   #startOffset: number | null
   #isLowered = false
 
@@ -84,9 +86,9 @@ export class Tiers implements PartitionStorage {
   }
 
   /**
-   * Whether the local log starts above 0 and it is not yet known whether the partition starts earlier. The start offset must not be
-   * reported in this state, because other replicas would adopt it and delete the records below it. Reading this property makes the leader
-   * load the manifest.
+   * Whether the local log starts above 0 and it is not yet known whether the partition starts earlier. The start offset
+   * must not be reported in this state, because other replicas would adopt it and delete the records below it. Reading
+   * this property makes the leader load the manifest.
    */
   get isStartUnknown(): boolean {
     if (!this.extendsBelowLog || this.#startOffset !== null || this.#log.logStartOffset === 0) return false
@@ -129,7 +131,9 @@ export class Tiers implements PartitionStorage {
     return !this.isRemote(offset) && !this.#partition.rules.isDiskless
   }
 
-  /** Like `Log.read`, for readers other than followers. A read whose records have moved continues where they are now. */
+  /**
+   * Like `Log.read`, for readers other than followers. A read whose records have moved continues where they are now.
+   */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     const reading = this.#tierOf(request.offset).read(request)
     if (!(reading instanceof Promise)) return reading.kind === 'moved' ? this.#readMoved(request, reading) : reading
@@ -191,8 +195,8 @@ export class Tiers implements PartitionStorage {
   }
 
   /**
-   * References are resolved only in a diskless partition, where the broker has written them. In other partitions, a producer may have set
-   * the same flag in its own batches.
+   * References are resolved only in a diskless partition, where the broker has written them. In other partitions, a
+   * producer may have set the same flag in its own batches.
    */
   get #load(): LoadRecords | undefined {
     return this.#partition.rules.isDiskless ? (reference) => this.#disklessOrThrow().load(reference) : undefined

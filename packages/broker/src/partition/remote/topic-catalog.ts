@@ -1,9 +1,10 @@
 /**
- * The controller task that keeps the descriptor of each tiered topic (packages/storage/src/remote/topic-descriptor.ts) in sync with the
- * metadata. It deletes nothing: the descriptor of a deleted topic is marked as removed, and is deleted with the topic's other objects.
+ * The controller task that keeps the descriptor of each tiered topic (packages/storage/src/remote/topic-descriptor.ts)
+ * in sync with the metadata. It deletes nothing: the descriptor of a deleted topic is marked as removed, and is deleted
+ * with the topic's other objects.
  *
- * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite its
- * successor's descriptor.
+ * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller
+ * cannot overwrite its successor's descriptor.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -102,7 +103,8 @@ export class TopicCatalog {
       denial ??= error
       return false
     }
-    // Known topics are processed first, so that a deleted topic is marked as removed before a new topic with the same name is described.
+    // Known topics are processed first, so that a deleted topic is marked as removed before a new topic with the same
+    // name is described.
     for (const topicId of new Set([...this.#stored.keys(), ...tiered])) {
       const stamp = this.#stampOf(topicId, defaults)
       if (this.#stored.get(topicId) === stamp) continue
@@ -153,7 +155,8 @@ export class TopicCatalog {
       state: 'active',
       partitions: topic.partitions.length,
       replicationFactor: replicasOf(topic),
-      // An attached topic is created with an explicit replication factor, so it would get no automatic `min.insync.replicas`.
+      // An attached topic is created with an explicit replication factor, so it would get no automatic
+      // `min.insync.replicas`.
       configs: Object.fromEntries([...(topic.defaults ?? []), ...topic.configs]),
       defaults: this.#defaults,
       writtenMs: before?.writtenMs ?? 0,

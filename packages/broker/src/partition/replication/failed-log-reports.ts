@@ -1,10 +1,10 @@
 /**
- * Reports this broker's failed logs to the controller, so that other replicas are elected and producers do not wait for the failed replicas
- * (like Kafka's offlineLogDirs, but for individual logs). The report is resent while a log is offline, because a response may be lost, or
- * an electable replica may have come back online. Reports are idempotent.
+ * Reports this broker's failed logs to the controller, so that other replicas are elected and producers do not wait for
+ * the failed replicas (like Kafka's offlineLogDirs, but for individual logs). The report is resent while a log is
+ * offline, because a response may be lost, or an electable replica may have come back online. Reports are idempotent.
  *
- * Logs that were imported from another cluster are also reported, until their partition's leader epoch is higher than any epoch in the log.
- * So are followers that have run out of disk space, until they have left the ISR.
+ * Logs that were imported from another cluster are also reported, until their partition's leader epoch is higher than
+ * any epoch in the log. So are followers that have run out of disk space, until they have left the ISR.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -55,8 +55,8 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * Whether the controller has acknowledged that the log's files are lost. From then on, no AlterPartition request that the leader sent
-   * earlier can add the replica to the ISR.
+   * Whether the controller has acknowledged that the log's files are lost. From then on, no AlterPartition request that
+   * the leader sent earlier can add the replica to the ISR.
    */
   isLossReported(topicId: Uuid, index: number): boolean {
     return this.#reportedLosses.has(keyOf(topicId, index))
@@ -76,7 +76,8 @@ export class FailedLogReports implements Disposable {
     const { signal } = this.#stop
     for (let logs = [...failedLogs()]; logs.length > 0 && !signal.aborted; logs = [...failedLogs()]) {
       const toReport = logs.filter((log) => this.#affectsOtherBrokers(log)).map((log) => this.#described(log))
-      // Report all logs each time, so that partitions with no other leader candidate do not starve the other partitions.
+      // Report all logs each time, so that partitions with no other leader candidate do not starve the other
+      // partitions.
       for (let at = 0; at < toReport.length && !signal.aborted; at += LOGS_MAX) {
         await this.#sendReport(toReport.slice(at, at + LOGS_MAX))
       }
@@ -87,9 +88,9 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * Whether the failure affects other brokers. Returns false for a sole replica, which no other broker can replace, and for a replica
-   * outside the ISR, for which no producer waits. However, if a replica outside the ISR has lost its files, the loss is reported at least
-   * once, and repeatedly for as long as the replica is electable.
+   * Whether the failure affects other brokers. Returns false for a sole replica, which no other broker can replace, and
+   * for a replica outside the ISR, for which no producer waits. However, if a replica outside the ISR has lost its
+   * files, the loss is reported at least once, and repeatedly for as long as the replica is electable.
    */
   #affectsOtherBrokers({ topicId, index, isCopied }: FailedLog): boolean {
     const { image, brokerId, isLost } = this.#options

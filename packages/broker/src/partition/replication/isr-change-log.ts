@@ -1,13 +1,17 @@
 /**
- * Logs the committed ISR changes of the partitions that this broker leads. Kafka logs one line for each partition. The failure of a
- * broker can change thousands of ISRs, so changes are collected for a second, and logged as one line for shrinks and one for expansions.
+ * Logs the committed ISR changes of the partitions that this broker leads. Kafka logs one line for each partition. The
+ * failure of a broker can change thousands of ISRs, so changes are collected for a second, and logged as one line for
+ * shrinks and one for expansions.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 import type { PartitionImage } from '@ottla/metadata'
 
 export const COLLECT_MS = 1000
-/** The maximum number of partitions that one log line names. The line's `count` field also includes the partitions that are not named. */
+/**
+ * The maximum number of partitions that one log line names. The line's `count` field also includes the partitions that
+ * are not named.
+ */
 export const NAMED_MAX = 10
 
 const MESSAGES = { 'isr.shrunk': 'ISR shrunk', 'isr.expanded': 'ISR expanded' } as const

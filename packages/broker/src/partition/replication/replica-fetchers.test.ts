@@ -61,7 +61,10 @@ function withRecords(state: { records: Buffer | null }) {
   return { sessionId: 7, responses: [{ topic: '', topicId: TOPIC_ID, partitions }] }
 }
 
-/** Creates the fetchers of broker 1, which follows one partition led by broker 2, and records their reports on the leader's liveness. */
+/**
+ * Creates the fetchers of broker 1, which follows one partition led by broker 2, and records their reports on the
+ * leader's liveness.
+ */
 async function fixture(settings: { readonly [name: string]: string }) {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const { partition, log } = await FetchFixture.open({ image })

@@ -1,6 +1,6 @@
 /**
- * Assigns each followed partition to the fetcher of its leader. There is one fetcher per leader (replica-fetcher.ts). The
- * partition itself handles the fetched records.
+ * Assigns each followed partition to the fetcher of its leader. There is one fetcher per leader (replica-fetcher.ts).
+ * The partition itself handles the fetched records.
  */
 import type { Timer } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
@@ -13,8 +13,8 @@ import type { Partition } from '../partition.ts'
 /** The number of liveness checks in one session timeout. */
 export const CHECKS_PER_SESSION = 9
 /**
- * A leader is considered unresponsive after this many checks without a response. That takes between 8/9 of the session timeout and the
- * full session timeout.
+ * A leader is considered unresponsive after this many checks without a response. That takes between 8/9 of the session
+ * timeout and the full session timeout.
  */
 const UNRESPONSIVE_CHECKS = 8
 
@@ -142,8 +142,8 @@ export function addressOf(brokerId: number, image: MetadataImage, config: Broker
 
 function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
   return {
-    // The fetch wait time is capped because fetches serve as heartbeats. With a longer wait, the follower would consider the leader
-    // unresponsive, and the leader would consider the follower dead.
+    // The fetch wait time is capped because fetches serve as heartbeats. With a longer wait, the follower would
+    // consider the leader unresponsive, and the leader would consider the follower dead.
     waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), UNRESPONSIVE_FOLLOWER_MS / 2),
     minBytes: config.int('replica.fetch.min.bytes'),
     partitionBytesMax: config.int('replica.fetch.max.bytes'),
@@ -158,15 +158,17 @@ function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
 export interface FollowedLeader {
   /** The number of responses from this leader so far. */
   readonly responseCount: number
-  /** The number of partitions followed from this leader. If it is zero, no fetches are sent and no response is expected. */
+  /**
+   * The number of partitions followed from this leader. If it is zero, no fetches are sent and no response is expected.
+   */
   readonly count: number
 }
 
 export interface LivenessChange {
   readonly unresponsive: readonly number[]
   /**
-   * The unresponsive leaders to which the fetcher should reconnect now. The fetcher must not reconnect at every check, because that would
-   * abort every response in flight.
+   * The unresponsive leaders to which the fetcher should reconnect now. The fetcher must not reconnect at every check,
+   * because that would abort every response in flight.
    */
   readonly stuck: readonly number[]
   /** Leaders that were unresponsive and now respond again, or are no longer followed. */
@@ -176,8 +178,8 @@ export interface LivenessChange {
 /**
  * Detects leaders that have not responded to this broker's fetches for about one session timeout. Performs no I/O.
  *
- * Time is measured in calls of `check`, not with a clock. A pause of this process therefore counts as only one call, however long it
- * lasts, and the pending responses are read before the next call.
+ * Time is measured in calls of `check`, not with a clock. A pause of this process therefore counts as only one call,
+ * however long it lasts, and the pending responses are read before the next call.
  */
 export class UnresponsiveLeaderWatch {
   readonly #seen = new Map<number, { responseCount: number; checks: number }>()

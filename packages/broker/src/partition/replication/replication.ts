@@ -1,6 +1,6 @@
 /**
- * Manages replication for this broker's partitions: runs the fetchers for follower replicas, proposes ISR changes for leader replicas, and
- * detects lagging or dead followers.
+ * Manages replication for this broker's partitions: runs the fetchers for follower replicas, proposes ISR changes for
+ * leader replicas, and detects lagging or dead followers.
  */
 import type { Network } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
@@ -21,7 +21,10 @@ import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './repli
 
 const DEAD_CHECK_INTERVAL_MS = 1000
 const CONNECT_MS_MAX = 1000
-/** The number of connection attempts. A single attempt is not enough, because a broker that is starting may refuse the first connection. */
+/**
+ * The number of connection attempts. A single attempt is not enough, because a broker that is starting may refuse the
+ * first connection.
+ */
 const CONNECT_ATTEMPTS = 2
 const CONNECT_BACKOFF_MS = 50
 
@@ -67,8 +70,8 @@ type ReplicationPorts = Pick<
 >
 
 /**
- * The delay before a leader rechecks a follower that is about to join the ISR. Such a follower needs one more fetch, which nearly always
- * takes less time than this.
+ * The delay before a leader rechecks a follower that is about to join the ISR. Such a follower needs one more fetch,
+ * which nearly always takes less time than this.
  */
 const RECHECK_MS = 500
 
@@ -85,8 +88,8 @@ export class Replication implements AsyncDisposable {
   #demotions: Demotions | null = null
   #lagTimer: Timer | null = null
   /**
-   * Callbacks that check whether a follower that is joining the ISR has died or is lagging, because such a follower holds back the high
-   * watermark.
+   * Callbacks that check whether a follower that is joining the ISR has died or is lagging, because such a follower
+   * holds back the high watermark.
    */
   readonly #rechecks = new Set<() => void>()
   #recheckTimer: Timer | null = null
@@ -190,9 +193,9 @@ interface DeadFollowerWatchOptions {
 }
 
 /**
- * Detects in-sync followers that have died while records await replication. A dead leader is detected by its followers, whose
- * connections are refused. However, nothing fetches from a broker that leads no partitions, so without this check every producer with
- * `acks=all` would wait until the dead follower's session expires.
+ * Detects in-sync followers that have died while records await replication. A dead leader is detected by its followers,
+ * whose connections are refused. However, nothing fetches from a broker that leads no partitions, so without this check
+ * every producer with `acks=all` would wait until the dead follower's session expires.
  */
 class DeadFollowerWatch implements Disposable {
   readonly #options: DeadFollowerWatchOptions

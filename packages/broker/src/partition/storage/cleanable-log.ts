@@ -1,10 +1,10 @@
 /**
- * Determines the cleanable range of a compacted log, and whether its compaction is due. Reads timestamps from the log only if the topic's
- * settings require them.
+ * Determines the cleanable range of a compacted log, and whether its compaction is due. Reads timestamps from the log
+ * only if the topic's settings require them.
  *
- * The cleanable range excludes the active segment, records at or beyond the last stable offset, and records younger than
- * `min.compaction.lag.ms`. A log is due when its dirty ratio exceeds `min.cleanable.dirty.ratio`, or when a dirty record has waited longer
- * than `max.compaction.lag.ms`.
+ * The cleanable range excludes the active segment, records at or beyond the last stable offset, and records younger
+ * than `min.compaction.lag.ms`. A log is due when its dirty ratio exceeds `min.cleanable.dirty.ratio`, or when a dirty
+ * record has waited longer than `max.compaction.lag.ms`.
  */
 import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import { type CompactionSources, datedByClosing, type Log } from '@ottla/storage'
@@ -78,8 +78,8 @@ function partsOf({ sources, endOffset }: CompactionSources): Part[] {
 }
 
 /**
- * Returns the first dirty offset. A checkpoint outside the log's range belongs to another log, or predates a deletion, so the whole log is
- * then treated as dirty.
+ * Returns the first dirty offset. A checkpoint outside the log's range belongs to another log, or predates a deletion,
+ * so the whole log is then treated as dirty.
  */
 function firstDirty(log: Log, checkpoint = log.logStartOffset): number {
   const isInside = checkpoint >= log.logStartOffset && checkpoint <= log.logEndOffset
@@ -87,9 +87,9 @@ function firstDirty(log: Log, checkpoint = log.logStartOffset): number {
 }
 
 /**
- * Returns the leading parts of the log that contain no record younger than `minLagMs`. A record with a future timestamp is treated as
- * having the same age as the end of its segment. Otherwise it would block the compaction of all later records until that timestamp is
- * reached.
+ * Returns the leading parts of the log that contain no record younger than `minLagMs`. A record with a future timestamp
+ * is treated as having the same age as the end of its segment. Otherwise it would block the compaction of all later
+ * records until that timestamp is reached.
  */
 async function olderThanMinLag(log: Log, dirty: readonly Part[], request: CleanableRequest): Promise<readonly Part[]> {
   const { nowMs, rules } = request

@@ -1,4 +1,7 @@
-/** Tests that deleted partitions free their disk space, despite disk errors or manual changes to one of their directories. */
+/**
+ * Tests that deleted partitions free their disk space, despite disk errors or manual changes to one of their
+ * directories.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -287,7 +290,9 @@ async function withOpenLog(isNameUsed = false) {
 
 type Then = 'nothing' | 'the name is reused' | 'the name is needed' | 'the broker stops'
 
-/** `failures` is the number of renames that fail. The names are those after the removal, and after one and two delays. */
+/**
+ * `failures` is the number of renames that fail. The names are those after the removal, and after one and two delays.
+ */
 const REMOVALS: [isStray: boolean, failures: number, Then, names: string[]][] = [
   [false, 0, 'nothing', ['renamed', '', '']],
   [false, 0, 'the name is needed', ['renamed', '', '']],

@@ -1,11 +1,13 @@
 /**
- * Removes the directories of partitions that this broker no longer hosts. Each directory is renamed durably as soon as the checkpoints of
- * its log directory have been written without the partition. If it were renamed earlier, the checkpoints would list a partition whose files
- * are missing. Its log is closed first, because Windows cannot rename a directory that contains an open file. The renamed directory is
- * removed after `log.segment.delete.delay.ms`, unless it is a stray.
+ * Removes the directories of partitions that this broker no longer hosts. Each directory is renamed durably as soon as
+ * the checkpoints of its log directory have been written without the partition. If it were renamed earlier, the
+ * checkpoints would list a partition whose files are missing. Its log is closed first, because Windows cannot rename a
+ * directory that contains an open file. The renamed directory is removed after `log.segment.delete.delay.ms`, unless it
+ * is a stray.
  *
- * A failure in one directory does not affect the others. A failed rename is retried after each delay, and when a new partition needs the
- * name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to `-stray`.
+ * A failure in one directory does not affect the others. A failed rename is retried after each delay, and when a new
+ * partition needs the name. If it never succeeds, the next start finds that the directory belongs to no topic, and
+ * renames it to `-stray`.
  */
 
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -47,7 +49,9 @@ interface RenameOptions {
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
   #closings: Promise<unknown> = Promise.resolve()
-  /** For each path, a promise that resolves when the directory's log is closed and its rename has succeeded or failed. */
+  /**
+   * For each path, a promise that resolves when the directory's log is closed and its rename has succeeded or failed.
+   */
   readonly #leaving = new Map<string, Promise<unknown>>()
   /** The directories whose rename has failed, by path. */
   readonly #unrenamed = new Map<string, DeletedDirectory>()
@@ -110,8 +114,8 @@ export class DeletedDirectories {
   }
 
   /**
-   * Renames the directories, and returns those whose rename must be retried. The new names are made durable before any file inside is
-   * removed. Otherwise a crash could leave a directory with its old name but without its topic id.
+   * Renames the directories, and returns those whose rename must be retried. The new names are made durable before any
+   * file inside is removed. Otherwise a crash could leave a directory with its old name but without its topic id.
    */
   async #takeNames(
     gone: readonly DeletedDirectory[],
@@ -142,8 +146,8 @@ export class DeletedDirectories {
   }
 
   async #rename(own: readonly DeletedDirectory[], { directory, left, areLogsOpen }: RenameOptions): Promise<void> {
-    // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is safe, because the
-    // checkpoints are written before the name is reused.
+    // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is
+    // safe, because the checkpoints are written before the name is reused.
     await Promise.all([unlessRejected(directory.checkpoints.flush()), areLogsOpen && this.#closeLogs(own)])
     const { scheduler } = this.#options.timers
     for (const one of own) {
@@ -153,7 +157,9 @@ export class DeletedDirectories {
     }
   }
 
-  /** Does nothing if the directory does not exist, because it was removed manually, or renamed by an earlier attempt. */
+  /**
+   * Does nothing if the directory does not exist, because it was removed manually, or renamed by an earlier attempt.
+   */
   #renameOne(gone: DeletedDirectory): void {
     const { disk } = this.#options
     const path = pathOf(gone)

@@ -1,6 +1,6 @@
 /**
- * Keeps part of a log directory's disk free (`log.disk.reserve.bytes`), so that no log fails when producers fill the disk. The reserve is
- * left to offset commits, transaction markers, checkpoints and metadata.
+ * Keeps part of a log directory's disk free (`log.disk.reserve.bytes`), so that no log fails when producers fill the
+ * disk. The reserve is left to offset commits, transaction markers, checkpoints and metadata.
  *
  * | free space             | effect                                                                          |
  * | ---------------------- | ------------------------------------------------------------------------------- |
@@ -10,15 +10,19 @@
  *
  * A broker below its reserve also hands over its leaderships (cluster/membership/disk-watch.ts).
  *
- * Followers stop later than leaders, so that replicas on disks of equal size stay in sync. The free space is measured every second, and
- * whenever a sixteenth of the reserve has been appended, so a fast producer cannot exhaust the reserve between two measurements.
+ * Followers stop later than leaders, so that replicas on disks of equal size stay in sync. The free space is measured
+ * every second, and whenever a sixteenth of the reserve has been appended, so a fast producer cannot exhaust the
+ * reserve between two measurements.
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, deletionTime, type Timer, type Timers } from '@ottla/base/time'
 import type { LogDirectory } from './log-directories.ts'
 
 const MEBIBYTE = 1024 * 1024
-/** The default reserve is a share of the disk. The lower bound leaves room for the journal, but never takes more than `shareMax`. */
+/**
+ * The default reserve is a share of the disk. The lower bound leaves room for the journal, but never takes more than
+ * `shareMax`.
+ */
 const DEFAULT_RESERVE = { share: 0.05, shareMax: 0.25, bytesMin: 32 * MEBIBYTE, bytesMax: 1024 * MEBIBYTE }
 /** The thresholds in the table above, as multiples of the reserve. */
 const FOLLOWERS_STOP_AT = 1 / 2
@@ -118,7 +122,10 @@ export class DiskReserve {
     return false
   }
 
-  /** Whether a replica that moves to this directory may write this many bytes. A move never causes producers to be rejected. */
+  /**
+   * Whether a replica that moves to this directory may write this many bytes. A move never causes producers to be
+   * rejected.
+   */
   admitMoved(bytes: number): boolean {
     return this.#admit(bytes, RESUME_AT)
   }

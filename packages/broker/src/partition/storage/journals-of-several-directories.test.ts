@@ -1,6 +1,6 @@
 /**
- * Tests the journals of several log directories: after a power failure each partition must have its acknowledged records, regardless of its
- * current log directory.
+ * Tests the journals of several log directories: after a power failure each partition must have its acknowledged
+ * records, regardless of its current log directory.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

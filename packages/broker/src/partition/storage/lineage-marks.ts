@@ -1,9 +1,9 @@
 /**
- * Remembers the lineage (stray-rules.ts) in which the partition directories of each log directory were last replicas. The record is the
- * name of an empty file, `.ottla_lineage_N`. Without such a file, the lineage is 0.
+ * Remembers the lineage (stray-rules.ts) in which the partition directories of each log directory were last replicas.
+ * The record is the name of an empty file, `.ottla_lineage_N`. Without such a file, the lineage is 0.
  *
- * Crash rule: the file is written only after the directories that are no replicas in the new lineage have been renamed. It needs no fsync,
- * because an outdated record only preserves strays.
+ * Crash rule: the file is written only after the directories that are no replicas in the new lineage have been renamed.
+ * It needs no fsync, because an outdated record only preserves strays.
  */
 import type { Disk } from '@ottla/base/disk'
 import type { LogDirectory } from './log-directories.ts'

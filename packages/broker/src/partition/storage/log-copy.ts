@@ -1,11 +1,11 @@
 /**
  * Copies the files of a log into another directory while the log is in use. replica-moves.ts decides when.
  *
- * Each pass copies what has changed since the previous pass. The files of a sealed segment are unchanged if their size and modification time
- * are, and compaction has not replaced the segment, which may preserve both. A segment file that has grown is continued, unless the log was
- * truncated or the segment was replaced; any other change restarts the file. The remaining files, such as the indexes of the active segment,
- * are small, and are copied only by the last pass. That pass runs after the log has been closed, so the result does not depend on what
- * happened during the earlier passes.
+ * Each pass copies what has changed since the previous pass. The files of a sealed segment are unchanged if their size
+ * and modification time are, and compaction has not replaced the segment, which may preserve both. A segment file that
+ * has grown is continued, unless the log was truncated or the segment was replaced; any other change restarts the file.
+ * The remaining files, such as the indexes of the active segment, are small, and are copied only by the last pass. That
+ * pass runs after the log has been closed, so the result does not depend on what happened during the earlier passes.
  *
  * Crash rule: nothing in the destination is trusted after a restart. The first pass overwrites it.
  */
@@ -14,11 +14,15 @@ import { type Disk, DiskError, type DiskFile, type FileStat, type SyncQueue } fr
 import type { Timers } from '@ottla/base/time'
 import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 
-/** The number of bytes that are copied and fsynced at a time. The fsyncs of producers wait for whatever the disk is writing. */
+/**
+ * The number of bytes that are copied and fsynced at a time. The fsyncs of producers wait for whatever the disk is
+ * writing.
+ */
 const CHUNK_BYTES_MAX = 1024 * 1024
 /**
- * Matches the files that do not belong to the log, or only to its place in this log directory. Without its `.incarnation` file, the copy
- * never receives the entries of the old directory's journal, which a closed log does not need.
+ * Matches the files that do not belong to the log, or only to its place in this log directory. Without its
+ * `.incarnation` file, the copy never receives the entries of the old directory's journal, which a closed log does not
+ * need.
  */
 const NOT_COPIED = /\.(deleted|cleaned|tmp|incarnation)$|^\.ottla_created_after_/
 const SEGMENT_FILE = /^(\d{20})\.([a-z]+)$/
@@ -85,7 +89,10 @@ export class LogCopy {
     await this.#pass(log, { ...options, isLast: false })
   }
 
-  /** Completes the copy of a closed log. When the promise resolves, the copy is durable and equal to the log. Rejects with DiskError. */
+  /**
+   * Completes the copy of a closed log. When the promise resolves, the copy is durable and equal to the log. Rejects
+   * with DiskError.
+   */
   async finish(log: Log, options: PassOptions): Promise<void> {
     await this.#pass(log, { ...options, isLast: true })
     for (const { baseOffset, bytes } of log.retainedSegments) {
@@ -141,7 +148,10 @@ export class LogCopy {
     if (segment !== undefined) this.endOffset = endOffset
   }
 
-  /** Copies a range of a file. Returns false if the file has shrunk meanwhile, in which case the next pass starts it again. */
+  /**
+   * Copies a range of a file. Returns false if the file has shrunk meanwhile, in which case the next pass starts it
+   * again.
+   */
   async #copy(log: Log, options: PassOptions & { name: string; from: number; to: number }): Promise<boolean> {
     const { name, from, signal } = options
     const { disk, path } = this.#options

@@ -116,7 +116,10 @@ test('a clean shutdown writes a marker with the broker epoch, and the next start
   assert.equal(second.wasCleanlyStopped, true, 'the flag describes the shutdown before this start')
 })
 
-/** Runs a broker once after a clean shutdown, and returns how far it progressed before the machine crashed at the given disk operation. */
+/**
+ * Runs a broker once after a clean shutdown, and returns how far it progressed before the machine crashed at the given
+ * disk operation.
+ */
 function liveUntil(disk: MemoryDisk, operation: number): { working: boolean; ending: boolean } {
   const reached = { working: false, ending: false }
   disk.crashAtOperation(disk.operations + operation)

@@ -19,8 +19,9 @@
  * | `.ottla_truncated`     | see truncated-records.ts                                                             |
  * | `*-offset-checkpoint`  | see checkpoint-file.ts                                                               |
  *
- * Crash rule: startup removes the marker durably before it writes anything else, and a clean shutdown writes it last. The marker therefore
- * proves that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written before it.
+ * Crash rule: startup removes the marker durably before it writes anything else, and a clean shutdown writes it last.
+ * The marker therefore proves that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written
+ * before it.
  */
 import { dirname, resolve } from 'node:path'
 import { type Random, randomUuid } from '@ottla/base'
@@ -46,7 +47,10 @@ const LOCK = '.lock'
 const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 const BOOT = '.ottla_boot'
 const GENERATION = '.ottla_generation'
-/** The name prefix of a marker file in a partition's directory. The rest of the name is the data generation of the log directory. */
+/**
+ * The name prefix of a marker file in a partition's directory. The rest of the name is the data generation of the log
+ * directory.
+ */
 const EARLY_MARK = '.ottla_created_after_'
 const PROBE = '.ottla-probe'
 /** The size of the probe file, which is roughly that of a typical write. */
@@ -92,8 +96,8 @@ export class LogDirectory {
   /** Whether the file system treats `Orders-0` and `orders-0` as the same name, as macOS and Windows do. */
   readonly ignoresCase: boolean
   /**
-   * The directory id that is registered with the cluster (KIP-858). If a broker restarts without this id, the directory's data is
-   * considered lost.
+   * The directory id that is registered with the cluster (KIP-858). If a broker restarts without this id, the
+   * directory's data is considered lost.
    */
   readonly id: Uuid
   /** The log summaries from the clean shutdown, by directory name. Used only during startup. */
@@ -115,8 +119,8 @@ export class LogDirectory {
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
   /**
-   * Whether the journal files are stale, because an operator forced an older release to use the directory after the journal files were
-   * written.
+   * Whether the journal files are stale, because an operator forced an older release to use the directory after the
+   * journal files were written.
    */
   readonly #isJournalStale: boolean
 
@@ -131,8 +135,8 @@ export class LogDirectory {
     this.#lock = lock
     this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
-    // The clean shutdown marker is never written while a journal exists. If both exist, a snapshot was copied over the directory, and the
-    // marker is stale.
+    // The clean shutdown marker is never written while a journal exists. If both exist, a snapshot was copied over the
+    // directory, and the marker is stale.
     const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
     this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
     this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
@@ -143,7 +147,10 @@ export class LogDirectory {
     if (this.wasCleanlyStopped) this.remembered = readLogSummaries(disk, path)
   }
 
-  /** Opens and locks the directory. Throws LogDirectoryError if another process holds the lock, or DiskError if it cannot be created. */
+  /**
+   * Opens and locks the directory. Throws LogDirectoryError if another process holds the lock, or DiskError if it
+   * cannot be created.
+   */
   static open(disk: BlockingDisk, path: string, options: LogDirectoryOptions): LogDirectory {
     makeDurably(disk, path)
     const lock = lockOrExplain(disk, path)
@@ -156,7 +163,10 @@ export class LogDirectory {
     }
   }
 
-  /** The directory's journal. Null before `openJournal` is called, or if the journal is disabled and had nothing to replay. */
+  /**
+   * The directory's journal. Null before `openJournal` is called, or if the journal is disabled and had nothing to
+   * replay.
+   */
   get journal(): Journal | null {
     return this.#journal
   }
@@ -172,8 +182,8 @@ export class LogDirectory {
   }
 
   /**
-   * Whether the directory is offline because of a permanent error. A full or read-only disk, and a lack of file descriptors or memory, are
-   * considered transient.
+   * Whether the directory is offline because of a permanent error. A full or read-only disk, and a lack of file
+   * descriptors or memory, are considered transient.
    */
   get isLost(): boolean {
     return this.#failure !== null && !TRANSIENT_ERRORS.has(this.#failure.code)
@@ -185,7 +195,10 @@ export class LogDirectory {
     return nodeId === undefined || !/^\d+$/.test(nodeId) ? null : Number(nodeId)
   }
 
-  /** Whether `meta.properties` existed and has since been deleted. In that case the other files have been deleted too, or soon will be. */
+  /**
+   * Whether `meta.properties` existed and has since been deleted. In that case the other files have been deleted too,
+   * or soon will be.
+   */
   get isEmptied(): boolean {
     if (!this.#isIdentified) return false
     return nullOnStorageFailure(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
@@ -210,8 +223,8 @@ export class LogDirectory {
   }
 
   /**
-   * Writes, fsyncs and removes a file. Rejects with DiskError if that fails, or if the directory was emptied. Concurrent callers share one
-   * probe, because two probes would remove each other's file.
+   * Writes, fsyncs and removes a file. Rejects with DiskError if that fails, or if the directory was emptied.
+   * Concurrent callers share one probe, because two probes would remove each other's file.
    */
   probe(): Promise<void> {
     this.#probing ??= this.#probe().finally(() => {
@@ -236,8 +249,8 @@ export class LogDirectory {
   }
 
   /**
-   * The broker epoch of the previous process, if all its writes have survived: either it closed every log cleanly, or the machine has not
-   * rebooted, so the unsynced data is still in the page cache. Null if some writes may be lost.
+   * The broker epoch of the previous process, if all its writes have survived: either it closed every log cleanly, or
+   * the machine has not rebooted, so the unsynced data is still in the page cache. Null if some writes may be lost.
    */
   intactBrokerEpoch(bootId: string | null): number | null {
     const path = `${this.path}/${BOOT}`
@@ -247,8 +260,8 @@ export class LogDirectory {
   }
 
   /**
-   * Replays the journal of the last process. Called before `beginUse`, and before any log is opened. If `isOn` is true, the logs use a
-   * journal from now on. Rejects with DiskError.
+   * Replays the journal of the last process. Called before `beginUse`, and before any log is opened. If `isOn` is true,
+   * the logs use a journal from now on. Rejects with DiskError.
    */
   async openJournal({ directories = [], ...options }: JournalChoice): Promise<void> {
     this.writeback = options.writeback && new UnsyncedWriteback(options.writeback, options.clock)
@@ -273,15 +286,19 @@ export class LogDirectory {
     })
   }
 
-  /** Adds or removes the node id suffix that locks out older versions (see meta-properties.ts). Rejects with DiskError. */
+  /**
+   * Adds or removes the node id suffix that locks out older versions (see meta-properties.ts). Rejects with DiskError.
+   */
   async #reserve(isReserved: boolean): Promise<void> {
     const reservation = isReserved ? RESERVATION : ''
     if (reservation === this.#reservation) return
     const properties = readMetaProperties(this.#disk, this.path)
     if (properties.nodeId === undefined) return
-    // The suffix is unknown until the write completes: if the write fails, the file may have the old or the new content.
+    // The suffix is unknown until the write completes: if the write fails, the file may have the old or the new
+    // content.
     this.#reservation = null
-    // Use a separate fsync queue, because producers wait for the journal's first file, and the shared queue may hold thousands of fsyncs.
+    // Use a separate fsync queue, because producers wait for the journal's first file, and the shared queue may hold
+    // thousands of fsyncs.
     const syncs = new SyncQueue(this.#disk)
     const path = `${this.path}/${META_PROPERTIES_NAME}`
     await this.#syncs.track(path, syncs.replaceFile(path, reservedProperties(properties, reservation)))
@@ -307,8 +324,8 @@ export class LogDirectory {
     const path = `${this.path}/${BOOT}`
     if (this.#disk.exists(path)) this.#disk.remove(path)
     if (bootId === null) return
-    // The write may fail on a full disk. If the file is missing or incomplete, the next start assumes that this process may have lost
-    // records.
+    // The write may fail on a full disk. If the file is missing or incomplete, the next start assumes that this process
+    // may have lost records.
     nullOnStorageFailure(() => {
       const file = this.#disk.open(path, { create: true })
       try {
@@ -326,9 +343,10 @@ export class LogDirectory {
   }
 
   /**
-   * Writes a marker file into a new partition's directory before the directory is used. Until this process has recorded its data
-   * generation, a log directory that is currently missing could reappear with the same generation and with its own copy of the partition.
-   * The marker then shows that the new copy has never been in sync. The marker becomes durable together with the first record.
+   * Writes a marker file into a new partition's directory before the directory is used. Until this process has recorded
+   * its data generation, a log directory that is currently missing could reappear with the same generation and with its
+   * own copy of the partition. The marker then shows that the new copy has never been in sync. The marker becomes
+   * durable together with the first record.
    */
   markEarly(name: string): void {
     if (this.#isGenerationNoted) return
@@ -350,7 +368,10 @@ export class LogDirectory {
     writeLogSummaries(this.#idleDisk, this.path, logs)
   }
 
-  /** Makes the entries that the previous process has left durable, with one fsync for all callers. Rejects with DiskError. */
+  /**
+   * Makes the entries that the previous process has left durable, with one fsync for all callers. Rejects with
+   * DiskError.
+   */
   syncFoundNames(): Promise<void> {
     this.#foundNamesSynced ??= this.syncNames().catch((error: unknown) => {
       this.#foundNamesSynced = null
@@ -371,9 +392,9 @@ export class LogDirectory {
   }
 
   /**
-   * Throws LogDirectoryError if the directory belongs to another broker or cluster. This is checked before the broker registers, because
-   * the cluster would otherwise conclude that the broker with this node id has lost its data. `clusterId` is empty if the cluster does not
-   * exist yet.
+   * Throws LogDirectoryError if the directory belongs to another broker or cluster. This is checked before the broker
+   * registers, because the cluster would otherwise conclude that the broker with this node id has lost its data.
+   * `clusterId` is empty if the cluster does not exist yet.
    */
   checkOwner(owner: { clusterId: string; nodeId: number }): void {
     checkOwner(this.path, readMetaProperties(this.#disk, this.path), owner)
@@ -409,8 +430,8 @@ export class LogDirectory {
 }
 
 /**
- * The broker epoch of the previous process, if all its writes to these directories have survived; null if some may be lost. New directories
- * are ignored.
+ * The broker epoch of the previous process, if all its writes to these directories have survived; null if some may be
+ * lost. New directories are ignored.
  */
 export function stoppedEpochOf(directories: readonly LogDirectory[], bootId: string | null = null): number | null {
   const used = directories.filter(({ nodeId }) => nodeId !== null)
@@ -424,8 +445,8 @@ export function directoryOfBroker(shared: string, id: number): string {
 }
 
 /**
- * Throws if the directory holds the data of several brokers. A single broker would mistake the directories `broker-1`, `broker-2` … for
- * partitions of a deleted topic "broker", and rename them.
+ * Throws if the directory holds the data of several brokers. A single broker would mistake the directories `broker-1`,
+ * `broker-2` … for partitions of a deleted topic "broker", and rename them.
  */
 function rejectMultiBrokerData(disk: Disk, path: string): void {
   if (!isMultiBrokerDirectory(disk, path)) return
@@ -436,8 +457,8 @@ function rejectMultiBrokerData(disk: Disk, path: string): void {
 }
 
 /**
- * Throws LogDirectoryError if the directory holds the data of a single broker. If several brokers were started on it, that broker's topics
- * would appear to exist without their records.
+ * Throws LogDirectoryError if the directory holds the data of a single broker. If several brokers were started on it,
+ * that broker's topics would appear to exist without their records.
  */
 export function rejectSingleBrokerData(disk: Disk, path: string): void {
   if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isMultiBrokerDirectory(disk, path)) return
@@ -470,8 +491,8 @@ function epochIn(marker: string): number | null {
 }
 
 /**
- * Creates the directory and fsyncs its new parents. All acknowledged records will be stored inside, so the new directory entries must
- * survive a power failure.
+ * Creates the directory and fsyncs its new parents. All acknowledged records will be stored inside, so the new
+ * directory entries must survive a power failure.
  */
 function makeDurably(disk: BlockingDisk, path: string): void {
   if (disk.exists(path)) return

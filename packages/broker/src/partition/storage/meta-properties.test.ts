@@ -1,4 +1,7 @@
-/** Tests that Apache Kafka and versions without journal support cannot use a log directory whose journal may need to be replayed. */
+/**
+ * Tests that Apache Kafka and versions without journal support cannot use a log directory whose journal may need to be
+ * replayed.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'

@@ -1,9 +1,11 @@
 /**
- * Manages the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's format.
+ * Manages the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's
+ * format.
  *
- * While the directory has a journal, a text suffix is appended to the node id. Apache Kafka, and releases that cannot replay this journal,
- * then see the id of another node and reject the directory, showing the suffix in their error message. Otherwise these versions would start
- * without the records that exist only in the journal, and a later replay would restore records that they have truncated.
+ * While the directory has a journal, a text suffix is appended to the node id. Apache Kafka, and releases that cannot
+ * replay this journal, then see the id of another node and reject the directory, showing the suffix in their error
+ * message. Otherwise these versions would start without the records that exist only in the journal, and a later replay
+ * would restore records that they have truncated.
  */
 
 import { decodeText, parseProperties } from '@ottla/base'

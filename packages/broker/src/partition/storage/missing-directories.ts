@@ -1,8 +1,9 @@
 /**
- * Tracks the broker's log directories that were missing at startup, because they were not mounted yet, removed, or replaced. A partition
- * without local files may have the only copy of its records in such a directory. The partition stays offline, because records that it
- * accepted in the meantime would be hidden when the directory reappears. The partition restarts with an empty log once
- * `unclean.leader.election.enable` is set on its topic, which is how an operator chooses availability over durability.
+ * Tracks the broker's log directories that were missing at startup, because they were not mounted yet, removed, or
+ * replaced. A partition without local files may have the only copy of its records in such a directory. The partition
+ * stays offline, because records that it accepted in the meantime would be hidden when the directory reappears. The
+ * partition restarts with an empty log once `unclean.leader.election.enable` is set on its topic, which is how an
+ * operator chooses availability over durability.
  */
 import type { Logger } from '@ottla/base/logging'
 import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
@@ -45,8 +46,8 @@ export class MissingDirectories {
   }
 
   /**
-   * Called when every partition that existed at startup has been looked up. Partitions that appear later are new, so they have no records
-   * to lose.
+   * Called when every partition that existed at startup has been looked up. Partitions that appear later are new, so
+   * they have no records to lose.
    */
   started(): void {
     this.#isStarted = true

@@ -1,9 +1,10 @@
 /**
- * Tracks the logs of this broker that have failed or could not be opened, and schedules their retries. The owner of this object performs
- * the retries; this file does no I/O.
+ * Tracks the logs of this broker that have failed or could not be opened, and schedules their retries. The owner of
+ * this object performs the retries; this file does no I/O.
  *
- * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has stayed online long enough.
- * Retries on a full disk are therefore cheap, and logs still come back online soon after space is freed.
+ * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has stayed
+ * online long enough. Retries on a full disk are therefore cheap, and logs still come back online soon after space is
+ * freed.
  */
 import { type Clock, exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 
@@ -31,7 +32,10 @@ export interface OfflineLogsOptions {
 
 export class OfflineLogs {
   readonly #options: OfflineLogsOptions
-  /** The failure history by log key. A recovered log keeps its entry, so that another failure soon afterwards has a longer backoff. */
+  /**
+   * The failure history by log key. A recovered log keeps its entry, so that another failure soon afterwards has a
+   * longer backoff.
+   */
   readonly #failures = new Map<string, Failures>()
   #offlineCount = 0
   #timer: Timer | null = null
@@ -56,7 +60,8 @@ export class OfflineLogs {
 
   failed(key: string): void {
     const before = this.#failures.get(key)
-    // Each change of the topic's metadata causes an extra attempt. A few elections must not raise the backoff to its maximum.
+    // Each change of the topic's metadata causes an extra attempt. A few elections must not raise the backoff to its
+    // maximum.
     const isRetryScheduled = before?.isOffline === true && Number.isFinite(before.atMs)
     if (!isRetryScheduled) this.#scheduleRetry(key, before)
     this.#options.onFailed()

@@ -619,7 +619,10 @@ for (const [rule, disks, ...steps] of SEQUENCES) {
   })
 }
 
-/** Makes fsyncs of directories, checkpoint writes and journal replays slow. Lists the steps, and marks those that overtake another. */
+/**
+ * Makes fsyncs of directories, checkpoint writes and journal replays slow. Lists the steps, and marks those that
+ * overtake another.
+ */
 async function stepsOf(broker: Broker, act: Step): Promise<string> {
   const { disk, time, a, b } = broker
   const steps: string[] = []

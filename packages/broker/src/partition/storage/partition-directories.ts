@@ -1,6 +1,6 @@
 /**
- * The partition directories within the log directories: finds the directory of each partition, places new partitions, and removes obsolete
- * directories. The files inside belong to the log.
+ * The partition directories within the log directories: finds the directory of each partition, places new partitions,
+ * and removes obsolete directories. The files inside belong to the log.
  *
  * | name                             | content                                                                    |
  * | -------------------------------- | -------------------------------------------------------------------------- |
@@ -14,8 +14,8 @@
  * | `<topic>-<partition>.<x>-delete` | a deleted partition; removed after `log.segment.delete.delay.ms`, or at    |
  * |                                  | the next start                                                             |
  *
- * Crash rule: before a name is reused, the checkpoints on disk must have no entry for that name. Otherwise a new log would inherit the old
- * log's offsets.
+ * Crash rule: before a name is reused, the checkpoints on disk must have no entry for that name. Otherwise a new log
+ * would inherit the old log's offsets.
  */
 
 import { BoundedMap, type Random, randomUuid } from '@ottla/base'
@@ -72,9 +72,14 @@ export interface PartitionDirectoriesOptions {
   readonly timers: Timers
   readonly random: Random
   readonly logger: Logger
-  /** Whether the directory is cordoned. It then receives new partitions only if all other log directories are cordoned too. */
+  /**
+   * Whether the directory is cordoned. It then receives new partitions only if all other log directories are cordoned
+   * too.
+   */
   readonly isCordoned: (directory: LogDirectory) => boolean
-  /** Whether the directory's disk is below its reserve. It then receives new partitions only if there is no alternative. */
+  /**
+   * Whether the directory's disk is below its reserve. It then receives new partitions only if there is no alternative.
+   */
   readonly isLow: (directory: LogDirectory) => boolean
   /** The lineage of the latest image. See stray-rules.ts. */
   readonly lineage: () => number | null
@@ -134,8 +139,8 @@ export class PartitionDirectories {
   /** The names of the partition directories in each log directory. */
   readonly #names: ReadonlyMap<LogDirectory, Set<string>>
   /**
-   * The paths of the partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, and
-   * those entries must not be reported as data loss for a recreated topic.
+   * The paths of the partitions that were deleted shortly before the previous process exited. On a full disk the
+   * checkpoints may still list them, and those entries must not be reported as data loss for a recreated topic.
    */
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at startup, and whose logs this process has not opened. */
@@ -144,7 +149,10 @@ export class PartitionDirectories {
   readonly #soleHolders = new Map<string, LogDirectory | null>()
   /** The summaries of the logs whose files have changed between the clean shutdown and the startup. */
   readonly #outdated = new Map<string, LogSummary>()
-  /** The log directories chosen for new partitions whose logs have not been opened yet. The partition directories may not exist yet. */
+  /**
+   * The log directories chosen for new partitions whose logs have not been opened yet. The partition directories may
+   * not exist yet.
+   */
   readonly #chosen = new Map<string, LogDirectory>()
   /** The names of the partition directories for which a call of `place` is in progress. */
   readonly #placing = new Set<string>()
@@ -168,7 +176,9 @@ export class PartitionDirectories {
     this.#lineages = new LineageMarks(options.disk)
   }
 
-  /** Finds the partitions in all log directories. Removes the deleted partitions that an earlier process left behind. */
+  /**
+   * Finds the partitions in all log directories. Removes the deleted partitions that an earlier process left behind.
+   */
   scan(): void {
     for (const directory of this.#options.directories) {
       for (const { name, isDirectory } of this.#options.disk.list(directory.path)) {
@@ -190,7 +200,9 @@ export class PartitionDirectories {
     this.#futures.push({ topicName, index: Number(index), topicId, directory, path: `${directory.path}/${name}` })
   }
 
-  /** Returns the future directories that were found at startup and are still wanted. The others are preserved as strays. */
+  /**
+   * Returns the future directories that were found at startup and are still wanted. The others are preserved as strays.
+   */
   takeFutures(isWanted: (future: FutureDirectory) => boolean): FutureDirectory[] {
     const { wanted = [], stray = [] } = Object.groupBy(this.#futures.splice(0), (one) =>
       isWanted(one) ? 'wanted' : 'stray',
@@ -205,19 +217,27 @@ export class PartitionDirectories {
     return wanted
   }
 
-  /** Creates the directory for a moving replica. It is durable after the next fsync of the log directory. Throws DiskError. */
+  /**
+   * Creates the directory for a moving replica. It is durable after the next fsync of the log directory. Throws
+   * DiskError.
+   */
   createFuture(partition: PartitionName & { readonly topicId: string }, directory: LogDirectory): FutureDirectory {
     const path = `${directory.path}/${futureName(partition)}`
     this.#options.disk.makeDirectory(path)
     return { ...partition, directory, path }
   }
 
-  /** Deletes the directory of a move that has ended. If the disk fails, the directory remains, and the next process resumes the move. */
+  /**
+   * Deletes the directory of a move that has ended. If the disk fails, the directory remains, and the next process
+   * resumes the move.
+   */
   async removeFuture(future: FutureDirectory): Promise<void> {
     await unlessRejected(this.#delete(future.directory, { path: future.path, name: directoryName(future), delayMs: 0 }))
   }
 
-  /** Commits a move, whose copy must be complete and durable. If it rejects with DiskError, the replica has not moved. */
+  /**
+   * Commits a move, whose copy must be complete and durable. If it rejects with DiskError, the replica has not moved.
+   */
   async promote(future: FutureDirectory): Promise<void> {
     const { disk, syncs } = this.#options
     const { directory, path } = future
@@ -236,8 +256,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Returns the log's summary from the last clean shutdown, if its files have not changed since and no other log directory has a directory
-   * with the same name. The partition then stays in its log directory. Otherwise returns null.
+   * Returns the log's summary from the last clean shutdown, if its files have not changed since and no other log
+   * directory has a directory with the same name. The partition then stays in its log directory. Otherwise returns
+   * null.
    */
   cleanShutdownSummary(
     partition: PartitionName,
@@ -247,7 +268,8 @@ export class PartitionDirectories {
     const [directory, ...others] = this.#unclaimed.get(name) ?? []
     const log = directory?.remembered.get(name)
     if (directory === undefined || log === undefined || others.length > 0 || log.topicId !== topicId) return null
-    // Claim the directory even if its files cannot be read now, because a read error does not make it a stray directory.
+    // Claim the directory even if its files cannot be read now, because a read error does not make it a stray
+    // directory.
     this.#unclaimed.delete(name)
     const stamp = stampOf(this.#options.disk, `${directory.path}/${name}`, log.summary)
     if (isSameStamp(stamp, log.stamp)) return { directory, summary: log.summary }
@@ -255,16 +277,19 @@ export class PartitionDirectories {
     return null
   }
 
-  /** Returns the summary that `cleanShutdownSummary` has rejected because the files have changed, as long as they are as they were found. */
+  /**
+   * Returns the summary that `cleanShutdownSummary` has rejected because the files have changed, as long as they are as
+   * they were found.
+   */
   outdatedSummary(partition: PartitionName): LogSummary | undefined {
     return this.isUnchangedSinceStartup(partition) ? this.#outdated.get(directoryName(partition)) : undefined
   }
 
   /**
-   * Returns the log directory that already has the partition's files, or else the preferred or least used uncordoned log directory.
-   * Renames other partition directories with the same name, which belong to another topic or are older. Rejects with DiskError if it cannot
-   * determine which of two copies is older, if the files are lost and the partition may not start with an empty log, or if the directory
-   * cannot be created.
+   * Returns the log directory that already has the partition's files, or else the preferred or least used uncordoned
+   * log directory. Renames other partition directories with the same name, which belong to another topic or are older.
+   * Rejects with DiskError if it cannot determine which of two copies is older, if the files are lost and the partition
+   * may not start with an empty log, or if the directory cannot be created.
    */
   async place(partition: PartitionName, options: PlaceOptions): Promise<LogDirectory> {
     const name = directoryName(partition)
@@ -286,8 +311,8 @@ export class PartitionDirectories {
     for (const one of occupied) await this.#deleted.vacate(one, name, this.#options.deleteDelayMs())
     const holders = directories.filter((one) => this.#holds(one, name))
     const owners = new Map(holders.map((one) => [one, this.#ownerOf(`${one.path}/${name}`)]))
-    // A directory without a topic id is assumed to belong to this partition: a crash interrupted its creation, or its metadata file is
-    // corrupt.
+    // A directory without a topic id is assumed to belong to this partition: a crash interrupted its creation, or its
+    // metadata file is corrupt.
     const ownedBy = (owner: string | null): LogDirectory[] => holders.filter((one) => owners.get(one) === owner)
     const own = this.#newest(ownedBy(topicId), name) ?? this.#newest(ownedBy(null), name)
     if (own !== undefined) this.#namesIn(own).add(name)
@@ -303,10 +328,11 @@ export class PartitionDirectories {
     }
     const others = directories.filter((one) => one !== own)
     if (own !== undefined) {
-      // If the directory was moved, the journal of its previous log directory may still have records for this partition.
+      // If the directory was moved, the journal of its previous log directory may still have records for this
+      // partition.
       await Promise.all(others.map(({ journal }) => journal?.restore(`${own.path}/${name}`)))
-      // An operator has moved the log here. Remove it from the checkpoints of the previous log directory, which would be stale if the log
-      // were moved back.
+      // An operator has moved the log here. Remove it from the checkpoints of the previous log directory, which would
+      // be stale if the log were moved back.
       const left = others.filter((one) => knows(one, partition))
       await Promise.all(left.map((one) => unlessRejected(forget(one, partition))))
       return own
@@ -322,8 +348,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Returns the log directories from which an operator has moved a stray directory: they have its checkpoints, and its holder has none.
-   * Those checkpoints would make a new topic of the same name seem to have lost its files.
+   * Returns the log directories from which an operator has moved a stray directory: they have its checkpoints, and its
+   * holder has none. Those checkpoints would make a new topic of the same name seem to have lost its files.
    */
   #originsOf(holder: LogDirectory, partition: PartitionName): LogDirectory[] {
     if (knows(holder, partition)) return []
@@ -338,19 +364,21 @@ export class PartitionDirectories {
     const open = online.filter((one) => !isCordoned(one))
     const preferred = open.filter((one) => one === this.#preferred.get(name))
     const spacious = open.filter((one) => !isLow(one))
-    // The partition may have its records on the disk that a stale copy has displaced. In any other directory, the empty log would count as
-    // the newer one when that disk returns.
+    // The partition may have its records on the disk that a stale copy has displaced. In any other directory, the empty
+    // log would count as the newer one when that disk returns.
     const stale = directories.filter(({ isStale }) => isStale)
     const usable = [stale, preferred, spacious, open, online, directories].find((some) => some.length > 0)!
     return usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
   }
 
   /**
-   * Among log directories that all contain the partition, returns the one that the broker used last; undefined if there are none. Throws
-   * DiskError if that is ambiguous: an operator has copied a directory, and must choose which copy is valid.
+   * Among log directories that all contain the partition, returns the one that the broker used last; undefined if there
+   * are none. Throws DiskError if that is ambiguous: an operator has copied a directory, and must choose which copy is
+   * valid.
    */
   #newest(directories: readonly LogDirectory[], name: string): LogDirectory | undefined {
-    // The generations date from startup, when a new disk had none, so they do not apply to a move that this process has made.
+    // The generations date from startup, when a new disk had none, so they do not apply to a move that this process has
+    // made.
     const destination = directories.find((one) => one === this.#movedTo.get(name))
     if (destination !== undefined) return destination
     const generation = Math.max(...directories.map((one) => one.generation))
@@ -371,9 +399,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Deletes the directory that a replica was moved from. Each step is durable before the next, and the last one before the log is written
-   * again, so a crash leaves either two equal copies or only the new one. The old checkpoint entries are removed after the directory, because
-   * the old copy must remain usable as long as it exists.
+   * Deletes the directory that a replica was moved from. Each step is durable before the next, and the last one before
+   * the log is written again, so a crash leaves either two equal copies or only the new one. The old checkpoint entries
+   * are removed after the directory, because the old copy must remain usable as long as it exists.
    */
   async #completeMove(
     partition: PartitionName,
@@ -415,16 +443,16 @@ export class PartitionDirectories {
   }
 
   /**
-   * Whether the partition's log is unchanged since the previous process exited. If not, this process has created it, perhaps partially, or
-   * has written to it, and the clean shutdown marker does not apply to the log.
+   * Whether the partition's log is unchanged since the previous process exited. If not, this process has created it,
+   * perhaps partially, or has written to it, and the clean shutdown marker does not apply to the log.
    */
   isUnchangedSinceStartup(partition: PartitionName): boolean {
     return this.#asFound.has(directoryName(partition))
   }
 
   /**
-   * Undoes `place` for a log that could not be opened. The chosen log directory may have failed, and the next attempt may choose a
-   * different directory.
+   * Undoes `place` for a log that could not be opened. The chosen log directory may have failed, and the next attempt
+   * may choose a different directory.
    */
   #undoPlacement(name: string): void {
     const chosen = this.#chosen.get(name)
@@ -443,8 +471,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Renames stray directories, once all partitions in the metadata image have claimed their directories. The remaining directories belong
-   * to no topic, or to a partition that has no replica on this broker. A directory that cannot be renamed is left in place.
+   * Renames stray directories, once all partitions in the metadata image have claimed their directories. The remaining
+   * directories belong to no topic, or to a partition that has no replica on this broker. A directory that cannot be
+   * renamed is left in place.
    */
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
@@ -489,8 +518,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Closes the logs immediately. Their directories are renamed asynchronously, and removed after `delayMs` unless `isStray` is set.
-   * Resolves when the logs are closed and the directories renamed.
+   * Closes the logs immediately. Their directories are renamed asynchronously, and removed after `delayMs` unless
+   * `isStray` is set. Resolves when the logs are closed and the directories renamed.
    */
   remove(
     gone: readonly DeletedPartition[],
@@ -504,7 +533,10 @@ export class PartitionDirectories {
     return this.#deleted.remove(named, delayMs)
   }
 
-  /** Returns the topic's partitions that have a directory on this broker, but no open log. Unreadable directories are skipped. */
+  /**
+   * Returns the topic's partitions that have a directory on this broker, but no open log. Unreadable directories are
+   * skipped.
+   */
   find({ id, name: topicName }: { id: string; name: string }, indexes: readonly number[]): DeletedPartition[] {
     return indexes.flatMap((index) => {
       const partition = { topicName, index }
@@ -540,8 +572,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Whether the log directory contains this partition directory. An unreadable log directory is assumed to have its previous contents.
-   * Otherwise the partition would be recreated in another log directory although its log already exists.
+   * Whether the log directory contains this partition directory. An unreadable log directory is assumed to have its
+   * previous contents. Otherwise the partition would be recreated in another log directory although its log already
+   * exists.
    */
   #holds(directory: LogDirectory, name: string): boolean {
     const { disk } = this.#options
@@ -564,8 +597,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * The topic id of the directory; null if it has none, or if the file is corrupt. Such a directory is assumed to belong to this topic,
-   * because the directory of a deleted topic is renamed before its topic id is removed.
+   * The topic id of the directory; null if it has none, or if the file is corrupt. Such a directory is assumed to
+   * belong to this topic, because the directory of a deleted topic is renamed before its topic id is removed.
    */
   #ownerOf(path: string): string | null {
     const { disk, logger } = this.#options
@@ -590,9 +623,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Renames a directory to `-stray`, or throws DiskError. The caller has already tried to write the checkpoints without the partition. That
-   * write may have failed on a full disk, which is safe: renaming needs no space, and the checkpoints are written before the name is
-   * reused.
+   * Renames a directory to `-stray`, or throws DiskError. The caller has already tried to write the checkpoints without
+   * the partition. That write may have failed on a full disk, which is safe: renaming needs no space, and the
+   * checkpoints are written before the name is reused.
    */
   #renameStray(
     directory: LogDirectory,
@@ -606,7 +639,10 @@ export class PartitionDirectories {
     this.#logStray(reason, { partition: name, renamedTo })
   }
 
-  /** Whether the previous run has left this directory as its replica. An operator may have added or replaced it, or restored the disk. */
+  /**
+   * Whether the previous run has left this directory as its replica. An operator may have added or replaced it, or
+   * restored the disk.
+   */
   #wasOwn(directory: LogDirectory, name: string, { topicId }: { readonly topicId: string }): boolean {
     const { disk, wasReplica } = this.#options
     if (directory.isStale || this.#soleHolders.get(name) !== directory) return false

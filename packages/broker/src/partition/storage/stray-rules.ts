@@ -1,16 +1,17 @@
 /**
- * Pure functions that name a stray, and decide whether it may be removed. A stray is a partition directory that no replica uses.
+ * Pure functions that name a stray, and decide whether it may be removed. A stray is a partition directory that no
+ * replica uses.
  *
- * Invariant: a broker removes a stray by itself only if it was that broker's own replica, and the metadata proves one of two things.
- * Absence from the metadata proves nothing, because the metadata may have been restored.
+ * Invariant: a broker removes a stray by itself only if it was that broker's own replica, and the metadata proves one
+ * of two things. Absence from the metadata proves nothing, because the metadata may have been restored.
  *
  * 1. The topic was deleted: it has a tombstone.
- * 2. The partition has moved: all its replicas are alive and in sync, and they descend from this copy. They do if the lineage has not
- *    changed since the copy was last a replica.
+ * 2. The partition has moved: all its replicas are alive and in sync, and they descend from this copy. They do if the
+ *    lineage has not changed since the copy was last a replica.
  *
- * The lineage is a number that changes whenever the cluster may lose committed records that an absent broker still has: at a recovery of
- * the metadata, at an unclean election, and after the term of a controller that does not mark such elections. It is unknown during that term,
- * and below level 5 of `ottla.metadata`, where there is no history.
+ * The lineage is a number that changes whenever the cluster may lose committed records that an absent broker still has:
+ * at a recovery of the metadata, at an unclean election, and after the term of a controller that does not mark such
+ * elections. It is unknown during that term, and below level 5 of `ottla.metadata`, where there is no history.
  */
 import { isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
@@ -41,8 +42,9 @@ export type StrayReason =
   | 'unknown-origin'
 
 /**
- * Whether the cluster may have made the changes between two images without this broker, as if it had been down: the broker was fenced, or
- * has missed the steps. The replicas that such a change removes become strays, as they would at a restart.
+ * Whether the cluster may have made the changes between two images without this broker, as if it had been down: the
+ * broker was fenced, or has missed the steps. The replicas that such a change removes become strays, as they would at a
+ * restart.
  */
 export function wasAbsent(
   brokerId: number,

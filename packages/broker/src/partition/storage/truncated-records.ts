@@ -1,13 +1,13 @@
 /**
- * Manages the backup copies of records that replicas have truncated although they may have been committed. The replica decides what to save
- * (follower/lost-records.ts, remote/log-restart.ts). No broker reads or deletes the copies.
+ * Manages the backup copies of records that replicas have truncated although they may have been committed. The replica
+ * decides what to save (follower/lost-records.ts, remote/log-restart.ts). No broker reads or deletes the copies.
  *
- * Path: `<log directory>/.ottla_truncated/<reason>/<topic>-<partition>/<offset>-<end offset>-<last leader epoch>-<topic id>.log`. The
- * content has the format of a log segment, with diskless references replaced by their records. The name identifies the records, so a
- * truncation that is retried leaves one copy.
+ * Path: `<log directory>/.ottla_truncated/<reason>/<topic>-<partition>/<offset>-<end offset>-<last leader epoch>-<topic
+ * id>.log`. The content has the format of a log segment, with diskless references replaced by their records. The name
+ * identifies the records, so a truncation that is retried leaves one copy.
  *
- * Crash rule: a copy is renamed only once it is durable, and the log is truncated only once the rename is durable. A crash may leave
- * `incomplete.tmp`, which the next attempt overwrites.
+ * Crash rule: a copy is renamed only once it is durable, and the log is truncated only once the rename is durable. A
+ * crash may leave `incomplete.tmp`, which the next attempt overwrites.
  */
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import { endOffsetOf } from '@ottla/protocol/records'
@@ -36,7 +36,9 @@ export interface SaveOptions {
   readonly reason: LossReason
   /** Returns false once the truncation is cancelled. */
   readonly isWanted: () => boolean
-  /** Set for a diskless log. Replaces its references with their records, whose objects are deleted after the truncation. */
+  /**
+   * Set for a diskless log. Replaces its references with their records, whose objects are deleted after the truncation.
+   */
   readonly references?: { resolveAll(lease: ReadLease): AsyncIterable<Buffer> } | null
 }
 
@@ -56,8 +58,8 @@ export class TruncatedRecords {
   }
 
   /**
-   * Backs up the records. Resolves to the backup's path once it is durable, or to null if the truncation was cancelled. Rejects with
-   * DiskError, CorruptLogError, LogOfflineError or RemoteLogError.
+   * Backs up the records. Resolves to the backup's path once it is durable, or to null if the truncation was cancelled.
+   * Rejects with DiskError, CorruptLogError, LogOfflineError or RemoteLogError.
    */
   async save(log: Log, options: SaveOptions): Promise<string | null> {
     const { topicId, topicName, index, offset, reason } = options
@@ -117,8 +119,8 @@ export class TruncatedRecords {
   }
 
   /**
-   * Throws if the disk has too little free space, because a copy that fills the disk would take other logs offline. Some file systems do
-   * not report their free space.
+   * Throws if the disk has too little free space, because a copy that fills the disk would take other logs offline.
+   * Some file systems do not report their free space.
    */
   #requireSpace(bytes: number): void {
     const usableBytes = nullOnStorageFailure(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
@@ -128,8 +130,9 @@ export class TruncatedRecords {
   }
 
   /**
-   * Returns the size of the copies on the disk. An operator may remove copies at any time, so each call continues an incremental scan; with
-   * many copies, the result lags by a few calls. If the disk cannot be read, the previous result is returned.
+   * Returns the size of the copies on the disk. An operator may remove copies at any time, so each call continues an
+   * incremental scan; with many copies, the result lags by a few calls. If the disk cannot be read, the previous result
+   * is returned.
    */
   bytes(): Readonly<Sizes> {
     const scan = this.#scan ?? this.#scanAll()

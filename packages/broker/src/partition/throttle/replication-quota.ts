@@ -1,14 +1,16 @@
 /**
- * Limits the rate at which bytes are sent to, or fetched by, replicas that are catching up. A broker has one quota for the bytes that it
- * sends as a leader, and one for the bytes that it fetches as a follower. The caller supplies monotonic time.
+ * Limits the rate at which bytes are sent to, or fetched by, replicas that are catching up. A broker has one quota for
+ * the bytes that it sends as a leader, and one for the bytes that it fetches as a follower. The caller supplies
+ * monotonic time.
  *
- * Credit accrues at the configured rate. Unused credit is kept for up to `replication.quota.window.num` windows, so that a delayed replica
- * can still reach the rate. After an idle period of that length, only one window's credit remains. Bytes are recorded after they are
- * transferred, and a batch is never split, so the credit can become negative; later credit repays the debt. The average rate is therefore
- * enforced even if it is far below one batch per second. Only a rate of 0 stops replication completely.
+ * Credit accrues at the configured rate. Unused credit is kept for up to `replication.quota.window.num` windows, so
+ * that a delayed replica can still reach the rate. After an idle period of that length, only one window's credit
+ * remains. Bytes are recorded after they are transferred, and a batch is never split, so the credit can become
+ * negative; later credit repays the debt. The average rate is therefore enforced even if it is far below one batch per
+ * second. Only a rate of 0 stops replication completely.
  *
- * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could exhaust the quota of the replicas that are
- * catching up.
+ * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could exhaust the quota of the
+ * replicas that are catching up.
  */
 import { assert, Counter } from '@ottla/base'
 

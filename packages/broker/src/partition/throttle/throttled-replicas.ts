@@ -19,7 +19,10 @@ export interface ThrottledPartition {
   readonly index: number
   readonly image: Pick<PartitionImage, 'isr' | 'leader'>
   readonly rules: { readonly throttle: ThrottleRules }
-  /** Whether the replica is about to join the ISR, according to this broker's state. Producers may already be waiting for that replica. */
+  /**
+   * Whether the replica is about to join the ISR, according to this broker's state. Producers may already be waiting
+   * for that replica.
+   */
   isNearlyInSync(replicaId: number): boolean
 }
 
@@ -29,8 +32,8 @@ export function throttledReplicas(items: readonly string[]): ThrottledReplicas {
 }
 
 /**
- * Whether the leader throttles replication to this follower. The throttled replicas list must name the leader, not the follower. A
- * follower that is in sync, or about to be, is never throttled.
+ * Whether the leader throttles replication to this follower. The throttled replicas list must name the leader, not the
+ * follower. A follower that is in sync, or about to be, is never throttled.
  */
 export function isSendingThrottled(partition: ThrottledPartition, followerId: number): boolean {
   const { leader: named } = partition.rules.throttle

@@ -1,12 +1,13 @@
 /**
  * The server side of GSSAPI (RFC 4752), which authenticates clients with Kerberos. It never contacts the KDC.
  *
- * 1. The client sends its ticket. If it has asked for mutual authentication, it gets a reply, and acknowledges that with an empty token.
+ * 1. The client sends its ticket. If it has asked for mutual authentication, it gets a reply, and acknowledges that
+ *    with an empty token.
  * 2. The broker offers no security layer, in a signed message.
  * 3. The client agrees, in a signed message. As in Kafka, the authorization id in that message is ignored.
  *
- * An unauthenticated peer causes at most one call of the library for each connection, with a token of bounded size and of the Kerberos
- * mechanism. As in Kafka, a session outlives its ticket: only `connections.max.reauth.ms` ends it.
+ * An unauthenticated peer causes at most one call of the library for each connection, with a token of bounded size and
+ * of the Kerberos mechanism. As in Kafka, a session outlives its ticket: only `connections.max.reauth.ms` ends it.
  */
 import { allowsNoSecurityLayer, type Gssapi, GssapiError, type KerberosKey, noSecurityLayer } from '@ottla/base/gssapi'
 import { KerberosRuleError, KerberosRules } from '@ottla/config'
@@ -14,7 +15,10 @@ import { SaslError, type SaslExchange, type SaslMechanism, type SaslStep, Transi
 
 /** The largest token that Active Directory issues. */
 export const TOKEN_BYTES_MAX = 65_535
-/** In hex: a first token's tag and DER length, the object identifier of Kerberos, and the type AP-REQ (RFC 4121, section 4.1). */
+/**
+ * In hex: a first token's tag and DER length, the object identifier of Kerberos, and the type AP-REQ (RFC 4121, section
+ * 4.1).
+ */
 const FIRST_TOKEN = /^60(?:[0-7].|81..|82....)06092a864886f7120102020100/
 const FIRST_TOKEN_PREFIX_BYTES = 17
 
@@ -32,7 +36,9 @@ interface Acceptor {
   readonly userOf: (principal: string) => string
 }
 
-/** Takes ownership of the library. Rejects with GssapiError if the library is unavailable, or the keytab lacks the key. */
+/**
+ * Takes ownership of the library. Rejects with GssapiError if the library is unavailable, or the keytab lacks the key.
+ */
 export async function gssapi(library: Gssapi, { key, rulesText }: GssapiOptions): Promise<SaslMechanism & Disposable> {
   const { defaultRealm } = await library.call('checkKey', key).catch((error: unknown) => {
     library[Symbol.dispose]()

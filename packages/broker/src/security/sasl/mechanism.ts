@@ -1,4 +1,6 @@
-/** The interface between a SASL mechanism and network/sasl-authenticator.ts, which drives the exchange with the client. */
+/**
+ * The interface between a SASL mechanism and network/sasl-authenticator.ts, which drives the exchange with the client.
+ */
 import type { LimitUse } from '@ottla/base'
 import type { ClientTls } from '@ottla/base/tls'
 import type { Groups } from '../authorizer.ts'
@@ -15,7 +17,10 @@ export interface SaslMechanism<Step = SaslStep | Promise<SaslStep>> extends Part
 }
 
 export interface SaslExchange<Step = SaslStep | Promise<SaslStep>> {
-  /** Processes the client's next token. Throws or rejects with SaslError. The token is valid only until the call returns. */
+  /**
+   * Processes the client's next token. Throws or rejects with SaslError. The token is valid only until the call
+   * returns.
+   */
   next(token: Buffer): Step
 }
 
@@ -29,9 +34,14 @@ export interface SaslStep {
   readonly endMs?: number
   /** Whether the user authenticated with a delegation token. */
   readonly isTokenAuthenticated?: boolean
-  /** Whether the mechanism ends without a message from the broker. After SaslHandshake v0, not even an empty frame is sent. */
+  /**
+   * Whether the mechanism ends without a message from the broker. After SaslHandshake v0, not even an empty frame is
+   * sent.
+   */
   readonly hasNoChallenge?: boolean
-  /** Set if `challenge` reports a failed authentication. The exchange throws this error after the client's next message. */
+  /**
+   * Set if `challenge` reports a failed authentication. The exchange throws this error after the client's next message.
+   */
   readonly failure?: SaslError
 }
 
@@ -49,5 +59,8 @@ export class SaslError extends Error {
   }
 }
 
-/** A failure that a retry may not meet. The connection is closed without a response, because clients treat a rejection as permanent. */
+/**
+ * A failure that a retry may not meet. The connection is closed without a response, because clients treat a rejection
+ * as permanent.
+ */
 export class TransientSaslError extends SaslError {}

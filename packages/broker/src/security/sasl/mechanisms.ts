@@ -31,7 +31,10 @@ export interface SaslOptions extends Omit<OauthSources, 'setting' | 'handlerClas
 const USER = 'user_'
 const OAUTH = 'OAUTHBEARER'
 
-/** Creates the listener's mechanisms, which the caller must dispose. Rejects with ConfigError if the settings are invalid. */
+/**
+ * Creates the listener's mechanisms, which the caller must dispose. Rejects with ConfigError if the settings are
+ * invalid.
+ */
 export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<string, SaslMechanism>> {
   const { name: listener, config } = options
   const names = items(config().listenerText(listener, 'sasl.enabled.mechanisms')!)
@@ -122,8 +125,8 @@ function unusable(listener: string, why: string): ConfigError {
 }
 
 /**
- * SASL/PLAIN (RFC 4616) with the users from the configuration. The client sends its password in the clear, so the listener should use TLS.
- * `passwords` maps user names to passwords.
+ * SASL/PLAIN (RFC 4616) with the users from the configuration. The client sends its password in the clear, so the
+ * listener should use TLS. `passwords` maps user names to passwords.
  */
 function plain(passwords: ReadonlyMap<string, string>): SaslMechanism {
   return {

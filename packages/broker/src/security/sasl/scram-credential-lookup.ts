@@ -1,6 +1,6 @@
 /**
- * Looks up the SCRAM credential of a user or of a delegation token (KIP-48). A token's password is derived from its ID and
- * `delegation.token.secret.key`, which all brokers share, so no secret is stored.
+ * Looks up the SCRAM credential of a user or of a delegation token (KIP-48). A token's password is derived from its ID
+ * and `delegation.token.secret.key`, which all brokers share, so no secret is stored.
  */
 import { createHmac } from 'node:crypto'
 import type { Random } from '@ottla/base'

@@ -103,7 +103,9 @@ interface Messages {
   readonly around?: readonly [string, string]
 }
 
-/** Sends the messages with the correct proof of RFC 5802, and returns the identity, or who was rejected at which step. */
+/**
+ * Sends the messages with the correct proof of RFC 5802, and returns the identity, or who was rejected at which step.
+ */
 function outcomeOf({ header = 'n,,', first = 'n=ann,r=abc', final = 'c=biws,r=NONCE', around = ['', ''] }: Messages) {
   const server = scram(SHA_256, KNOWN).begin()
   let step = 'first'

@@ -1,4 +1,7 @@
-/** The server side of SCRAM. Credentials are looked up when the client sends its user name, so changes apply to the next authentication. */
+/**
+ * The server side of SCRAM. Credentials are looked up when the client sends its user name, so changes apply to the next
+ * authentication.
+ */
 import type { Random } from '@ottla/base'
 import { hmac, isProof, SCRAM_ITERATIONS_MIN, type ScramCredential, type ScramMechanism } from '@ottla/protocol/sasl'
 import { SaslError, type SaslExchange, type SaslMechanism, type SaslStep } from './mechanism.ts'
@@ -7,7 +10,10 @@ import type { TokenCredential } from './scram-credential-lookup.ts'
 export interface ScramOptions {
   readonly random: Random
   readonly credentialOf: (user: string) => ScramCredential | undefined
-  /** Returns the explanation to log if a known user has no credential for this mechanism, or null if the user is unknown. */
+  /**
+   * Returns the explanation to log if a known user has no credential for this mechanism, or null if the user is
+   * unknown.
+   */
   readonly absenceOf?: (user: string) => string | null
   /** Looks up a delegation token by ID. Absent if tokens are not supported. */
   readonly tokenOf?: (id: string) => TokenCredential | undefined
@@ -15,7 +21,8 @@ export interface ScramOptions {
 
 const NONCE_BYTES = 18
 /**
- * Matches the client-first message: the header, an optional authorization id and reserved field, the user, the nonce and the extensions.
+ * Matches the client-first message: the header, an optional authorization id and reserved field, the user, the nonce
+ * and the extensions.
  */
 const CLIENT_FIRST =
   /^n,(?:a=((?:[^=,\0\P{ASCII}]|=2C|=3D)+))?,((?:m=[^,\0\P{ASCII}]+,)?n=((?:[^=,\0\P{ASCII}]|=2C|=3D)+),r=([!-+\--~]+)((?:,[A-Za-z]+=[^,\0\P{ASCII}]+)*))$/u
@@ -25,7 +32,10 @@ export function scram(name: ScramMechanism, options: ScramOptions): SaslMechanis
   return { name, begin: () => new ScramExchange(name, options) }
 }
 
-/** Matches the `tokenauth` extension, which means that the user name is the id of a delegation token. All other extensions are ignored. */
+/**
+ * Matches the `tokenauth` extension, which means that the user name is the id of a delegation token. All other
+ * extensions are ignored.
+ */
 const BY_TOKEN = /,tokenauth=[Tt][Rr][Uu][Ee](?:,|$)/
 
 /** The state after the server-first message. */
@@ -89,7 +99,8 @@ class ScramExchange implements SaslExchange {
   #final(message: string, { identity, credential, messages, nonce }: Offer): SaslStep {
     const [, withoutProof, finalNonce, proof = ''] = CLIENT_FINAL.exec(message) ?? []
     const whole = { messages: `${messages},${withoutProof}`, proof: Buffer.from(proof, 'base64') }
-    // Check only the suffix of the nonce, because librdkafka 2.0 sends its own nonce twice. The proof still covers the server nonce.
+    // Check only the suffix of the nonce, because librdkafka 2.0 sends its own nonce twice. The proof still covers the
+    // server nonce.
     if (finalNonce?.endsWith(nonce) !== true || !isProof(this.#mechanism, credential.storedKey, whole))
       throw this.#failed()
     const signature = hmac(this.#mechanism, credential.serverKey, whole.messages)

@@ -1,6 +1,6 @@
 /**
- * The actions that a process may perform in the log crash tests. Each action draws its values from the shared random source, updates the
- * model, and returns a one-line description of its outcome.
+ * The actions that a process may perform in the log crash tests. Each action draws its values from the shared random
+ * source, updates the model, and returns a one-line description of its outcome.
  *
  * A log with an injected fault may reject a request. Without an injected fault, a rejection fails the run.
  */
@@ -326,7 +326,10 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   return `below ${start}`
 }
 
-/** Starts writing the checkpoints while other actions continue. A fault or the end of the process may interrupt the write. */
+/**
+ * Starts writing the checkpoints while other actions continue. A fault or the end of the process may interrupt the
+ * write.
+ */
 function checkpoint({ process, count }: Scene): string {
   void process.partitions.health.checkpoint().then(
     () => count('checkpoint written'),
@@ -357,7 +360,8 @@ async function recreateTopic(scene: Scene, model: LogModel): Promise<string> {
   const { machine } = process
   machine.disk.releaseSyncs()
   const topic = machine.topics.find(({ models }) => models.includes(model))!
-  // Wait for the first fsync of each log. Until then, a power failure may leave the log's non-durable records without their topic ID.
+  // Wait for the first fsync of each log. Until then, a power failure may leave the log's non-durable records without
+  // their topic ID.
   for (const one of topic.models) await process.until(process.find(one).log.whenSynced())
   machine.renew(topic)
   process.publish(topic)

@@ -1,8 +1,10 @@
 /**
- * The model of one partition in the log crash tests: the expected log contents across broker restarts. It performs no I/O.
+ * The model of one partition in the log crash tests: the expected log contents across broker restarts. It performs no
+ * I/O.
  *
- * The model holds the exact bytes that the log must store for each batch. Three offsets define the guarantees: no machine crash may lose a
- * batch below `durableEnd`, no process kill may lose a batch below `writtenEnd`, and no batch was ever appended beyond `logEndOffset`.
+ * The model holds the exact bytes that the log must store for each batch. Three offsets define the guarantees: no
+ * machine crash may lose a batch below `durableEnd`, no process kill may lose a batch below `writtenEnd`, and no batch
+ * was ever appended beyond `logEndOffset`.
  */
 import assert from 'node:assert/strict'
 import {
@@ -15,7 +17,10 @@ import {
   readRecords,
 } from '@ottla/protocol/records'
 
-/** The number of batches that a log caches for each producer, which equals a client's maximum number of in-flight batches. */
+/**
+ * The number of batches that a log caches for each producer, which equals a client's maximum number of in-flight
+ * batches.
+ */
 const RETRIES_MAX = 5
 
 export interface ModelRecord {
@@ -41,8 +46,8 @@ export interface ModelProducer {
   /** The recent batches in the current producer epoch, oldest first. */
   recent: ModelBatch[]
   /**
-   * Whether the producer must bump its epoch. Set if its last batch was deleted before a crash, because the log may have lost the state of
-   * the producer.
+   * Whether the producer must bump its epoch. Set if its last batch was deleted before a crash, because the log may
+   * have lost the state of the producer.
    */
   mustBeginEpoch: boolean
 }
@@ -53,7 +58,9 @@ export class LogModel {
   batches: ModelBatch[] = []
   durableEnd = 0
   writtenEnd = 0
-  /** The highest log start offset that the log has reported, and the highest start offset that a client has requested. */
+  /**
+   * The highest log start offset that the log has reported, and the highest start offset that a client has requested.
+   */
   startReported = 0
   startRequested = 0
   /** The target offset of a truncation in progress. After a crash, the log may or may not have been truncated. */
@@ -140,15 +147,18 @@ export class LogModel {
     return records.find(({ timestamp }) => timestamp === largest) ?? null
   }
 
-  /** Returns the base offset of the first acks=all batch that the log does not report as durable, or Infinity if there is none. */
+  /**
+   * Returns the base offset of the first acks=all batch that the log does not report as durable, or Infinity if there
+   * is none.
+   */
   firstUnsyncedAll(syncedOffset: number): number {
     const first = this.from(syncedOffset).find(({ acks }) => acks === -1)
     return first?.baseOffset ?? Number.POSITIVE_INFINITY
   }
 
   /**
-   * Records that the log contains exactly the batches in this range, and that they are durable. Call this after a recovery, a truncation or
-   * a clean shutdown.
+   * Records that the log contains exactly the batches in this range, and that they are durable. Call this after a
+   * recovery, a truncation or a clean shutdown.
    */
   settle(logEndOffset: number, logStartOffset: number): void {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset < logEndOffset)

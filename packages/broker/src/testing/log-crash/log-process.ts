@@ -1,7 +1,7 @@
 /**
- * For the log crash tests: one process with log directories and partitions as in a broker, but without network and metadata. It ends with
- * a machine crash, a kill or a clean shutdown. This file also models the machine: the disk, topics and partition models that all its
- * processes share.
+ * For the log crash tests: one process with log directories and partitions as in a broker, but without network and
+ * metadata. It ends with a machine crash, a kill or a clean shutdown. This file also models the machine: the disk,
+ * topics and partition models that all its processes share.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -26,8 +26,8 @@ import { LogModel } from './log-model.ts'
 const WALL_MS = 1_700_000_000_000
 const SYNC_MS_MAX = 4
 /**
- * The possible checkpoint intervals. With the long interval, a process writes no checkpoint before it ends. That case is needed because a
- * checkpoint makes the directory entries in the log directory durable.
+ * The possible checkpoint intervals. With the long interval, a process writes no checkpoint before it ends. That case
+ * is needed because a checkpoint makes the directory entries in the log directory durable.
  */
 const CHECKPOINT_INTERVALS_MS = [60, 60, 600_000]
 const RETENTION_SETTINGS = { 'log.initial.task.delay.ms': '30', 'log.retention.check.interval.ms': '40' }
@@ -90,8 +90,8 @@ export class LogMachine {
   }
 
   /**
-   * Moves the directory of a partition to the other log directory, as an operator may do while the broker is stopped. Returns false if
-   * there is only one log directory, or if the partition has either no directory or two directories.
+   * Moves the directory of a partition to the other log directory, as an operator may do while the broker is stopped.
+   * Returns false if there is only one log directory, or if the partition has either no directory or two directories.
    */
   move({ name }: LogModel): boolean {
     const { disk, paths } = this
@@ -244,8 +244,8 @@ export class LogProcess {
   }
 
   /**
-   * Waits until all logs are open, including logs that a fault prevented from opening at first. Resolves with false if they stay closed.
-   * Throws ProcessEnded if the machine crashes.
+   * Waits until all logs are open, including logs that a fault prevented from opening at first. Resolves with false if
+   * they stay closed. Throws ProcessEnded if the machine crashes.
    */
   async allOpened(): Promise<boolean> {
     await this.until(this.partitions.opened())
@@ -274,7 +274,10 @@ export class LogProcess {
     return partition
   }
 
-  /** Whether any log depends on the journal, because its segment files may lack batches that are durable only in the journal. */
+  /**
+   * Whether any log depends on the journal, because its segment files may lack batches that are durable only in the
+   * journal.
+   */
   get isJournalNeeded(): boolean {
     const models = this.#partitions === null ? [] : this.machine.models.filter((model) => this.isOpen(model))
     return models.some((model) => this.find(model).log.flushedOffset < this.find(model).log.syncedOffset)
@@ -342,7 +345,10 @@ export class LogProcess {
     return this.partitions.find(topic.id, topic.models.indexOf(model))
   }
 
-  /** Ends the process, so that it can no longer modify the disk. Fsyncs that the kernel has already started still complete. */
+  /**
+   * Ends the process, so that it can no longer modify the disk. Fsyncs that the kernel has already started still
+   * complete.
+   */
   #over(): void {
     this.#disk.end()
     if (!this.hasCrashed) this.machine.disk.releaseSyncs()

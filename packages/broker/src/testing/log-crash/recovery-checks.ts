@@ -1,4 +1,7 @@
-/** For the log crash tests: verifies a log that was just opened, and a log's files after a clean shutdown. Throws AssertionError. */
+/**
+ * For the log crash tests: verifies a log that was just opened, and a log's files after a clean shutdown. Throws
+ * AssertionError.
+ */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
@@ -66,8 +69,8 @@ export async function checkRecovered(
 export async function checkTimestamps(process: LogProcess, model: LogModel, random: Random): Promise<void> {
   const { log } = process.find(model)
   const { logStartOffset } = log
-  // Retention may delete records during the lookup, and advances the log start offset only afterwards. In that case both the old and the
-  // new result are correct.
+  // Retention may delete records during the lookup, and advances the log start offset only afterwards. In that case
+  // both the old and the new result are correct.
   const isSame = () => log.logStartOffset === logStartOffset && log.retainedSegments[0]!.baseOffset <= logStartOffset
   const records = model.from(logStartOffset).flatMap((batch) => batch.records)
   for (let i = 0; i < TIMESTAMP_LOOKUPS && records.length > 0; i++) {
@@ -126,8 +129,8 @@ function compareBatches(
 }
 
 /**
- * Checks the producer state. The log must detect a duplicate of each batch that a producer may retry, and must accept the producer's next
- * batch.
+ * Checks the producer state. The log must detect a duplicate of each batch that a producer may retry, and must accept
+ * the producer's next batch.
  */
 function checkProducers(model: LogModel, partition: Partition): void {
   const { log } = partition
@@ -153,7 +156,8 @@ function checkEpochs(model: LogModel, { log }: Partition): void {
 }
 
 /**
- * Checks that no leftover files from interrupted operations remain. Retention may have deleted further segments since the log was opened.
+ * Checks that no leftover files from interrupted operations remain. Retention may have deleted further segments since
+ * the log was opened.
  */
 function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: boolean }): void {
   const names = disk.list(directory).map(({ name }) => name)
@@ -177,7 +181,9 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
   }
 }
 
-/** Checks that, after a clean shutdown, every non-empty segment has its index files and that their entries are correct. */
+/**
+ * Checks that, after a clean shutdown, every non-empty segment has its index files and that their entries are correct.
+ */
 export function checkIndexFiles(disk: Disk, directory: string): void {
   for (const { name } of disk.list(directory)) {
     const base = offsetInName(name, LOG_SUFFIX)

@@ -6,7 +6,8 @@ import { runSeed } from './seed-run.ts'
 
 const SEEDS = 120
 /**
- * These events occur in about one in 20 seeds. All other events occur at least ten times in 100 seeds, so they are not missed by chance.
+ * These events occur in about one in 20 seeds. All other events occur at least ten times in 100 seeds, so they are not
+ * missed by chance.
  */
 const RARE: readonly string[] = ['start failed', 'log came back']
 /** The maximum number of seeds to try with a disk that silently skips fsyncs. Not every seed detects the fault. */

@@ -1,10 +1,10 @@
 /**
- * The log crash test: runs one broker's logs through several process restarts on an in-memory disk, with one seed, and compares them with
- * models of what they must contain (log-model.ts). A process ends with a machine crash at a random disk operation, a kill, or a clean
- * shutdown. The next process starts by checking all logs.
+ * The log crash test: runs one broker's logs through several process restarts on an in-memory disk, with one seed, and
+ * compares them with models of what they must contain (log-model.ts). A process ends with a machine crash at a random
+ * disk operation, a kill, or a clean shutdown. The next process starts by checking all logs.
  *
- * In a crash, the in-memory disk treats unsynced bytes and directory entries as a real disk does (disk.ts). Faults are injected too: a
- * write, an fsync or another operation fails, or the disk is temporarily full.
+ * In a crash, the in-memory disk treats unsynced bytes and directory entries as a real disk does (disk.ts). Faults are
+ * injected too: a write, an fsync or another operation fails, or the disk is temporarily full.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -32,7 +32,10 @@ export interface SeedRun {
   readonly events: Events
 }
 
-/** Runs the test with one seed. If a log violates a guarantee, throws an error with the seed and the end of the transcript. */
+/**
+ * Runs the test with one seed. If a log violates a guarantee, throws an error with the seed and the end of the
+ * transcript.
+ */
 export async function runSeed(
   seed: string,
   options: { lie?: IgnoredSync; onLine?: (line: string) => void } = {},
@@ -77,7 +80,10 @@ class Run {
   #ending: Ending = 'nothing'
   /** The partition instance that was last compared with each model in this process. */
   readonly #partitions = new Map<LogModel, Partition>()
-  /** Injected faults that may not have been triggered yet. They survive the end of the process, but not a crash of the machine. */
+  /**
+   * Injected faults that may not have been triggered yet. They survive the end of the process, but not a crash of the
+   * machine.
+   */
   #faults = { sync: false, any: false }
   #processes = 0
 
@@ -135,7 +141,8 @@ class Run {
   #move(): void {
     const { models } = this.#machine
     const model = models[this.#moves.below(MOVES_PER_MODEL * models.length)]
-    // Do not move a partition with deleted records. The checkpoint with its log start offset is not moved, so those records would reappear.
+    // Do not move a partition with deleted records. The checkpoint with its log start offset is not moved, so those
+    // records would reappear.
     if (model === undefined || model.startRequested > 0 || !this.#machine.move(model)) return
     this.#count('moved to another log directory after a crash')
     this.#note('move', model.name)
@@ -159,7 +166,9 @@ class Run {
     return { process, random: this.#random, count, faults: this.#faults, mayFail, leases: [] }
   }
 
-  /** Starts the process. Returns false if startup failed because of a fault that was injected into the previous process. */
+  /**
+   * Starts the process. Returns false if startup failed because of a fault that was injected into the previous process.
+   */
   async #start(process: LogProcess): Promise<boolean> {
     try {
       await process.start()
@@ -244,8 +253,8 @@ class Run {
   }
 
   /**
-   * Checks that the high watermark never decreases and never passes an acks=all batch that is not durable. Also verifies the log's
-   * invariants.
+   * Checks that the high watermark never decreases and never passes an acks=all batch that is not durable. Also
+   * verifies the log's invariants.
    */
   #checkWatermark(process: LogProcess, model: LogModel): void {
     const partition = process.find(model)
@@ -281,7 +290,8 @@ class Run {
     this.#ending = isWhole ? (wereOffline ? 'killed' : 'stopped') : 'crashed'
     if (!isWhole) return
     this.#count('stopped in order')
-    // Check the index files only if no fault was injected, because a fault that has not been triggered yet would fail the check.
+    // Check the index files only if no fault was injected, because a fault that has not been triggered yet would fail
+    // the check.
     if (!faults.any) for (const directory of directories) checkIndexFiles(this.#machine.disk, directory)
   }
 

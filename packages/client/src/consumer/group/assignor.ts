@@ -20,8 +20,8 @@ export type PartitionRacks = ReadonlyMap<string, readonly ReadonlySet<string>[]>
 export type Assignment = ReadonlyMap<string, readonly GroupPartition[]>
 
 /**
- * Returns an entry for every member, even one without partitions. With `racks`, members are assigned partitions that have a replica in
- * their rack, as long as the assignment stays balanced (KIP-881).
+ * Returns an entry for every member, even one without partitions. With `racks`, members are assigned partitions that
+ * have a replica in their rack, as long as the assignment stays balanced (KIP-881).
  */
 export type Assignor = (
   members: readonly AssignorMember[],
@@ -36,8 +36,8 @@ export function allPartitions(counts: PartitionCounts): GroupPartition[] {
 }
 
 /**
- * Sorts static members first, by instance id, so that they get the same partitions after a restart. Dynamic members come last, so that
- * their changing ids do not affect the assignment of static members.
+ * Sorts static members first, by instance id, so that they get the same partitions after a restart. Dynamic members
+ * come last, so that their changing ids do not affect the assignment of static members.
  */
 export function inOrder(members: readonly AssignorMember[]): AssignorMember[] {
   const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)

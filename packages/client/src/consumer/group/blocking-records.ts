@@ -1,6 +1,6 @@
 /**
- * Detects a record whose handling blocks the event loop beyond the session each time. Nothing can be committed afterwards, so the record
- * would come again indefinitely, and without an error of its handler.
+ * Detects a record whose handling blocks the event loop beyond the session each time. Nothing can be committed
+ * afterwards, so the record would come again indefinitely, and without an error of its handler.
  */
 import { BoundedMap } from '@ottla/base'
 import { ProcessingTimeoutError } from '../../errors.ts'
@@ -27,8 +27,8 @@ export class BlockingRecords {
   }
 
   /**
-   * Counts a stall that has outlasted the session. Returns an error if the consumer must fail. It also names the `concurrent` records,
-   * because any handler may have caused the stall.
+   * Counts a stall that has outlasted the session. Returns an error if the consumer must fail. It also names the
+   * `concurrent` records, because any handler may have caused the stall.
    */
   expired(suspects: Suspects, concurrent: readonly Suspects[]): Error | null {
     const key = partitionKey(suspects)

@@ -10,10 +10,16 @@ const TOPICS = ['a', 'b', 'c']
 const RACKS = ['a', 'b', 'c'] as const
 /** Each partition has one replica. Racks are assigned to partitions round-robin. */
 const IN_TURN = new Map(TOPICS.map((topic) => [topic, Array.from({ length: 12 }, (_, i) => new Set([RACKS[i % 3]!]))]))
-/** The maximum number of rebalances to converge. If subscriptions differ, partitions freed in the previous round may have to move again. */
+/**
+ * The maximum number of rebalances to converge. If subscriptions differ, partitions freed in the previous round may
+ * have to move again.
+ */
 const ROUNDS_MAX = 4
 
-/** Generates members with arbitrary subscriptions, and topics with arbitrary partition counts (0 if the topic does not exist). */
+/**
+ * Generates members with arbitrary subscriptions, and topics with arbitrary partition counts (0 if the topic does not
+ * exist).
+ */
 const groups = fc.record({
   counts: fc.tuple(...TOPICS.map(() => fc.integer({ min: 0, max: 12 }))),
   wanted: fc.array(fc.subarray(TOPICS, { minLength: 1 }), { minLength: 1, maxLength: 8 }),
@@ -96,7 +102,10 @@ test('range: assigns consecutive partitions per topic, and assigns the remainder
   )
 })
 
-/** Builds the next rebalance: some members have left, some have joined, and the others still own their previous assignment. */
+/**
+ * Builds the next rebalance: some members have left, some have joined, and the others still own their previous
+ * assignment.
+ */
 function nextRound(
   group: { wanted: string[][]; stays: boolean[]; joins: number },
   before: Assignment,

@@ -1,7 +1,7 @@
 /**
- * Defines the `roundrobin` assignor and the table of all assignors. The other assignors are in range-assignor.ts and sticky-assignor.ts.
- * This module has no side effects. The assignors have the same names as in Kafka, because all members of a group must support a common
- * assignor. kafkajs uses a different name for `roundrobin`.
+ * Defines the `roundrobin` assignor and the table of all assignors. The other assignors are in range-assignor.ts and
+ * sticky-assignor.ts. This module has no side effects. The assignors have the same names as in Kafka, because all
+ * members of a group must support a common assignor. kafkajs uses a different name for `roundrobin`.
  */
 import {
   type Assignment,

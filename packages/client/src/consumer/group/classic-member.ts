@@ -1,10 +1,11 @@
 /**
- * One member of a classic group. It joins, syncs and sends heartbeats, and rejoins if the group rebalances or has removed it (KIP-394,
- * KIP-345). An `EmbeddedProtocol` defines the metadata that members exchange and the meaning of an assignment. The embedded protocol for
- * consumers is in classic-membership.ts.
+ * One member of a classic group. It joins, syncs and sends heartbeats, and rejoins if the group rebalances or has
+ * removed it (KIP-394, KIP-345). An `EmbeddedProtocol` defines the metadata that members exchange and the meaning of an
+ * assignment. The embedded protocol for consumers is in classic-membership.ts.
  *
- * Heartbeats are sent from one SyncGroup to the next JoinGroup, including while the embedded protocol prepares to rejoin. The coordinator needs
- * none while a JoinGroup is pending. A member that keeps its assignment meanwhile still sends them, to learn that its session is alive.
+ * Heartbeats are sent from one SyncGroup to the next JoinGroup, including while the embedded protocol prepares to
+ * rejoin. The coordinator needs none while a JoinGroup is pending. A member that keeps its assignment meanwhile still
+ * sends them, to learn that its session is alive.
  */
 
 import { asError } from '@ottla/base'
@@ -21,7 +22,10 @@ import { JOIN_QUIET_MS, slowJoinMessage, WAITING_WARNING } from './predecessor.t
 import { SessionLease } from './session-lease.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
 
-/** Added to the rebalance timeout to obtain the JoinGroup request timeout, in ms. It covers the group's initial rebalance delay. */
+/**
+ * Added to the rebalance timeout to obtain the JoinGroup request timeout, in ms. It covers the group's initial
+ * rebalance delay.
+ */
 const REBALANCE_MARGIN_MS = 10_000
 /** The interval between calls of `watch`, in ms. */
 const WATCH_INTERVAL_MS = 1_000
@@ -30,7 +34,10 @@ const LEAVE_LIST_VERSION_MIN = 3
 
 export type Joined = ResponseOf<typeof JoinGroup>
 
-/** The callbacks for one generation, in the order in which they are called. An error in any callback is fatal to the member. */
+/**
+ * The callbacks for one generation, in the order in which they are called. An error in any callback is fatal to the
+ * member.
+ */
 export interface EmbeddedProtocol {
   /** The group's protocol type. */
   readonly type: string
@@ -87,8 +94,8 @@ export class ClassicMember {
   }
 
   /**
-   * False when the session may have expired, and during a join unless the member `keepsAssignment`. Other members may then own this
-   * member's assignment. It becomes true again when a heartbeat succeeds.
+   * False when the session may have expired, and during a join unless the member `keepsAssignment`. Other members may
+   * then own this member's assignment. It becomes true again when a heartbeat succeeds.
    */
   get isAssignmentCurrent(): boolean {
     return this.#session.isHeld
@@ -120,7 +127,8 @@ export class ClassicMember {
   }
 
   /**
-   * Leaves the group. A static member sends no LeaveGroup, so that it gets the same partitions if it returns within its session timeout.
+   * Leaves the group. A static member sends no LeaveGroup, so that it gets the same partitions if it returns within its
+   * session timeout.
    */
   async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const memberId = this.#memberId
@@ -130,7 +138,10 @@ export class ClassicMember {
     await this.remove(memberId, { signal })
   }
 
-  /** Removes a dynamic member, such as a stale member left by this process before a crash. An unknown member is not an error. */
+  /**
+   * Removes a dynamic member, such as a stale member left by this process before a crash. An unknown member is not an
+   * error.
+   */
   async remove(memberId: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
     const { coordinator } = this.#options
     await coordinator.request({
@@ -147,7 +158,10 @@ export class ClassicMember {
     })
   }
 
-  /** Runs one group generation, from one JoinGroup to the next. If a step fails, that step has already requested a rejoin. */
+  /**
+   * Runs one group generation, from one JoinGroup to the next. If a step fails, that step has already requested a
+   * rejoin.
+   */
   async #round(): Promise<void> {
     const finishing = this.#protocol.beforeJoin()
     if (finishing !== null) await finishing
@@ -217,8 +231,8 @@ export class ClassicMember {
       protocolName: joined.protocolName,
       assignments,
     }
-    // SyncGroup has the same timeout as heartbeats. If the group leader is slow, the member rejoins and waits here again, without causing a
-    // rebalance.
+    // SyncGroup has the same timeout as heartbeats. If the group leader is slow, the member rejoins and waits here
+    // again, without causing a rebalance.
     const timeoutMs = sessionTimeoutMs / 2
     const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
     const response = await this.#attempt(
@@ -285,8 +299,9 @@ export class ClassicMember {
   }
 
   /**
-   * During a rebalance, a heartbeat also restarts the session, but the group removes a member that has not rejoined in time. A rebalance may
-   * begin at any moment, so the rebalance timeout limits the lease too, unless the lease would then end between two heartbeats.
+   * During a rebalance, a heartbeat also restarts the session, but the group removes a member that has not rejoined in
+   * time. A rebalance may begin at any moment, so the rebalance timeout limits the lease too, unless the lease would
+   * then end between two heartbeats.
    */
   #renew(sentMs: number, error: ErrorName): void {
     if (error === 'NONE') this.#stableMs = sentMs
@@ -308,7 +323,10 @@ export class ClassicMember {
     }
   }
 
-  /** Rejoins, with a new member id if the coordinator no longer recognizes the old id. Throws if the member cannot continue. */
+  /**
+   * Rejoins, with a new member id if the coordinator no longer recognizes the old id. Throws if the member cannot
+   * continue.
+   */
   async #onError(what: string, error: ErrorName): Promise<void> {
     const { coordinator, client } = this.#options
     const isThrownOut = error === 'UNKNOWN_MEMBER_ID' || error === 'ILLEGAL_GENERATION'

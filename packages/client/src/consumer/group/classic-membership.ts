@@ -1,6 +1,7 @@
 /**
- * The consumer protocol in a classic group: the member's subscription, partition assignment if the member is the group leader, and the
- * order of revocations (KIP-429). The member rejoins if its subscription changes. classic-member.ts sends the requests.
+ * The consumer protocol in a classic group: the member's subscription, partition assignment if the member is the group
+ * leader, and the order of revocations (KIP-429). The member rejoins if its subscription changes. classic-member.ts
+ * sends the requests.
  *
  * ```
  * eager        revoke all → JoinGroup → SyncGroup → read what was assigned
@@ -44,11 +45,16 @@ export class ClassicMembership implements Membership {
   readonly #member: ClassicMember
   #signal = AbortSignal.abort()
   #owned: readonly GroupPartition[] = []
-  /** The last assignment and its generation. Sticky assignors need them even after the partitions were revoked before a rejoin. */
+  /**
+   * The last assignment and its generation. Sticky assignors need them even after the partitions were revoked before a
+   * rejoin.
+   */
   #last: { partitions: readonly GroupPartition[]; generation: number } = { partitions: [], generation: -1 }
   #losses = 0
   #joinedNames: readonly string[] = []
-  /** The topics of all members, and the metadata on which the last assignment was based. Set only on the group leader. */
+  /**
+   * The topics of all members, and the metadata on which the last assignment was based. Set only on the group leader.
+   */
   #shared: { names: readonly string[]; hasRacks: boolean; shape: string } | null = null
   /** Makes the group leader rejoin when a missing topic of any member is created. */
   #newTopics: Disposable | null = null
@@ -56,7 +62,8 @@ export class ClassicMembership implements Membership {
   constructor(options: ClassicOptions) {
     this.#options = options
     this.#assignors = options.assignors
-    // All members must use the same rebalance protocol, so the eager protocol is used if any assignor in the list is eager.
+    // All members must use the same rebalance protocol, so the eager protocol is used if any assignor in the list is
+    // eager.
     this.#isEager = options.assignors.some((name) => name !== 'cooperative-sticky')
     this.#topics = new SubscribedTopics(options.client, options.subscription)
     this.#member = new ClassicMember(this.#embeddedProtocol(), options)
@@ -109,7 +116,10 @@ export class ClassicMembership implements Membership {
     return this.#assignors.map((name) => ({ name, metadata }))
   }
 
-  /** Returns the assignment of all members. It is empty if this member is not the leader, or if a leader has rejoined a stable group. */
+  /**
+   * Returns the assignment of all members. It is empty if this member is not the leader, or if a leader has rejoined a
+   * stable group.
+   */
   async #share(joined: Joined): Promise<{ memberId: string; assignment: Buffer }[]> {
     this.#shared = null
     this.#newTopics?.[Symbol.dispose]()
@@ -153,7 +163,10 @@ export class ClassicMembership implements Membership {
     this.#owned = without(this.#owned, partitions)
   }
 
-  /** Checks for metadata changes in this member's subscribed topics or, on the group leader, in the topics of all members. */
+  /**
+   * Checks for metadata changes in this member's subscribed topics or, on the group leader, in the topics of all
+   * members.
+   */
   async #watch(): Promise<void> {
     this.#options.client.metadata.refreshIfOld()
     const shared = this.#shared
@@ -162,7 +175,9 @@ export class ClassicMembership implements Membership {
     if (shared !== null && this.#shapeOf(shared) !== shared.shape) this.#member.rejoin()
   }
 
-  /** Returns a fingerprint of the topics' partition counts and, if members specify racks, of the racks of the replicas. */
+  /**
+   * Returns a fingerprint of the topics' partition counts and, if members specify racks, of the racks of the replicas.
+   */
   #shapeOf({ names, hasRacks }: { readonly names: readonly string[]; readonly hasRacks: boolean }): string {
     const counts = [...this.#topics.counts(names)].map(([name, count]) => `${name} ${count}`)
     if (!hasRacks) return counts.join('\n')
@@ -189,8 +204,8 @@ export class ClassicMembership implements Membership {
 }
 
 /**
- * Decodes a member's subscription. A member whose subscription cannot be decoded gets no partitions, because throwing would crash every
- * member that becomes the group leader.
+ * Decodes a member's subscription. A member whose subscription cannot be decoded gets no partitions, because throwing
+ * would crash every member that becomes the group leader.
  */
 function readSubscription(metadata: Buffer, assignor: string): MemberSubscription {
   try {

@@ -1,17 +1,18 @@
 /**
- * One member of a group with the consumer protocol (KIP-848). It joins, stays in and leaves the group through heartbeats, and reconciles
- * its current partitions with the target assignment:
+ * One member of a group with the consumer protocol (KIP-848). It joins, stays in and leaves the group through
+ * heartbeats, and reconciles its current partitions with the target assignment:
  *
  * 1. Removed partitions are revoked: the application finishes their records, and the offsets are committed.
- * 2. A heartbeat with the remaining partitions is sent immediately, so that other members can get the revoked partitions.
+ * 2. A heartbeat with the remaining partitions is sent immediately, so that other members can get the revoked
+ *    partitions.
  * 3. New partitions are consumed from then on, and are acknowledged in the same way.
  *
- * Other heartbeats do not list partitions. After an error, the next heartbeat is a full heartbeat, because the coordinator may not have
- * received the previous one.
+ * Other heartbeats do not list partitions. After an error, the next heartbeat is a full heartbeat, because the
+ * coordinator may not have received the previous one.
  *
- * Kafka's coordinator rejects a join with a group instance id that a live member holds. It even rejects a join by the holder itself, if the
- * holder was fenced or never received the response to its join. A rejected member therefore tries to release the instance id, which
- * succeeds only for the holder, and then rejoins.
+ * Kafka's coordinator rejects a join with a group instance id that a live member holds. It even rejects a join by the
+ * holder itself, if the holder was fenced or never received the response to its join. A rejected member therefore tries
+ * to release the instance id, which succeeds only for the holder, and then rejoins.
  */
 
 import { asError, getOrInsert, randomUuid } from '@ottla/base'
@@ -214,7 +215,8 @@ export class ConsumerMembership implements Membership {
     const target: IdentifiedPartition[] = []
     for (const { topicId, partitions } of topicPartitions) {
       const topic = await this.#nameOf(topicId)
-      // If the topic id is unknown, the next heartbeat is a full heartbeat, so that its response contains the assignment again.
+      // If the topic id is unknown, the next heartbeat is a full heartbeat, so that its response contains the
+      // assignment again.
       if (topic === null) this.#sendsFull = true
       else target.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }
@@ -288,7 +290,8 @@ export class ConsumerMembership implements Membership {
   }
 
   /**
-   * Tries to release the group instance id. Returns false if the coordinator reports that the instance id belongs to a different member id.
+   * Tries to release the group instance id. Returns false if the coordinator reports that the instance id belongs to a
+   * different member id.
    */
   async #releaseInstance(): Promise<boolean> {
     const { errorCode } = await this.#sendLeave(LEAVE_GROUP_STATIC_MEMBER_EPOCH, this.#signal)

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the data that members of a classic group exchange through the coordinator: the subscription, the assignment, and the
- * user data of the sticky assignor. The format is that of Kafka's own clients.
+ * Encodes and decodes the data that members of a classic group exchange through the coordinator: the subscription, the
+ * assignment, and the user data of the sticky assignor. The format is that of Kafka's own clients.
  */
 import {
   array,
@@ -22,8 +22,8 @@ export const PROTOCOL_TYPE = 'consumer'
 const VERSION = 3
 
 /**
- * The user data of the eager sticky assignor, which is written without a version. It lists the member's previous partitions, because an
- * eager member owns no partitions when it joins.
+ * The user data of the eager sticky assignor, which is written without a version. It lists the member's previous
+ * partitions, because an eager member owns no partitions when it joins.
  */
 const StickyUserData = data(
   'StickyUserData',
@@ -44,7 +44,10 @@ export interface MemberSubscription {
   readonly rack: string | null
 }
 
-/** Encodes a subscription. An `eager` member owns no partitions when it joins, so its previous partitions go into the user data. */
+/**
+ * Encodes a subscription. An `eager` member owns no partitions when it joins, so its previous partitions go into the
+ * user data.
+ */
 export function encodeSubscription(subscription: MemberSubscription, options: { eager: boolean }): Buffer {
   const { topics, owned, generation, rack: rackId } = subscription
   const previousAssignment = byTopic(owned)
@@ -60,8 +63,9 @@ export function encodeSubscription(subscription: MemberSubscription, options: { 
 /**
  * Decodes a member's subscription for this assignor. Throws DecodeError.
  *
- * Only `sticky` reads the previous partitions from the user data. `cooperative-sticky` would treat them as partitions that the member still
- * owns and must revoke before they are reassigned. But an eager member has already revoked them, so they would stay unassigned.
+ * Only `sticky` reads the previous partitions from the user data. `cooperative-sticky` would treat them as partitions
+ * that the member still owns and must revoke before they are reassigned. But an eager member has already revoked them,
+ * so they would stay unassigned.
  */
 export function decodeSubscription(bytes: Buffer, assignor: string): MemberSubscription {
   const { topics, userData, ownedPartitions, generationId, rackId } = decodeVersioned(
@@ -84,7 +88,10 @@ export function encodeAssignment(partitions: readonly GroupPartition[]): Buffer 
   })
 }
 
-/** Decodes an assignment. An empty buffer means no partitions, because the group leader may omit a member. Throws DecodeError. */
+/**
+ * Decodes an assignment. An empty buffer means no partitions, because the group leader may omit a member. Throws
+ * DecodeError.
+ */
 export function decodeAssignment(bytes: Buffer): GroupPartition[] {
   if (bytes.length === 0) return []
   return fromTopics(decodeVersioned(ConsumerProtocolAssignment, bytes, { newer: 'clamped' }).assignedPartitions)

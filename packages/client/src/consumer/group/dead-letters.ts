@@ -1,7 +1,7 @@
 /**
- * Builds dead letters: records whose last attempt has failed, with headers for their origin and the error. Header names and encodings
- * follow Spring's DeadLetterPublishingRecoverer, so that Spring-based tools can read them: numbers are big-endian integers, and everything
- * else is text.
+ * Builds dead letters: records whose last attempt has failed, with headers for their origin and the error. Header names
+ * and encodings follow Spring's DeadLetterPublishingRecoverer, so that Spring-based tools can read them: numbers are
+ * big-endian integers, and everything else is text.
  */
 
 import { inspect } from 'node:util'
@@ -10,9 +10,10 @@ import type { ProducerRecord } from '../../producer/producer-record.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 
 /**
- * A dead letter has the headers `kafka_dlt-original-topic`, `-partition`, `-offset`, `-timestamp`, `-timestamp-type` and `-consumer-group`,
- * and `kafka_dlt-exception-fqcn`, `-cause-fqcn`, `-message` and `-stacktrace`. Partition, offset and timestamp are big-endian integers of
- * 4, 8 and 8 bytes. An error text of more than 8,192 characters is truncated in the middle.
+ * A dead letter has the headers `kafka_dlt-original-topic`, `-partition`, `-offset`, `-timestamp`, `-timestamp-type`
+ * and `-consumer-group`, and `kafka_dlt-exception-fqcn`, `-cause-fqcn`, `-message` and `-stacktrace`. Partition, offset
+ * and timestamp are big-endian integers of 4, 8 and 8 bytes. An error text of more than 8,192 characters is truncated
+ * in the middle.
  */
 export interface DeadLetterOptions {
   /** Sends the dead letters; usually a `Producer`. Offsets are committed after its `send` has resolved. */
@@ -31,13 +32,14 @@ export interface Failure {
 const PREFIX = 'kafka_dlt-'
 const EXCEPTION = `${PREFIX}exception-`
 /**
- * The maximum length of each error header, in characters. It keeps the dead letter within size limits if an error includes the record.
+ * The maximum length of each error header, in characters. It keeps the dead letter within size limits if an error
+ * includes the record.
  */
 const ERROR_TEXT_LENGTH_MAX = 8192
 
 /**
- * Builds the dead-letter record. Error headers from an earlier failure are replaced. Origin headers from an earlier topic are preserved,
- * and precede the new origin headers.
+ * Builds the dead-letter record. Error headers from an earlier failure are replaced. Origin headers from an earlier
+ * topic are preserved, and precede the new origin headers.
  */
 export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppendTime }: Failure): ProducerRecord {
   const { key, value, topic, partition, offset, timestampMs } = record
@@ -88,8 +90,8 @@ export function described(error: unknown): Record<string, unknown> {
 }
 
 /**
- * Converts an error property to text of bounded length. Libraries set these properties to arbitrary values, such as a list of messages. A
- * long text is shortened in the middle, because the end of a stack trace contains the frames.
+ * Converts an error property to text of bounded length. Libraries set these properties to arbitrary values, such as a
+ * list of messages. A long text is shortened in the middle, because the end of a stack trace contains the frames.
  */
 export function errorText(property: unknown): string {
   const text = messageOf(property)

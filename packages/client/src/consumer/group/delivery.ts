@@ -1,6 +1,6 @@
 /**
- * Delivers the records of one leased batch to the application, and decides whether the work on them counts as processed: see `accepts`.
- * partition-progress.ts tracks which records are processed.
+ * Delivers the records of one leased batch to the application, and decides whether the work on them counts as
+ * processed: see `accepts`. partition-progress.ts tracks which records are processed.
  */
 import { Notifier } from '@ottla/base'
 import type { ActiveTime, Timer } from '@ottla/base/time'
@@ -95,8 +95,8 @@ export class Delivery extends Work {
   }
 
   /**
-   * Whether a handler may start on a record that has waited for its key. A drain includes such records, because the next owner would
-   * otherwise repeat the finished records after them.
+   * Whether a handler may start on a record that has waited for its key. A drain includes such records, because the
+   * next owner would otherwise repeat the finished records after them.
    */
   get admitsClaimed(): boolean {
     if (this.isOpen) return true
@@ -108,12 +108,18 @@ export class Delivery extends Work {
     return this.#hasEnded
   }
 
-  /** Whether the session's lease has run out during the delivery, by the latest reading of the clock. A renewal does not undo that. */
+  /**
+   * Whether the session's lease has run out during the delivery, by the latest reading of the clock. A renewal does not
+   * undo that.
+   */
   get hasExpired(): boolean {
     return this.#wasExpired || this.#session.hasRunOut
   }
 
-  /** The records that were in progress during a stall that has outlasted the session's lease, or null if there was no such stall. */
+  /**
+   * The records that were in progress during a stall that has outlasted the session's lease, or null if there was no
+   * such stall.
+   */
   get blocking(): Suspects | null {
     if (this.#lastOffset < 0 || !this.#isOutsideSession) return null
     const stalledMs = this.#host.activeTime.stalledMs - this.#stalledBeforeMs
@@ -132,7 +138,9 @@ export class Delivery extends Work {
     return this.#wasExpired || !this.#session.admitsRecord() || this.progress.isLost
   }
 
-  /** Called when one of several concurrent handlers has ended. Any of those that end after a stall may have caused it. */
+  /**
+   * Called when one of several concurrent handlers has ended. Any of those that end after a stall may have caused it.
+   */
   endedConcurrently(offset: number): void {
     if (this.#isOutsideSession) this.#firstOffset = Math.min(this.#firstOffset, offset)
   }
@@ -155,7 +163,10 @@ export class Delivery extends Work {
     return this.#busyCount > 0
   }
 
-  /** Whether all remaining handlers have called `leave`. They may be awaiting `leave`, so `leave` must not wait for them. */
+  /**
+   * Whether all remaining handlers have called `leave`. They may be awaiting `leave`, so `leave` must not wait for
+   * them.
+   */
   get isBlockedByLeave(): boolean {
     return this.#hasLeavingCall && this.#busyCount === 0
   }
@@ -179,7 +190,10 @@ export class Delivery extends Work {
     if (this.isBlockedByLeave) this.#blocked.notifyAll()
   }
 
-  /** Returns the next record, or null at the end of the batch or after an interrupt. Throws RecordFormatError or DecompressionError. */
+  /**
+   * Returns the next record, or null at the end of the batch or after an interrupt. Throws RecordFormatError or
+   * DecompressionError.
+   */
   read(): ConsumerRecord | null {
     if (!this.isOpen) return null
     this.#records ??= this.batch.singly()
@@ -195,8 +209,9 @@ export class Delivery extends Work {
   }
 
   /**
-   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the application may have been
-   * signaled to stop, because returning early looks the same as finishing. An explicit commit is the application's own decision.
+   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the application
+   * may have been signaled to stop, because returning early looks the same as finishing. An explicit commit is the
+   * application's own decision.
    */
   accepts(nextOffset: number, accessedSignal?: AbortSignal): boolean {
     const isAbandoned = this.#isDisowned || accessedSignal?.aborted === true
@@ -206,7 +221,10 @@ export class Delivery extends Work {
     return false
   }
 
-  /** Marks the records yielded to the `for await` loop as processed, if `accepts` allows it. Called when the loop body has ended. */
+  /**
+   * Marks the records yielded to the `for await` loop as processed, if `accepts` allows it. Called when the loop body
+   * has ended.
+   */
   confirm(): void {
     if (this.#keepsYielded()) this.progress.confirmYielded()
   }
@@ -235,8 +253,8 @@ export class Delivery extends Work {
   }
 
   /**
-   * Returns the whole batch or, if it exceeds `batchRecordsMax` or must be split at these ascending offsets, its next slice. Returns null
-   * after an interrupt. Throws RecordFormatError or DecompressionError.
+   * Returns the whole batch or, if it exceeds `batchRecordsMax` or must be split at these ascending offsets, its next
+   * slice. Returns null after an interrupt. Throws RecordFormatError or DecompressionError.
    */
   nextBatch(splitOffsets: readonly number[] = []): FetchedBatch | null {
     if (!this.isOpen) return null
@@ -266,7 +284,10 @@ export class Delivery extends Work {
     this.expire()
   }
 
-  /** Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still owns the partition. */
+  /**
+   * Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still
+   * owns the partition.
+   */
   drain(why: string): void {
     const { drainTimeoutMs } = this.#host
     // A handler that stops its own consumer in its last statement has finished, so it may return first.
@@ -283,7 +304,8 @@ export class Delivery extends Work {
     const { topic, partition } = this.owned
     const reason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')
     this.#abortReason = reason
-    // The signals are aborted later, because their listeners are application code, which must not run in the middle of a state change.
+    // The signals are aborted later, because their listeners are application code, which must not run in the middle of
+    // a state change.
     for (const controller of this.#controllers ?? []) {
       if (afterPromises) this.#host.activeTime.soon(() => controller.abort(reason))
       else void Promise.resolve().then(() => controller.abort(reason))

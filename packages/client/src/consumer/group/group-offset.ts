@@ -1,6 +1,6 @@
 /**
- * Tracks a member's view of its group's committed offset for one partition, including while commits are in flight. This module has
- * no side effects.
+ * Tracks a member's view of its group's committed offset for one partition, including while commits are in flight. This
+ * module has no side effects.
  */
 
 export interface StoredOffset {
@@ -23,8 +23,8 @@ export class GroupOffset {
   #sentOffset: number | null = null
   #inDoubt: InDoubtCommit | null = null
   /**
-   * The number of open transactions that contain an offset of this partition. A concurrent commit could overwrite that offset with a lower
-   * one.
+   * The number of open transactions that contain an offset of this partition. A concurrent commit could overwrite that
+   * offset with a lower one.
    */
   transactionCount = 0
 
@@ -79,9 +79,9 @@ export class GroupOffset {
   }
 
   /**
-   * Resolves the in-doubt commits, given the group's committed offset. Returns whether that offset was stored by an in-doubt commit. After
-   * a seek or a log truncation, a previously committed offset may be higher than the in-doubt offsets. After a truncation, that offset may
-   * also equal an in-doubt offset but have a different leader epoch.
+   * Resolves the in-doubt commits, given the group's committed offset. Returns whether that offset was stored by an
+   * in-doubt commit. After a seek or a log truncation, a previously committed offset may be higher than the in-doubt
+   * offsets. After a truncation, that offset may also equal an in-doubt offset but have a different leader epoch.
    */
   resolve(committed: StoredOffset | undefined): boolean {
     const inDoubt = this.#inDoubt

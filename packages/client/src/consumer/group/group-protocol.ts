@@ -1,4 +1,7 @@
-/** Chooses between the consumer protocol (KIP-848) and the classic protocol, depending on what the group coordinator supports. */
+/**
+ * Chooses between the consumer protocol (KIP-848) and the classic protocol, depending on what the group coordinator
+ * supports.
+ */
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
@@ -8,7 +11,9 @@ import { retryRequest } from '../../retry.ts'
 /** The timeout for finding the coordinator, in ms. */
 const JOIN_TIMEOUT_MS = 60_000
 
-/** Returns the protocol to use. Also finds the coordinator, so that group errors are reported before the member joins. */
+/**
+ * Returns the protocol to use. Also finds the coordinator, so that group errors are reported before the member joins.
+ */
 export async function groupProtocol(
   client: Client,
   coordinator: Coordinator,

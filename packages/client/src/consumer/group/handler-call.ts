@@ -1,5 +1,6 @@
 /**
- * One handler invocation and its context. A record in progress can be included in a commit or a transaction only by its own handler call.
+ * One handler invocation and its context. A record in progress can be included in a commit or a transaction only by its
+ * own handler call.
  */
 import { UsageError } from '../../errors.ts'
 import type { Delivery } from './delivery.ts'
@@ -7,23 +8,24 @@ import type { NewOffset } from './offset-requests.ts'
 import type { OffsetSource, PendingCommit, SendOffsets } from './pending-commit.ts'
 
 /**
- * The second argument of a `forEach` or `forEachBatch` handler. Each call gets its own context. `transaction.sendOffsets(context)` commits
- * the call's record or batch with the transaction.
+ * The second argument of a `forEach` or `forEachBatch` handler. Each call gets its own context.
+ * `transaction.sendOffsets(context)` commits the call's record or batch with the transaction.
  */
 export interface HandlerContext {
   /** The attempt number, starting at 1. Only failures caused by the record increase it. */
   readonly attempt: number
   /**
-   * Aborts when the call should end early: the partition is revoked or lost, the member's session may have expired, the application has
-   * called `seek`, or `forEach` stops. For a revocation or a stop, it aborts after `drainTimeoutMs`. If a handler has accessed this signal
-   * and ends after it has aborted, by returning or by throwing, its record is delivered again, unless the handler has committed it. The
-   * attempt is not counted.
+   * Aborts when the call should end early: the partition is revoked or lost, the member's session may have expired, the
+   * application has called `seek`, or `forEach` stops. For a revocation or a stop, it aborts after `drainTimeoutMs`. If
+   * a handler has accessed this signal and ends after it has aborted, by returning or by throwing, its record is
+   * delivered again, unless the handler has committed it. The attempt is not counted.
    */
   readonly signal: AbortSignal
   /**
-   * Marks the call's record or batch as processed, and commits the offset of its partition. With `concurrency: { keys }`, that offset does
-   * not advance past the first unprocessed record. After the call has ended, commits only the records that are already processed. Rejects
-   * with ProtocolError, for example if the partition is no longer assigned to the member.
+   * Marks the call's record or batch as processed, and commits the offset of its partition. With
+   * `concurrency: { keys }`, that offset does not advance past the first unprocessed record. After the call has ended,
+   * commits only the records that are already processed. Rejects with ProtocolError, for example if the partition is no
+   * longer assigned to the member.
    */
   readonly commit: () => Promise<void>
 }
@@ -103,7 +105,10 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#controller !== null && this.#delivery.isAborted
   }
 
-  /** The offset to commit for the call's record. After a seek, this is the new position, or null if that position is already committed. */
+  /**
+   * The offset to commit for the call's record. After a seek, this is the new position, or null if that position is
+   * already committed.
+   */
   get offset(): NewOffset | null {
     const { owned, lease, generation } = this.#delivery
     if (owned.progress.generation !== generation) return owned.uncommitted()

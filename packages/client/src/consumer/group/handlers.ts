@@ -7,10 +7,11 @@ import { type CallSettings, HandlerCall, type HandlerContext } from './handler-c
 import { failedRecord, type Retries } from './retries.ts'
 
 /**
- * The number of initial handler calls that always get their own async context. This is enough to detect most applications that
- * use `consumer.commit()`.
+ * The number of initial handler calls that always get their own async context. This is enough to detect most
+ * applications that use `consumer.commit()`.
  *
- * Later calls of an auto-committing consumer may share a context until its first `consumer.commit()`, which may then omit its record.
+ * Later calls of an auto-committing consumer may share a context until its first `consumer.commit()`, which may then
+ * omit its record.
  */
 const EXCLUSIVE_CALLS_MIN = 10_000
 
@@ -77,8 +78,8 @@ export class Handlers {
   }
 
   /**
-   * Calls the handler with the batch, or with each of its slices, and returns whether all calls succeeded. Rejects if an error is fatal to
-   * `forEachBatch`.
+   * Calls the handler with the batch, or with each of its slices, and returns whether all calls succeeded. Rejects if
+   * an error is fatal to `forEachBatch`.
    */
   async batches(delivery: Delivery, handler: Handler<FetchedBatch>): Promise<boolean> {
     const { retries, yieldIfDue } = this.options
@@ -135,10 +136,10 @@ export class Handlers {
   }
 
   /**
-   * Returns the scope in which calls of a batch share an async context, or null if the call needs its own context. Creating a context costs
-   * as much as processing a small record, so calls in the same event loop turn share a context as long as the application uses only
-   * auto-commit. If such a call then awaits, `consumer.commit()` leaves its record to the next auto-commit, and a `leave` from an earlier
-   * call's timer does not wait for that call.
+   * Returns the scope in which calls of a batch share an async context, or null if the call needs its own context.
+   * Creating a context costs as much as processing a small record, so calls in the same event loop turn share a context
+   * as long as the application uses only auto-commit. If such a call then awaits, `consumer.commit()` leaves its record
+   * to the next auto-commit, and a `leave` from an earlier call's timer does not wait for that call.
    */
   #sharingScope(): object | null {
     const { isAutoCommitted, deliveries } = this.options

@@ -1,10 +1,11 @@
 /**
- * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records without a key are
- * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except for later records with the
- * failed record's key. No call starts after an interrupt, except for claimed records during a drain.
+ * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records
+ * without a key are unordered. When a handler fails, no further records are claimed. Claimed records are still handled,
+ * except for later records with the failed record's key. No call starts after an interrupt, except for claimed records
+ * during a drain.
  *
- * The calls run in lanes, each of which handles one record after another. A record then needs no promise beside its handler's, and one
- * reading of the clock serves its end and the start of the next.
+ * The calls run in lanes, each of which handles one record after another. A record then needs no promise beside its
+ * handler's, and one reading of the clock serves its end and the start of the next.
  */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'
@@ -15,7 +16,10 @@ import { type FailedCall, failedRecord } from './retries.ts'
 export interface KeyedHandlingOptions {
   readonly handlers: Handlers
   readonly handler: Handler<ConsumerRecord>
-  /** The maximum number of records claimed at a time, including records that wait for an earlier record with the same key. */
+  /**
+   * The maximum number of records claimed at a time, including records that wait for an earlier record with the same
+   * key.
+   */
   readonly recordsMax: number
 }
 
@@ -84,7 +88,10 @@ export class KeyedHandling {
     }
   }
 
-  /** Handles records, beginning with this one, until none is ready or a handler fails. Called directly after `yieldIfDue`. */
+  /**
+   * Handles records, beginning with this one, until none is ready or a handler fails. Called directly after
+   * `yieldIfDue`.
+   */
   async #runLane(first: Claim): Promise<void> {
     const { handlers, handler } = this.#options
     this.#laneCount++

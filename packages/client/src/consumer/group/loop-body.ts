@@ -1,11 +1,12 @@
 /**
- * Gives each iteration of an application's loop its own async context, so that `leave` can distinguish the loop body from other callers.
+ * Gives each iteration of an application's loop its own async context, so that `leave` can distinguish the loop body
+ * from other callers.
  */
 import type { Caller, Deliveries } from './deliveries.ts'
 
 /**
- * The context is entered when the application reads a step's `value`, which `for await` does right before it runs the body. Entering it in
- * `next` would also pass the first iteration's context to the code that started the loop.
+ * The context is entered when the application reads a step's `value`, which `for await` does right before it runs the
+ * body. Entering it in `next` would also pass the first iteration's context to the code that started the loop.
  */
 export function trackLoopBody<Item>(
   loop: AsyncGenerator<Item, void, void>,

@@ -1,6 +1,7 @@
 /**
- * The interface between a consumer and the two group protocols. A membership keeps the member in its group, and reports assigned and
- * revoked partitions, so that the consumer can start and stop reading them. This file also defines the errors that are fatal to a consumer.
+ * The interface between a consumer and the two group protocols. A membership keeps the member in its group, and reports
+ * assigned and revoked partitions, so that the consumer can start and stop reading them. This file also defines the
+ * errors that are fatal to a consumer.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -24,11 +25,14 @@ export interface MemberIdentity {
 /** The callbacks through which a membership notifies the consumer. */
 export interface MembershipHost {
   /**
-   * Stops delivering records of these partitions. Resolves when the application has processed the delivered records and the offsets are
-   * committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
+   * Stops delivering records of these partitions. Resolves when the application has processed the delivered records and
+   * the offsets are committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
    */
   revoke(partitions: readonly GroupPartition[]): Promise<void>
-  /** Called when other members may already own all of this member's partitions. Stops delivering records, and commits nothing. */
+  /**
+   * Called when other members may already own all of this member's partitions. Stops delivering records, and commits
+   * nothing.
+   */
   lose(): Promise<void>
   /** Starts reading the partitions. */
   assign(partitions: readonly GroupPartition[]): Promise<void>
@@ -62,7 +66,8 @@ export interface Membership {
   /** Replaces the member's subscription. */
   subscribe(topics: readonly string[]): void
   /**
-   * Called after `run` has ended. Notifies the group that the member is leaving, so that the group need not wait for the session timeout.
+   * Called after `run` has ended. Notifies the group that the member is leaving, so that the group need not wait for
+   * the session timeout.
    */
   leave(options: { readonly signal: AbortSignal }): Promise<void>
 }
@@ -118,7 +123,10 @@ export function fromTopics(
   return topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
 }
 
-/** Returns the error for a commit to a partition that the member no longer owns. A null `topicPartition` means all partitions. */
+/**
+ * Returns the error for a commit to a partition that the member no longer owns. A null `topicPartition` means all
+ * partitions.
+ */
 export function lostError(group: string, topicPartition: GroupPartition | null): ProtocolError {
   const where = topicPartition === null ? 'its partitions' : `"${topicPartition.topic}-${topicPartition.partition}"`
   return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)

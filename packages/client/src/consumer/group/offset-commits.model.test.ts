@@ -1,6 +1,7 @@
 /**
- * A member commits three partitions from concurrent calls. The coordinator answers when the model says so: it stores or rejects each
- * partition, or closes the connection. Meanwhile the member rejoins, and loses its partitions. Each call has a higher offset than the last.
+ * A member commits three partitions from concurrent calls. The coordinator answers when the model says so: it stores or
+ * rejects each partition, or closes the connection. Meanwhile the member rejoins, and loses its partitions. Each call
+ * has a higher offset than the last.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

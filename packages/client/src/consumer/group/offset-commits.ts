@@ -1,8 +1,8 @@
 /**
- * Sends the offset commits of one member. Commits are sent sequentially, so that an older offset never overwrites a newer one. Calls that
- * are queued share one request, and each still gets the outcome of its own partitions. A commit is retried while the coordinator moves or
- * the group rebalances, each time with the member's current identity. It is not retried after the member has lost its partitions, because
- * it would overwrite the commits of the next owners.
+ * Sends the offset commits of one member. Commits are sent sequentially, so that an older offset never overwrites a
+ * newer one. Calls that are queued share one request, and each still gets the outcome of its own partitions. A commit
+ * is retried while the coordinator moves or the group rebalances, each time with the member's current identity. It is
+ * not retried after the member has lost its partitions, because it would overwrite the commits of the next owners.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -36,7 +36,9 @@ const COMMIT_TIMEOUT_MS = 60_000
 
 /** These errors clear when the rebalance is over and the member has received its new generation or epoch. */
 const REBALANCING: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'STALE_MEMBER_EPOCH']
-/** These errors mean that the group has removed the member, unless the member rejoined while the request was in flight. */
+/**
+ * These errors mean that the group has removed the member, unless the member rejoined while the request was in flight.
+ */
 const MEMBER_REMOVED_ERRORS: readonly ErrorName[] = [
   ...(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_MEMBER_EPOCH'] as const),
   // The group was deleted while the member was disconnected.
@@ -61,7 +63,10 @@ export class OffsetCommits {
     return this.#lastQueued
   }
 
-  /** Called when the member has lost its partitions. Stops all retries, even for partitions that are later reassigned to this member. */
+  /**
+   * Called when the member has lost its partitions. Stops all retries, even for partitions that are later reassigned to
+   * this member.
+   */
   lose(): void {
     this.#losses++
     this.#waiting = null
@@ -91,7 +96,10 @@ export class OffsetCommits {
     await this.#commit(offsets, { ...options, losses }).then(outcome.resolve, outcome.reject)
   }
 
-  /** Sends the newest offset of each partition. If the coordinator rejects one, the calls that it would have covered are sent separately. */
+  /**
+   * Sends the newest offset of each partition. If the coordinator rejects one, the calls that it would have covered are
+   * sent separately.
+   */
   async #commitMerged(calls: readonly Call[], losses: number): Promise<void> {
     const open = new Map(calls.flatMap(({ offsets }) => offsets.map((one) => [partitionKey(one), one] as const)))
     const onStored = (stored: readonly NewOffset[]): void => {
@@ -135,7 +143,8 @@ export class OffsetCommits {
     const { coordinator, identity } = this.#options
     const { onStored, ...attempt } = options
     const me = identity()
-    // A commit without a generation is not sent, because the coordinator would accept it as an admin commit if the group is empty.
+    // A commit without a generation is not sent, because the coordinator would accept it as an admin commit if the
+    // group is empty.
     if (me.epoch <= 0) return { error: this.#error('UNKNOWN_MEMBER_ID'), shouldRetry: false, open: offsets }
     try {
       const outcomes = await commitOnce(coordinator, { offsets, identity: me, ...attempt })
@@ -146,7 +155,8 @@ export class OffsetCommits {
       const first = failed[0]
       if (first === undefined) return { error: null, shouldRetry: false, open: [] }
       const isOther = identity().epoch !== me.epoch
-      // The error that ends the retries is reported. A transient one would hide it, and fail the other calls of a shared request too.
+      // The error that ends the retries is reported. A transient one would hide it, and fail the other calls of a
+      // shared request too.
       const final = failed.find(({ error }) => !this.#shouldRetry(error, isOther))
       return {
         error: this.#error((final ?? first).error),
@@ -178,7 +188,10 @@ function isUnknownTopic(error: ErrorName): boolean {
   return error === 'UNKNOWN_TOPIC_OR_PARTITION'
 }
 
-/** Whether a periodic commit can ignore the error, because it is transient or is already reported by the group membership. */
+/**
+ * Whether a periodic commit can ignore the error, because it is transient or is already reported by the group
+ * membership.
+ */
 export function isTransientError(error: unknown): boolean {
   if (!(error instanceof ProtocolError)) return isRetriable(error)
   const { error: name } = error

@@ -16,7 +16,10 @@ export interface CommittedOffset extends GroupPartition {
   readonly topicId?: string
 }
 
-/** A partition whose offset is requested. With a topic id, the response excludes offsets of an earlier topic of the same name. */
+/**
+ * A partition whose offset is requested. With a topic id, the response excludes offsets of an earlier topic of the same
+ * name.
+ */
 export interface RequestedPartition extends GroupPartition {
   readonly topicId?: string
 }
@@ -36,7 +39,10 @@ export interface OffsetOutcome extends GroupPartition {
 /** The group offsets that a transaction commits, and the member that processed the corresponding records. */
 export interface GroupOffsets {
   readonly group: string
-  /** The member's id and its generation or epoch, which let the coordinator reject the offsets if the member was removed. */
+  /**
+   * The member's id and its generation or epoch, which let the coordinator reject the offsets if the member was
+   * removed.
+   */
   readonly memberId?: string
   readonly generation?: number
   readonly groupInstanceId?: string | null
@@ -47,15 +53,19 @@ export interface GroupOffsets {
 const BY_NAME_VERSION_MAX = 9
 /** The first version of OffsetFetch that supports several groups per request. */
 const GROUPS_VERSION_MIN = 8
-/** The first version of OffsetFetch that can require stable offsets. Such a request fails while an open transaction may change them. */
+/**
+ * The first version of OffsetFetch that can require stable offsets. Such a request fails while an open transaction may
+ * change them.
+ */
 const STABLE_VERSION_MIN = 7
 
 type Attempt = { readonly timeoutMs?: number; readonly signal?: AbortSignal }
 type FetchCall = { partitions: readonly RequestedPartition[] | null; identity: MemberIdentity | null } & Attempt
 
 /**
- * Sends OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin commit, which
- * requires an empty group. With `unlessSubscribed`, Ottla also accepts an admin commit while no member subscribes to the topics.
+ * Sends OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin
+ * commit, which requires an empty group. With `unlessSubscribed`, Ottla also accepts an admin commit while no member
+ * subscribes to the topics.
  */
 export async function commitOnce(
   coordinator: Coordinator,
@@ -93,7 +103,10 @@ export async function commitOnce(
   )
 }
 
-/** Throws RangeError for an offset that cannot be committed. If it were sent, the coordinator would delete the group's offset. */
+/**
+ * Throws RangeError for an offset that cannot be committed. If it were sent, the coordinator would delete the group's
+ * offset.
+ */
 export function checkOffsets(offsets: readonly NewOffset[], group: string): void {
   const wrong = offsets.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0)
   if (wrong === undefined) return
@@ -112,8 +125,8 @@ export function haveIds(offsets: readonly RequestedPartition[]): boolean {
 }
 
 /**
- * Splits offsets into at most two requests, and omits empty ones. A request uses either topic ids or names, so offsets without a topic id
- * are sent separately. The coordinator can then still validate the topic ids of the other offsets.
+ * Splits offsets into at most two requests, and omits empty ones. A request uses either topic ids or names, so offsets
+ * without a topic id are sent separately. The coordinator can then still validate the topic ids of the other offsets.
  */
 export function splitByIdPresence(offsets: readonly NewOffset[]): NewOffset[][] {
   return [...Map.groupBy(offsets, (one) => haveIds([one])).values()]
@@ -139,12 +152,13 @@ function topicsById(offsets: readonly NewOffset[]) {
 }
 
 /**
- * Sends one OffsetFetch without retrying. Omits partitions without a committed offset. If `partitions` is null, returns all offsets of the
- * group. Rejects with ProtocolError.
+ * Sends one OffsetFetch without retrying. Omits partitions without a committed offset. If `partitions` is null, returns
+ * all offsets of the group. Rejects with ProtocolError.
  *
- * A member must not reread records whose offsets an open transaction is about to commit, so for a member the coordinator returns
- * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, the coordinator returns the committed offsets immediately,
- * because a busy group almost always has an open transaction, and an operator still needs the group's lag.
+ * A member must not reread records whose offsets an open transaction is about to commit, so for a member the
+ * coordinator returns UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, the coordinator
+ * returns the committed offsets immediately, because a busy group almost always has an open transaction, and an
+ * operator still needs the group's lag.
  */
 export async function fetchOnce(coordinator: Coordinator, call: FetchCall): Promise<CommittedOffset[]> {
   return (await fetchAllOnce(coordinator, call)).filter(({ offset }) => offset >= 0)

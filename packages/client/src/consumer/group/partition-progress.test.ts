@@ -136,7 +136,10 @@ test('does not rewind the position while a transactional commit of a higher offs
   assert.equal(progress.uncommitted()?.offset, 2, 'the commit was not stored')
 })
 
-/** Runs steps such as `begin 5 9, process 7, end` on a started partition. Batches have leader epoch 8, and other offsets have 9. */
+/**
+ * Runs steps such as `begin 5 9, process 7, end` on a started partition. Batches have leader epoch 8, and other offsets
+ * have 9.
+ */
 function run(script: string) {
   const progress = started()
   const results: unknown[] = []
@@ -176,7 +179,10 @@ function run(script: string) {
   return { progress, results, lease: lease as Lease | null }
 }
 
-/** Describes the offset to commit as OFFSET@EPOCH, the state of the last lease, and the flags that differ from a started partition. */
+/**
+ * Describes the offset to commit as OFFSET@EPOCH, the state of the last lease, and the flags that differ from a started
+ * partition.
+ */
 function stateOf({ progress, lease }: ReturnType<typeof run>): string {
   const [own, yielded] = [progress.uncommitted(), progress.uncommittedWithYielded()].map((one) =>
     one === null ? 'nothing' : `${one.offset}@${one.leaderEpoch}`,
@@ -196,7 +202,10 @@ function stateOf({ progress, lease }: ReturnType<typeof run>): string {
   return [own, ...Object.keys(flags).filter((name) => flags[name])].join(', ')
 }
 
-/** The results are those of `begin` (the first offset to deliver), `claim`, and `end` and `exhaust` (whether to redeliver). */
+/**
+ * The results are those of `begin` (the first offset to deliver), `claim`, and `end` and `exhaust` (whether to
+ * redeliver).
+ */
 for (const [rule, script, results, state] of [
   ['a leased batch is not committed', 'begin 5 9, confirm', [5], 'nothing, open'],
   ['processed records are committed', 'begin 5 9, process 7', [5], '7@8, open, dirty'],

@@ -1,6 +1,7 @@
 /**
- * Records the end offsets at the time a consumer joined. A consumer that starts at the end thus receives all records written after its
- * join, however long the assignment takes. A partition that is added later is read from its beginning.
+ * Records the end offsets at the time a consumer joined. A consumer that starts at the end thus receives all records
+ * written after its join, however long the assignment takes. A partition that is added later is read from its
+ * beginning.
  */
 import { ZERO_UUID } from '@ottla/protocol'
 import { abortOf } from '../../abort.ts'
@@ -11,7 +12,8 @@ import type { SeekTarget } from '../group-consumer-options.ts'
 import { type GroupPartition, partitionKey, type Subscription } from './membership.ts'
 
 /**
- * How long `join` waits for the end offsets, in ms. A leaderless partition must not prevent the consumer from reading the other partitions.
+ * How long `join` waits for the end offsets, in ms. A leaderless partition must not prevent the consumer from reading
+ * the other partitions.
  */
 const END_OFFSETS_WAIT_MS_MAX = 5_000
 
@@ -73,11 +75,13 @@ export class PartitionsAtStart {
   }
 
   /**
-   * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes at the recorded offset. Processed
-   * but uncommitted records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
+   * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes at the
+   * recorded offset. Processed but uncommitted records must be redelivered: the application may have discarded its work
+   * on them, or aborted their transaction.
    */
   advance(topicPartition: GroupPartition, offset: number | null): void {
-    // Topics created after the join are not tracked, because they are read from the beginning and their number is unbounded.
+    // Topics created after the join are not tracked, because they are read from the beginning and their number is
+    // unbounded.
     if (offset !== null && this.#known.has(topicPartition.topic))
       this.#offsets.set(partitionKey(topicPartition), offset)
   }
@@ -104,8 +108,8 @@ export class PartitionsAtStart {
 }
 
 /**
- * Returns a predicate for the subscribed topics. With the consumer protocol, the coordinator evaluates the pattern in a regex dialect that
- * JavaScript may reject. In that case, the predicate matches all topics.
+ * Returns a predicate for the subscribed topics. With the consumer protocol, the coordinator evaluates the pattern in a
+ * regex dialect that JavaScript may reject. In that case, the predicate matches all topics.
  */
 function matcherOf(subscription: Subscription): (topic: string) => boolean {
   if ('topics' in subscription) return () => true

@@ -1,14 +1,15 @@
 /**
- * Tracks a commit from the moment its offsets are chosen until its outcome is known. The outcome applies only to the partition state at
- * that moment. It does not affect a partition that was since revoked and reassigned, or the position after a seek.
+ * Tracks a commit from the moment its offsets are chosen until its outcome is known. The outcome applies only to the
+ * partition state at that moment. It does not affect a partition that was since revoked and reassigned, or the position
+ * after a seek.
  */
 import type { GroupOffsets, NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 
 /**
- * The source of the offsets. `processed`: the member's own progress. `given`: offsets that the application declares as processed. The
- * offsets of a `transaction` are also treated as declared.
+ * The source of the offsets. `processed`: the member's own progress. `given`: offsets that the application declares as
+ * processed. The offsets of a `transaction` are also treated as declared.
  */
 export type CommitKind = 'processed' | 'given' | 'transaction'
 

@@ -1,6 +1,6 @@
 /**
- * Explains why a new member gets no partitions. A process that was killed stays in its group until it times out, and its successor would
- * otherwise look hung. Only the first wait of a member is reported.
+ * Explains why a new member gets no partitions. A process that was killed stays in its group until it times out, and
+ * its successor would otherwise look hung. Only the first wait of a member is reported.
  */
 import { pause } from '@ottla/base/time'
 import type { ResponseOf } from '@ottla/protocol'
@@ -8,11 +8,20 @@ import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-de
 import type { Coordinator } from '../../coordinator.ts'
 
 export const WAITING_WARNING = 'OTTLA_WAITING_FOR_MEMBER'
-/** A join that takes longer is reported, in ms. By default, a new group waits up to 6 s, and members notice a rebalance within 3 s. */
+/**
+ * A join that takes longer is reported, in ms. By default, a new group waits up to 6 s, and members notice a rebalance
+ * within 3 s.
+ */
 export const JOIN_QUIET_MS = 8_000
-/** In the consumer protocol, a partition moves with one heartbeat of each member. This is the time that is allowed beyond them, in ms. */
+/**
+ * In the consumer protocol, a partition moves with one heartbeat of each member. This is the time that is allowed
+ * beyond them, in ms.
+ */
 const HANDOVER_MARGIN_MS = 2_000
-/** The default heartbeat interval, in ms. A coordinator may give a shorter one to a member that waits, but not to the others. */
+/**
+ * The default heartbeat interval, in ms. A coordinator may give a shorter one to a member that waits, but not to the
+ * others.
+ */
 const INTERVAL_MS_MIN = 5_000
 
 const ADVICE = 'To avoid this wait, close the consumer before its process exits'
@@ -25,7 +34,10 @@ export function slowJoinMessage(group: string): string {
   return `Group "${group}" is waiting for a member that has not rejoined. ${cause}. ${ADVICE}`
 }
 
-/** Warns if a member of the consumer protocol still waits for another's partitions after an ordinary handover. Never rejects. */
+/**
+ * Warns if a member of the consumer protocol still waits for another's partitions after an ordinary handover. Never
+ * rejects.
+ */
 export async function warnOfPredecessor(
   coordinator: Coordinator,
   options: { memberId: string; intervalMs: number; isWaiting: () => boolean; signal: AbortSignal },
@@ -44,8 +56,8 @@ export async function warnOfPredecessor(
 }
 
 /**
- * Returns the member that holds a partition of this member's target assignment. A member without a target is usually a standby, so then only
- * a holder with the same client id and host is taken for a predecessor.
+ * Returns the member that holds a partition of this member's target assignment. A member without a target is usually a
+ * standby, so then only a holder with the same client id and host is taken for a predecessor.
  */
 function awaitedMember(members: readonly Member[], memberId: string): Member | undefined {
   const own = members.find((member) => member.memberId === memberId)

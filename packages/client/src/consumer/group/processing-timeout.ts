@@ -1,7 +1,7 @@
 /**
- * Enforces the processing timeout for a record or batch. Time is measured per batch in progress, so a hung handler is detected while other
- * handlers make progress. Periodic checks are used instead of a timer per record, so that each record only increments a counter. Detection
- * may be late by up to a quarter of the timeout.
+ * Enforces the processing timeout for a record or batch. Time is measured per batch in progress, so a hung handler is
+ * detected while other handlers make progress. Periodic checks are used instead of a timer per record, so that each
+ * record only increments a counter. Detection may be late by up to a quarter of the timeout.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 

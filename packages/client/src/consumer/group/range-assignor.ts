@@ -1,10 +1,10 @@
 /**
- * The `range` assignor, which assigns each topic separately in ranges of consecutive partitions. Partitions with the same number in
- * different topics therefore go to the same member. This module has no side effects.
+ * The `range` assignor, which assigns each topic separately in ranges of consecutive partitions. Partitions with the
+ * same number in different topics therefore go to the same member. This module has no side effects.
  *
- * With rack-aware assignment, partitions first go to members in the same rack as one of their replicas, as long as the assignment stays
- * balanced. In that step, topics with the same subscribers and partition counts are assigned together, so that they stay co-partitioned.
- * The results match those of Kafka's RangeAssignor.
+ * With rack-aware assignment, partitions first go to members in the same rack as one of their replicas, as long as the
+ * assignment stays balanced. In that step, topics with the same subscribers and partition counts are assigned together,
+ * so that they stay co-partitioned. The results match those of Kafka's RangeAssignor.
  */
 import {
   type Assignment,
@@ -46,7 +46,8 @@ function assignWithinRacks(topics: readonly TopicRanges[]): void {
 }
 
 /**
- * Assigns partition N of all these topics to the same member, provided that each of those partitions has a replica in the member's rack.
+ * Assigns partition N of all these topics to the same member, provided that each of those partitions has a replica in
+ * the member's rack.
  */
 function assignTogether(topics: readonly TopicRanges[]): void {
   const { count, members } = topics[0]!

@@ -3,8 +3,9 @@ import type { ActiveTime } from '@ottla/base/time'
 import type { GroupMember } from './group-member.ts'
 
 /**
- * How long a member that has joined waits for an assignment, in ms. The protocol cannot signal a final empty assignment: other
- * members may still have to revoke partitions, and are notified only in their next heartbeat response.
+ * How long a member that has joined waits for an assignment, in ms. The protocol cannot signal a final empty
+ * assignment: other members may still have to revoke partitions, and are notified only in their next heartbeat
+ * response.
  */
 const UNASSIGNED_MS_MAX = 15_000
 const CHECK_INTERVAL_MS = 1_000
@@ -17,7 +18,8 @@ export interface ReadinessOptions {
 }
 
 /**
- * Resolves when the member has partitions, or is unlikely to get any. Rejects with the member's fatal error, or the signal's reason.
+ * Resolves when the member has partitions, or is unlikely to get any. Rejects with the member's fatal error, or the
+ * signal's reason.
  */
 export async function untilAssigned(member: GroupMember, options: ReadinessOptions): Promise<void> {
   const { partitions } = member

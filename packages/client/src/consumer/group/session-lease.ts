@@ -1,16 +1,21 @@
 /**
- * A member's own view of its session. The coordinator restarts the session when it receives a heartbeat, so the session cannot expire
- * earlier than one timeout after that heartbeat was sent. Until then, the member holds its assignment. Afterwards, other members may own
- * it, whether or not the coordinator can say so. A later heartbeat that succeeds proves that they do not, and renews the lease.
+ * A member's own view of its session. The coordinator restarts the session when it receives a heartbeat, so the session
+ * cannot expire earlier than one timeout after that heartbeat was sent. Until then, the member holds its assignment.
+ * Afterwards, other members may own it, whether or not the coordinator can say so. A later heartbeat that succeeds
+ * proves that they do not, and renews the lease.
  *
- * The lease runs on real time, including stalls. It also knows when the next heartbeat is due, so that a reader can wait for it.
+ * The lease runs on real time, including stalls. It also knows when the next heartbeat is due, so that a reader can
+ * wait for it.
  */
 import { Notifier } from '@ottla/base'
 import type { ActiveTime, Clock, Timer, Timers } from '@ottla/base/time'
 import type { Renewals } from '../event-loop-share.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
 
-/** How long a reader waits for an overdue heartbeat, in ms. If the coordinator is unavailable, records continue while the lease is held. */
+/**
+ * How long a reader waits for an overdue heartbeat, in ms. If the coordinator is unavailable, records continue while
+ * the lease is held.
+ */
 const CATCH_UP_MS_MAX = 3_000
 
 export interface SessionListener {
@@ -63,8 +68,9 @@ export class SessionLease implements Renewals {
   }
 
   /**
-   * Whether the lease had run out at the latest check. Unlike `admitsRecord`, it allows for a heartbeat that was sent in time, because its
-   * response may be waiting in the socket after a stall. If it is not, the listener is called in the same turn of the event loop.
+   * Whether the lease had run out at the latest check. Unlike `admitsRecord`, it allows for a heartbeat that was sent
+   * in time, because its response may be waiting in the socket after a stall. If it is not, the listener is called in
+   * the same turn of the event loop.
    */
   get hasRunOut(): boolean {
     if (this.#checkedMs < this.#endMs) return false
@@ -81,14 +87,17 @@ export class SessionLease implements Renewals {
     return this.#checkedMs
   }
 
-  /** How long the membership may sleep, in ms. The interval counts from the request, because a stall may have delayed the response. */
+  /**
+   * How long the membership may sleep, in ms. The interval counts from the request, because a stall may have delayed
+   * the response.
+   */
   get untilHeartbeatMs(): number {
     return this.#sentMs + this.#intervalMs - this.#clock.monotonicMs()
   }
 
   /**
-   * Like `isHeld`, but reuses the latest reading of the clock, such as the one that `isBehind` has received for this record. The timer
-   * alone would not do, because it cannot fire while a handler blocks the event loop.
+   * Like `isHeld`, but reuses the latest reading of the clock, such as the one that `isBehind` has received for this
+   * record. The timer alone would not do, because it cannot fire while a handler blocks the event loop.
    */
   admitsRecord(): boolean {
     return this.#checkedMs < this.#endMs
@@ -109,8 +118,8 @@ export class SessionLease implements Renewals {
     if (this.untilHeartbeatMs <= 0) this.due.wake()
     const { stalledMs } = this.#activeTime
     const beganMs = this.#checkedMs
-    // One response is enough, even if it has taken longer than the interval. If other code stalls the process meanwhile, the next request is
-    // enough, because the reader could otherwise wait behind that code indefinitely.
+    // One response is enough, even if it has taken longer than the interval. If other code stalls the process
+    // meanwhile, the next request is enough, because the reader could otherwise wait behind that code indefinitely.
     const isEnough = (): boolean =>
       this.#activeTime.stalledMs > stalledMs ? this.untilHeartbeatMs > 0 : this.#dueMs > beganMs
     const timeout = new AbortController()
@@ -121,7 +130,10 @@ export class SessionLease implements Renewals {
     this.#stalledMs = this.#activeTime.stalledMs
   }
 
-  /** Called when a request that restarts the session is about to be written to its connection. Returns the monotonic time. */
+  /**
+   * Called when a request that restarts the session is about to be written to its connection. Returns the monotonic
+   * time.
+   */
   sending(): number {
     this.#sentMs = this.#clock.monotonicMs()
     this.#changes.notifyAll()
@@ -158,7 +170,10 @@ export class SessionLease implements Renewals {
     return this.#checkedMs >= this.#dueMs
   }
 
-  /** The sockets are read before the listener is called, because a response that renews the lease may have arrived during a stall. */
+  /**
+   * The sockets are read before the listener is called, because a response that renews the lease may have arrived
+   * during a stall.
+   */
   #armTimer(): void {
     const timer = this.#timers.after(Math.max(1, this.#endMs - this.#clock.monotonicMs()), () =>
       this.#timers.endOfTurn(() => {

@@ -1,6 +1,7 @@
 /**
- * The session timeout of the consumer protocol (KIP-848), which is the group's setting and not the member's. Ottla reports it with each
- * heartbeat. Other brokers are asked for the group's configuration, and the timeout is guessed if they do not tell.
+ * The session timeout of the consumer protocol (KIP-848), which is the group's setting and not the member's. Ottla
+ * reports it with each heartbeat. Other brokers are asked for the group's configuration, and the timeout is guessed if
+ * they do not tell.
  */
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import type { Coordinator } from '../../coordinator.ts'
@@ -8,7 +9,10 @@ import { isRetriable } from '../../retry.ts'
 
 /** The default of `group.consumer.session.timeout.ms`, and also of the least value that a group may set. */
 const DEFAULT_MS = 45_000
-/** A guess is at least this many heartbeat intervals, so that the lease of a healthy member does not end between two heartbeats. */
+/**
+ * A guess is at least this many heartbeat intervals, so that the lease of a healthy member does not end between two
+ * heartbeats.
+ */
 const INTERVALS_MIN = 2
 /** How long a described value is used, in ms. */
 const AGE_MS_MAX = 300_000
@@ -24,7 +28,10 @@ export class SessionTimeout {
     this.#coordinator = coordinator
   }
 
-  /** Returns the timeout in ms, given a heartbeat's response. Never waits: `onChanged` is called if it turns out to be wrong. */
+  /**
+   * Returns the timeout in ms, given a heartbeat's response. Never waits: `onChanged` is called if it turns out to be
+   * wrong.
+   */
   of(
     { groupSessionTimeoutMs, heartbeatIntervalMs }: { groupSessionTimeoutMs: number; heartbeatIntervalMs: number },
     { onChanged, signal }: { onChanged: (timeoutMs: number) => void; signal: AbortSignal },

@@ -1,15 +1,17 @@
 /**
- * The `sticky` and `cooperative-sticky` (KIP-429) assignors, which move as few partitions as possible. `cooperative-sticky` does not assign
- * a partition while another member still owns it. This module has no side effects.
+ * The `sticky` and `cooperative-sticky` (KIP-429) assignors, which move as few partitions as possible.
+ * `cooperative-sticky` does not assign a partition while another member still owns it. This module has no side effects.
  *
- * 1. Members keep their partitions if they still subscribe to the topic. If two members claim a partition, the member with the newer
- *    generation keeps it.
- * 2. Each unassigned partition goes to the member with the fewest partitions. Partitions with the fewest subscribers are assigned first.
- * 3. A partition moves if its owner has at least two more partitions than another subscriber of the topic. This step terminates, because
- *    each move reduces the sum of the squares of the members' partition counts.
+ * 1. Members keep their partitions if they still subscribe to the topic. If two members claim a partition, the member
+ *    with the newer generation keeps it.
+ * 2. Each unassigned partition goes to the member with the fewest partitions. Partitions with the fewest subscribers
+ *    are assigned first.
+ * 3. A partition moves if its owner has at least two more partitions than another subscriber of the topic. This step
+ *    terminates, because each move reduces the sum of the squares of the members' partition counts.
  *
- * With rack-aware assignment, an unassigned partition goes to a member that has spare capacity and is in the same rack as a replica, and
- * such rack-local partitions are preferred for moves. A partition never moves only because of its rack, so that rebalances converge.
+ * With rack-aware assignment, an unassigned partition goes to a member that has spare capacity and is in the same rack
+ * as a replica, and such rack-local partitions are preferred for moves. A partition never moves only because of its
+ * rack, so that rebalances converge.
  */
 import {
   type Assignment,
@@ -42,7 +44,9 @@ export function stickyAssignor(
   return assign(members, claims(members, counts), { counts, ...options })
 }
 
-/** Like `stickyAssignor`, but omits partitions that another member must revoke first. The next rebalance assigns them. */
+/**
+ * Like `stickyAssignor`, but omits partitions that another member must revoke first. The next rebalance assigns them.
+ */
 export function cooperativeStickyAssignor(
   members: readonly AssignorMember[],
   counts: PartitionCounts,
@@ -53,8 +57,8 @@ export function cooperativeStickyAssignor(
   const holders = new Map<string, string[]>()
   for (const { memberId, owned } of members)
     for (const key of owned.map(partitionKey)) holders.set(key, [...(holders.get(key) ?? []), memberId])
-  // A member may still own partitions of a topic that it no longer subscribes to, and continues to consume them until it receives its new
-  // assignment.
+  // A member may still own partitions of a topic that it no longer subscribes to, and continues to consume them until
+  // it receives its new assignment.
   const isFree = (key: string, memberId: string): boolean =>
     owners.get(key) === memberId || (holders.get(key) ?? []).every((holder) => holder === memberId)
   return new Map(
@@ -65,7 +69,10 @@ export function cooperativeStickyAssignor(
   )
 }
 
-/** Returns the owner of each partition. If two members of the same generation claim a partition, neither member keeps the partition. */
+/**
+ * Returns the owner of each partition. If two members of the same generation claim a partition, neither member keeps
+ * the partition.
+ */
 function claims(members: readonly AssignorMember[], counts: PartitionCounts): Map<string, string> {
   const best = new Map<string, { memberId: string | null; generation: number }>()
   const subscribers = new Subscribers(members)
@@ -120,7 +127,10 @@ function assign(
 
 type RackLocality = (share: Share, topicPartition: GroupPartition) => boolean
 
-/** Returns a function that checks whether a partition has a replica in a member's rack, or null if racks do not affect the assignment. */
+/**
+ * Returns a function that checks whether a partition has a replica in a member's rack, or null if racks do not affect
+ * the assignment.
+ */
 function rackLocalityOf(members: readonly AssignorMember[], racks: PartitionRacks | undefined): RackLocality | null {
   if (racks === undefined || !useRackAwareAssignment(members, [...racks.values()].flat())) return null
   return ({ rack }, { topic, partition }) => rack === null || racks.get(topic)?.[partition]?.has(rack) === true
@@ -136,8 +146,8 @@ interface Rules {
 }
 
 /**
- * Runs one balancing pass, starting with the member that has the fewest partitions. Each member takes partitions from the most loaded
- * member. Returns false if no partition moved.
+ * Runs one balancing pass, starting with the member that has the fewest partitions. Each member takes partitions from
+ * the most loaded member. Returns false if no partition moved.
  */
 function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   let moved = false
@@ -157,8 +167,8 @@ function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
 }
 
 /**
- * Selects the partition to move. Prefers a partition that the source member did not own before, then a partition that is rack-local only to
- * the target.
+ * Selects the partition to move. Prefers a partition that the source member did not own before, then a partition that
+ * is rack-local only to the target.
  */
 function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): number {
   const { partitions, retainedCount } = rich

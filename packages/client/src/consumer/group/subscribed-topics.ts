@@ -1,6 +1,6 @@
 /**
- * Resolves a subscription to topics, with their partition counts and ids: the listed topics that exist, or all topics that match the
- * pattern. Missing topics are checked again later.
+ * Resolves a subscription to topics, with their partition counts and ids: the listed topics that exist, or all topics
+ * that match the pattern. Missing topics are checked again later.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { listTopics } from '../../admin/topics.ts'
@@ -12,7 +12,10 @@ import type { WakeableSleep } from './wakeable-sleep.ts'
 
 /** The interval between checks for new topics, in ms. */
 const CHECK_INTERVAL_MS = 5_000
-/** The delay of the second heartbeat after a topic was found, in ms. Kafka's coordinator computes at most one assignment a second. */
+/**
+ * The delay of the second heartbeat after a topic was found, in ms. Kafka's coordinator computes at most one assignment
+ * a second.
+ */
 const FOLLOW_UP_MS = 1_000
 
 export class SubscribedTopics {
@@ -20,7 +23,9 @@ export class SubscribedTopics {
   readonly #pattern: RegExp | null
   #checkedMs = Number.NEGATIVE_INFINITY
   #names: readonly string[]
-  /** The topic names by id, as of the last listing. Each listing replaces the map, so deleted topics do not accumulate. */
+  /**
+   * The topic names by id, as of the last listing. Each listing replaces the map, so deleted topics do not accumulate.
+   */
   #listed = new Map<string, string>()
   /** The topics that were not known to exist when the last heartbeat was sent. */
   #missing: readonly string[]
@@ -41,8 +46,8 @@ export class SubscribedTopics {
   }
 
   /**
-   * Checks for new or newly matching topics, unless the last lookup was recent. The group's leader passes the topics of all members as
-   * `also`, to detect topics that were deleted or have gained partitions.
+   * Checks for new or newly matching topics, unless the last lookup was recent. The group's leader passes the topics of
+   * all members as `also`, to detect topics that were deleted or have gained partitions.
    */
   async refresh(options: { now?: boolean; also?: readonly string[]; signal: AbortSignal }): Promise<void> {
     const nowMs = this.#client.ports.clock.monotonicMs()
@@ -55,8 +60,8 @@ export class SubscribedTopics {
         .filter(({ name, isInternal }) => !isInternal && this.#pattern!.test(name))
         .map(({ name }) => name)
     }
-    // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail and leave the group,
-    // and the partition would then be assigned to the next member.
+    // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail
+    // and leave the group, and the partition would then be assigned to the next member.
     if (options.also !== undefined) await this.#client.metadata.refresh({ signal })
     await this.learn([...this.#names, ...(options.also ?? [])], { signal })
   }
@@ -81,8 +86,9 @@ export class SubscribedTopics {
   }
 
   /**
-   * Sleeps until the next heartbeat of a member whose coordinator assigns the partitions. The member learns of a new topic's partitions
-   * only from a heartbeat, so it sends one as soon as the topic exists, and one more in case the coordinator did not know of it yet.
+   * Sleeps until the next heartbeat of a member whose coordinator assigns the partitions. The member learns of a new
+   * topic's partitions only from a heartbeat, so it sends one as soon as the topic exists, and one more in case the
+   * coordinator did not know of it yet.
    */
   async untilHeartbeat(
     due: WakeableSleep,
@@ -107,7 +113,10 @@ export class SubscribedTopics {
     return counts
   }
 
-  /** Returns the racks of the replicas as of the last lookup. Includes out-of-sync replicas, because they are expected to catch up. */
+  /**
+   * Returns the racks of the replicas as of the last lookup. Includes out-of-sync replicas, because they are expected
+   * to catch up.
+   */
   racks(names: Iterable<string>): PartitionRacks {
     const { brokers } = this.#client.connections
     const racks = new Map<string, ReadonlySet<string>[]>()
@@ -121,8 +130,8 @@ export class SubscribedTopics {
   }
 
   /**
-   * Returns the name of the topic with this id. The broker may have matched a topic against the pattern before this client has seen it, so
-   * the metadata of all topics is requested if necessary.
+   * Returns the name of the topic with this id. The broker may have matched a topic against the pattern before this
+   * client has seen it, so the metadata of all topics is requested if necessary.
    */
   async nameOf(topicId: string, abort: { signal: AbortSignal }): Promise<string | null> {
     const known = this.#names.find((name) => this.#find(name)?.topicId === topicId)

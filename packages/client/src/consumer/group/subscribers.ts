@@ -1,6 +1,6 @@
 /**
- * Indexes which members subscribe to which topic. In groups with thousands of topics, most members have identical subscriptions, so each
- * distinct subscription is stored and searched once. This module has no side effects.
+ * Indexes which members subscribe to which topic. In groups with thousands of topics, most members have identical
+ * subscriptions, so each distinct subscription is stored and searched once. This module has no side effects.
  */
 import { getOrInsert } from '@ottla/base'
 

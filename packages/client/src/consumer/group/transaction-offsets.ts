@@ -1,10 +1,11 @@
 /**
  * Selects and sends the offsets that a transaction commits for a group member.
  *
- * Each offset has only one writer at a time. The transaction of a handler call therefore includes only the offset of its own partition, and
- * only a member that processes one partition at a time sends the offsets of all partitions. Offsets are rejected if their partition has
- * moved to another member. The offsets cover exactly the records that were processed at the time of the call. If that set of records is
- * unknown, or can no longer be committed, the call rejects.
+ * Each offset has only one writer at a time. The transaction of a handler call therefore includes only the offset of
+ * its own partition, and only a member that processes one partition at a time sends the offsets of all partitions.
+ * Offsets are rejected if their partition has moved to another member. The offsets cover exactly the records that were
+ * processed at the time of the call. If that set of records is unknown, or can no longer be committed, the call
+ * rejects.
  */
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -20,7 +21,9 @@ import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { PendingCommit, type SendOffsets } from './pending-commit.ts'
 
-/** The maximum number of attempts for a commit that the group rejects because of a stale generation or a deleted topic. */
+/**
+ * The maximum number of attempts for a commit that the group rejects because of a stale generation or a deleted topic.
+ */
 const STALE_COMMITS_MAX = 5
 
 export interface TransactionOffsetsOptions {
@@ -59,7 +62,8 @@ export class TransactionOffsets {
   }
 
   /**
-   * Sends the offsets of all processed records, of the records yielded to a `for await` loop, and of the calling handler's record or batch.
+   * Sends the offsets of all processed records, of the records yielded to a `for await` loop, and of the calling
+   * handler's record or batch.
    */
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
     const { partitions, deliveries, isInCallback } = this.#options
@@ -78,11 +82,12 @@ export class TransactionOffsets {
     // A rebalance callback may run concurrently with the body of a `for await` loop, just as it may with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
     const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
-    // Another handler's open transaction, on another producer, may contain a later offset, which this transaction would overwrite.
+    // Another handler's open transaction, on another producer, may contain a later offset, which this transaction would
+    // overwrite.
     const isSuperseded = (owned: OwnedPartition): boolean =>
       owned.progress.isBehindTransaction && deliveries.handled.some((one) => one.owned === owned)
-    // The offsets are captured now, because handlers may process more records between two attempts, and the transaction does not contain
-    // the output of those records.
+    // The offsets are captured now, because handlers may process more records between two attempts, and the transaction
+    // does not contain the output of those records.
     const atCall = partitions.all.map((owned) => ({
       owned,
       offset: isSuperseded(owned) ? null : owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
@@ -91,7 +96,8 @@ export class TransactionOffsets {
     }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
       const { handedOver, withAbandonedWork } = partitions
-      // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has discarded the output.
+      // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has
+      // discarded the output.
       const isRevoking = handedOver !== null && partitions.has(handedOver) && isInCallback()
       const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : handedOver)
       partitions.handedOver = null
@@ -111,8 +117,8 @@ export class TransactionOffsets {
   }
 
   /**
-   * Returns the offset that the call commits. After a seek, this is the new position. Later records may advance the offset once the call
-   * has ended.
+   * Returns the offset that the call commits. After a seek, this is the new position. Later records may advance the
+   * offset once the call has ended.
    */
   #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
     const { owned, generation } = call.delivery
@@ -130,10 +136,10 @@ export class TransactionOffsets {
   }
 
   /**
-   * Rejects a call from outside the running handler. If the caller is a task that the handler awaits, the transaction contains the output
-   * of the handler's record; if the caller is a timer, the transaction does not. The two cases cannot be distinguished, and a wrong guess
-   * would duplicate or lose the record. The check does not apply to a rebalance callback, which is never such a task, or to a member that
-   * has left, which fails with its own error.
+   * Rejects a call from outside the running handler. If the caller is a task that the handler awaits, the transaction
+   * contains the output of the handler's record; if the caller is a timer, the transaction does not. The two cases
+   * cannot be distinguished, and a wrong guess would duplicate or lose the record. The check does not apply to a
+   * rebalance callback, which is never such a task, or to a member that has left, which fails with its own error.
    */
   #checkNoHandlerRuns(): void {
     const { group, deliveries, isInCallback, signal } = this.#options
@@ -145,8 +151,8 @@ export class TransactionOffsets {
   }
 
   /**
-   * Rejects a commit of partitions whose output may have been discarded. The member owns a partition until `onRevoked` has returned, and
-   * only that callback knows whether the output for the partition's records was discarded.
+   * Rejects a commit of partitions whose output may have been discarded. The member owns a partition until `onRevoked`
+   * has returned, and only that callback knows whether the output for the partition's records was discarded.
    */
   #checkNoneIsDiscarded(partitions: readonly OwnedPartition[]): void {
     if (this.#options.isInCallback()) return
@@ -155,16 +161,17 @@ export class TransactionOffsets {
   }
 
   /**
-   * Sends the offsets. After a rebalance, the coordinator may have a newer generation or epoch than the member, so a rejected commit is
-   * retried with the new generation or epoch if the member still owns its partitions. If a topic was deleted, its partitions without
-   * processed records must not block the commit of the other partitions.
+   * Sends the offsets. After a rebalance, the coordinator may have a newer generation or epoch than the member, so a
+   * rejected commit is retried with the new generation or epoch if the member still owns its partitions. If a topic was
+   * deleted, its partitions without processed records must not block the commit of the other partitions.
    */
   async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {
     const { client, group, partitions, commits, identity, signal } = this.#options
     const { backoff, ports } = client
     let hasAllTopics = true
     for (let failures = 1; ; failures++) {
-      // The offsets are chosen again for each attempt, because another member may now own a partition and may have committed later offsets.
+      // The offsets are chosen again for each attempt, because another member may now own a partition and may have
+      // committed later offsets.
       const chosen = choose({ hasAllTopics })
       const { memberId, epoch: generation, groupInstanceId } = identity()
       // The signal is checked as well, because a static member keeps its generation after it leaves.
@@ -174,7 +181,8 @@ export class TransactionOffsets {
       const offsets = given === undefined ? chosen.filter((one) => one !== null) : valid
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
-        // Earlier commits must finish first, because a commit that arrived later would overwrite the transaction's offsets.
+        // Earlier commits must finish first, because a commit that arrived later would overwrite the transaction's
+        // offsets.
         await commits.underWay
         await send({ group, memberId, generation, groupInstanceId, offsets })
         return pending
@@ -184,7 +192,8 @@ export class TransactionOffsets {
         if (reason === 'UNKNOWN_TOPIC_OR_PARTITION' || reason === 'UNKNOWN_TOPIC_ID') hasAllTopics = false
         else if (reason !== 'ILLEGAL_GENERATION' && reason !== 'STALE_MEMBER_EPOCH') throw error
         if (failures === STALE_COMMITS_MAX) throw error
-        // If the member leaves meanwhile, the next attempt reports the lost partitions, as any commit after `leave` does.
+        // If the member leaves meanwhile, the next attempt reports the lost partitions, as any commit after `leave`
+        // does.
         await pause(backoffMs(failures, { backoff, random: ports.random }), { timers: ports.timers, signal })
       }
     }

@@ -15,8 +15,8 @@ export class WakeableSleep {
   }
 
   /**
-   * Sleeps until the delay has passed or `wake` is called, and keeps the process alive meanwhile. Only one sleep may be active at a time.
-   * Rejects with the signal's reason.
+   * Sleeps until the delay has passed or `wake` is called, and keeps the process alive meanwhile. Only one sleep may be
+   * active at a time. Rejects with the signal's reason.
    */
   async sleep(delayMs: number, signal: AbortSignal): Promise<void> {
     if (delayMs > 0)

@@ -1,9 +1,10 @@
 /**
- * Runs a handler concurrently for the batches of several partitions. Each worker processes one batch after another. A partition has only
- * one worker at a time, which preserves record order. With a single worker, the partitions are served round-robin.
+ * Runs a handler concurrently for the batches of several partitions. Each worker processes one batch after another. A
+ * partition has only one worker at a time, which preserves record order. With a single worker, the partitions are
+ * served round-robin.
  *
- * At most one worker waits for records. When that worker receives a batch, it starts the next worker, up to `concurrency`. A large
- * `concurrency` therefore costs nothing under low load.
+ * At most one worker waits for records. When that worker receives a batch, it starts the next worker, up to
+ * `concurrency`. A large `concurrency` therefore costs nothing under low load.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Deliveries } from './deliveries.ts'
@@ -33,8 +34,8 @@ export class Workers {
   }
 
   /**
-   * Runs until the first error, or until the signal aborts. Each worker then finishes its current record. Rejects with the error, or with
-   * the signal's reason.
+   * Runs until the first error, or until the signal aborts. Each worker then finishes its current record. Rejects with
+   * the error, or with the signal's reason.
    */
   async run(signal: AbortSignal | undefined): Promise<never> {
     signal?.throwIfAborted()

@@ -1,14 +1,17 @@
 /**
- * Buffers the acknowledgements that a member has not yet sent to a broker, and tracks the calls that wait for their outcome.
+ * Buffers the acknowledgements that a member has not yet sent to a broker, and tracks the calls that wait for their
+ * outcome.
  *
- * A broker rejects all acknowledgements for a partition if one of them refers to a lost lock. Records that were acquired in the same
- * response share a lock expiry. After a rejection, the acknowledgements for each response are therefore retried in a separate request, so
- * that a lost lock does not affect other records.
+ * A broker rejects all acknowledgements for a partition if one of them refers to a lost lock. Records that were
+ * acquired in the same response share a lock expiry. After a rejection, the acknowledgements for each response are
+ * therefore retried in a separate request, so that a lost lock does not affect other records.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
 
-/** Kafka's acknowledge types. `unprocessed` is an Ottla extension: a release that does not increase the delivery count. */
+/**
+ * Kafka's acknowledge types. `unprocessed` is an Ottla extension: a release that does not increase the delivery count.
+ */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
 export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES
@@ -33,7 +36,10 @@ interface Flush {
 
 export class Acknowledgements {
   readonly #unsent = new Map<HeldRecord, Acknowledgement>()
-  /** The records that the application has acknowledged since the last flush, and for which the broker's result is pending. */
+  /**
+   * The records that the application has acknowledged since the last flush, and for which the broker's result is
+   * pending.
+   */
   #open = new Set<HeldRecord>()
   /** The first failure since the last flush. */
   #error: Error | null = null
@@ -44,7 +50,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Whether a separate acknowledge request is needed. A renewal cannot be sent with a fetch, and retries must not wait for the next fetch.
+   * Whether a separate acknowledge request is needed. A renewal cannot be sent with a fetch, and retries must not wait
+   * for the next fetch.
    */
   get needsOwnRequest(): boolean {
     return this.#unsent.values().some(({ type, isSuspect }) => type === 'renew' || isSuspect)
@@ -74,8 +81,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Marks the record as complete, so that no further acknowledgement or renewal is sent for it. `error` is null if the broker has stored
-   * its acknowledgement.
+   * Marks the record as complete, so that no further acknowledgement or renewal is sent for it. `error` is null if the
+   * broker has stored its acknowledgement.
    */
   end(held: HeldRecord, error: Error | null): void {
     this.#unsent.delete(held)
@@ -88,7 +95,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Resolves when the broker has stored all acknowledgements made since the last flush. Rejects if some of them may not have been stored.
+   * Resolves when the broker has stored all acknowledgements made since the last flush. Rejects if some of them may not
+   * have been stored.
    */
   flush(): Promise<void> {
     const flush = { open: this.#open, error: this.#error, flushed: deferred<void>() }
@@ -109,7 +117,9 @@ export class Acknowledgements {
   }
 }
 
-/** Converts one partition's acknowledgements to the wire format. Consecutive offsets with the same type form one batch. */
+/**
+ * Converts one partition's acknowledgements to the wire format. Consecutive offsets with the same type form one batch.
+ */
 export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
   for (const { held, type } of acknowledgements.toSorted((a, b) => a.held.offset - b.held.offset)) {

@@ -1,5 +1,6 @@
 /**
- * The state of one record that this member has acquired: its lock, and whether the lock is lost. The state is updated by held-records.ts.
+ * The state of one record that this member has acquired: its lock, and whether the lock is lost. The state is updated
+ * by held-records.ts.
  */
 import type { SharedPartition } from './share-membership.ts'
 

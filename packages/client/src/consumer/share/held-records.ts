@@ -1,6 +1,6 @@
 /**
- * Tracks the records that a member has acquired from one broker. It renews their locks, detects lost locks, and handles the broker's
- * responses to acknowledgements. No acknowledgement is sent for a record whose lock is lost.
+ * Tracks the records that a member has acquired from one broker. It renews their locks, detects lost locks, and handles
+ * the broker's responses to acknowledgements. No acknowledgement is sent for a record whose lock is lost.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -13,8 +13,8 @@ export interface HeldRecordsOptions {
   /** Called when there are acknowledgements to send. */
   readonly onUnsent: () => void
   /**
-   * Called for records that the application has acknowledged, but whose acknowledgement the broker may not have stored. The group
-   * redelivers these records.
+   * Called for records that the application has acknowledged, but whose acknowledgement the broker may not have stored.
+   * The group redelivers these records.
    */
   readonly onFailed: (records: readonly HeldRecord[], error: Error) => void
 }
@@ -78,7 +78,10 @@ export class HeldRecords {
     if (expired.length > 0) this.#lose(expired, lockLost('it has expired'))
   }
 
-  /** Called when the broker has accepted the acknowledgements for a partition. `lock` is the new lock of the renewed records. */
+  /**
+   * Called when the broker has accepted the acknowledgements for a partition. `lock` is the new lock of the renewed
+   * records.
+   */
   stored(sent: readonly Acknowledgement[], lock: Lock): void {
     for (const { held, type } of sent) {
       if (type === 'renew') held.lock = lock
@@ -98,8 +101,9 @@ export class HeldRecords {
   }
 
   /**
-   * Handles a rejected renewal. The error is ambiguous: either the locks are lost, or the group or broker does not allow renewals. The
-   * handlers are therefore aborted, but acknowledgements that they make before the lock expires are still sent.
+   * Handles a rejected renewal. The error is ambiguous: either the locks are lost, or the group or broker does not
+   * allow renewals. The handlers are therefore aborted, but acknowledgements that they make before the lock expires are
+   * still sent.
    */
   notRenewable(sent: readonly Acknowledgement[], error: Error): void {
     for (const { held } of sent.filter(({ type }) => type === 'renew')) {
@@ -110,8 +114,8 @@ export class HeldRecords {
   }
 
   /**
-   * Called when a request has failed, so its acknowledgements may not have been stored. Renewals are requested again before the locks
-   * expire.
+   * Called when a request has failed, so its acknowledgements may not have been stored. Renewals are requested again
+   * before the locks expire.
    */
   failed(sent: readonly Acknowledgement[], error: Error): void {
     const settled = sent.filter(({ type, held }) => type !== 'renew' && !held.isLost).map(({ held }) => held)

@@ -4,7 +4,10 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ReadyRecords } from './ready-records.ts'
 import type { Delivery, ShareSession } from './share-session.ts'
 
-/** Simulates brokers with the given round-trip times and one handler that takes 200 ms. `hasRecords` selects brokers with a backlog. */
+/**
+ * Simulates brokers with the given round-trip times and one handler that takes 200 ms. `hasRecords` selects brokers
+ * with a backlog.
+ */
 function worker(roundTripsMs: readonly number[], hasRecords: (broker: number) => boolean = () => true) {
   const time = new FakeTime()
   const sessions = roundTripsMs.map(

@@ -1,10 +1,11 @@
 /**
- * Dispatches acquired records to idle handlers. A record waits briefly if no handler is idle, which happens if the record was prefetched or
- * if several brokers responded at once. After that wait, the record is released to other members, without increasing the delivery count.
- * Apache Kafka does not support such a release, so records from Apache Kafka brokers keep waiting for one of this member's handlers.
+ * Dispatches acquired records to idle handlers. A record waits briefly if no handler is idle, which happens if the
+ * record was prefetched or if several brokers responded at once. After that wait, the record is released to other
+ * members, without increasing the delivery count. Apache Kafka does not support such a release, so records from Apache
+ * Kafka brokers keep waiting for one of this member's handlers.
  *
- * The fastest broker would otherwise always occupy the idle handlers, and starve the partitions on other brokers. A broker whose records
- * were released therefore gets priority the next time a handler is idle.
+ * The fastest broker would otherwise always occupy the idle handlers, and starve the partitions on other brokers. A
+ * broker whose records were released therefore gets priority the next time a handler is idle.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -77,8 +78,8 @@ export class ReadyRecords {
     signal.throwIfAborted()
     if (this.#failure !== null) throw this.#failure
     const nowMs = this.#options.clock.monotonicMs()
-    // Records that have waited too long are also released here, because no timer fires between synchronous handlers. Such handlers would
-    // otherwise work through all records while locks expire and nothing is acknowledged.
+    // Records that have waited too long are also released here, because no timer fires between synchronous handlers.
+    // Such handlers would otherwise work through all records while locks expire and nothing is acknowledged.
     if ((this.#ready[0]?.sinceMs ?? nowMs) <= nowMs - READY_MS_MAX) this.returnOlder(nowMs - READY_MS_MAX)
     for (let one = this.#ready.shift(); one !== undefined; one = this.#ready.shift()) {
       const { held } = one.delivery
@@ -152,15 +153,18 @@ export class ReadyRecords {
   }
 }
 
-/** Whether the broker takes a record back without counting its delivery. Only Ottla does, and only Ottla reports its delivery limit. */
+/**
+ * Whether the broker takes a record back without counting its delivery. Only Ottla does, and only Ottla reports its
+ * delivery limit.
+ */
 function canReturnUnprocessed(session: ShareSession): boolean {
   return session.deliveriesMax !== null
 }
 
 /**
- * Decides how many records a consumer fetches in addition to those that its idle handlers can start immediately. Slow handlers get no
- * prefetched records. Fast handlers get as many records as they can start within HORIZON_MS, because one request per record would limit
- * them to a few thousand records per second. This class has no side effects.
+ * Decides how many records a consumer fetches in addition to those that its idle handlers can start immediately. Slow
+ * handlers get no prefetched records. Fast handlers get as many records as they can start within HORIZON_MS, because
+ * one request per record would limit them to a few thousand records per second. This class has no side effects.
  */
 class Prefetch {
   /** The number of handler calls that have finished since the last slow call. */
@@ -178,7 +182,10 @@ class Prefetch {
     this.#totalMs = 0
   }
 
-  /** Returns the prefetch count. It is capped at the number of consecutive fast handler calls, so that prefetching ramps up slowly. */
+  /**
+   * Returns the prefetch count. It is capped at the number of consecutive fast handler calls, so that prefetching ramps
+   * up slowly.
+   */
   count(freeHandlers: number): number {
     const perHandler =
       this.#totalMs === 0 ? Number.POSITIVE_INFINITY : Math.floor((HORIZON_MS * this.#count) / this.#totalMs)

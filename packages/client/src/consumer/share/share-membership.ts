@@ -1,6 +1,6 @@
 /**
- * One member of a share group (KIP-932): sends heartbeats to join the group, stay in it and leave it. Assignments and revocations take
- * effect immediately, because partitions are not owned exclusively.
+ * One member of a share group (KIP-932): sends heartbeats to join the group, stay in it and leave it. Assignments and
+ * revocations take effect immediately, because partitions are not owned exclusively.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -33,7 +33,10 @@ const LEAVE_GROUP_MEMBER_EPOCH = -1
 /** The heartbeat interval that applies until the coordinator specifies an interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
 
-/** These errors mean that the coordinator no longer recognizes the member. The member rejoins, and keeps its acquired records. */
+/**
+ * These errors mean that the coordinator no longer recognizes the member. The member rejoins, and keeps its acquired
+ * records.
+ */
 const FORGOTTEN: ReadonlySet<ErrorName> = new Set(['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'GROUP_ID_NOT_FOUND'])
 
 export class ShareMembership {

@@ -12,9 +12,9 @@ export interface Delivered {
 }
 
 /**
- * A record delivered by a share group. No other member receives it until its lock expires, by default 30 seconds after the delivery. Only
- * the first call of `accept`, `release` or `reject` takes effect. The acknowledgement is sent with the next request to the broker;
- * `ShareConsumer.commit` waits for it.
+ * A record delivered by a share group. No other member receives it until its lock expires, by default 30 seconds after
+ * the delivery. Only the first call of `accept`, `release` or `reject` takes effect. The acknowledgement is sent with
+ * the next request to the broker; `ShareConsumer.commit` waits for it.
  */
 export class ShareRecord implements ConsumerRecord {
   readonly topic: string
@@ -44,8 +44,8 @@ export class ShareRecord implements ConsumerRecord {
   }
 
   /**
-   * Aborts when the record's lock is lost or cannot be renewed, for example after a restart of the broker. Another member may then get the
-   * record, so a long handler should stop.
+   * Aborts when the record's lock is lost or cannot be renewed, for example after a restart of the broker. Another
+   * member may then get the record, so a long handler should stop.
    */
   get signal(): AbortSignal {
     return this.#held.signal
@@ -61,7 +61,10 @@ export class ShareRecord implements ConsumerRecord {
     this.#records.acknowledge(this.#held, 'accept')
   }
 
-  /** Releases the record for redelivery to any member. At the delivery limit, 5 by default, the group archives the record. */
+  /**
+   * Releases the record for redelivery to any member. At the delivery limit, 5 by default, the group archives the
+   * record.
+   */
   release(): void {
     this.#records.acknowledge(this.#held, 'release')
   }

@@ -1,6 +1,7 @@
 /**
- * A member holds records of three partitions from one scripted broker, and accepts or rejects them in any order. Locks expire, the broker
- * forgets the session or loses a partition, and the connection closes. The broker answers only when the model says so.
+ * A member holds records of three partitions from one scripted broker, and accepts or rejects them in any order. Locks
+ * expire, the broker forgets the session or loses a partition, and the connection closes. The broker answers only when
+ * the model says so.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

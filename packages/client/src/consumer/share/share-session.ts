@@ -1,9 +1,10 @@
 /**
- * A member's share session with one broker. Requests are sent one at a time, each with the acknowledgements that have accumulated since the
- * previous request. The session fetches while a handler is idle, and otherwise only sends acknowledgements.
+ * A member's share session with one broker. Requests are sent one at a time, each with the acknowledgements that have
+ * accumulated since the previous request. The session fetches while a handler is idle, and otherwise only sends
+ * acknowledgements.
  *
- * The session epoch counts the requests. After an error, a new session begins. The member keeps its acquired records, unless the connection
- * was lost, in which case the broker releases them to other members.
+ * The session epoch counts the requests. After an error, a new session begins. The member keeps its acquired records,
+ * unless the connection was lost, in which case the broker releases them to other members.
  */
 import { Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -55,8 +56,8 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   /** Called when the leader has changed, or the metadata must be refreshed. */
   readonly onMoved: () => void
   /**
-   * Called if the member is not authorized to read one of its topics. Heartbeats do not report this, because they need only the Describe
-   * permission.
+   * Called if the member is not authorized to read one of its topics. Heartbeats do not report this, because they need
+   * only the Describe permission.
    */
   readonly onDenied: (topic: string) => void
 }
@@ -71,7 +72,10 @@ const EPOCH_MAX = 2_147_483_647
 /** The `shareAcquireMode` in which the broker never acquires more than `maxRecords` records. */
 const RECORD_LIMIT = 1
 
-/** After these errors, the member still holds its records on the broker. Their acknowledgements are sent in the next session. */
+/**
+ * After these errors, the member still holds its records on the broker. Their acknowledgements are sent in the next
+ * session.
+ */
 const SESSION_ERRORS: ReadonlySet<ErrorName> = new Set(['INVALID_SHARE_SESSION_EPOCH', 'SHARE_SESSION_LIMIT_REACHED'])
 
 /** The acknowledgements of a request, by partition key (`keyOf`). */
@@ -86,8 +90,8 @@ interface Response<Row> {
 export class ShareSession {
   readonly records: HeldRecords
   /**
-   * The group's `share.delivery.count.limit`. Null unless the broker is an Ottla broker, which supports releasing unprocessed records
-   * without increasing their delivery count.
+   * The group's `share.delivery.count.limit`. Null unless the broker is an Ottla broker, which supports releasing
+   * unprocessed records without increasing their delivery count.
    */
   deliveriesMax: number | null = null
   readonly #options: ShareSessionOptions
@@ -126,8 +130,8 @@ export class ShareSession {
   }
 
   /**
-   * Runs until `stop` aborts and the in-flight request has completed; `cut` also aborts that request. Rejects if a codec is missing, or
-   * with DisposedError if the client is disposed. Other errors are retried.
+   * Runs until `stop` aborts and the in-flight request has completed; `cut` also aborts that request. Rejects if a
+   * codec is missing, or with DisposedError if the client is disposed. Other errors are retried.
    */
   async run({ stop: signal, cut }: { readonly stop: AbortSignal; readonly cut: AbortSignal }): Promise<void> {
     const { backoff, ports } = this.#options.client
@@ -146,8 +150,8 @@ export class ShareSession {
   }
 
   /**
-   * Opens a session without acquiring records, which makes the broker initialize the start offsets of a new group. Call it before any
-   * records are read. Returns false if it must be retried.
+   * Opens a session without acquiring records, which makes the broker initialize the start offsets of a new group. Call
+   * it before any records are read. Returns false if it must be retried.
    */
   async open(signal: AbortSignal): Promise<boolean> {
     this.#epoch = 0
@@ -161,7 +165,9 @@ export class ShareSession {
     return errors?.every((error) => error === 'NONE' || error === 'TOPIC_AUTHORIZATION_FAILED') === true
   }
 
-  /** Closes the session. Call it after `run` has ended. The broker releases all unacknowledged records to other members. */
+  /**
+   * Closes the session. Call it after `run` has ended. The broker releases all unacknowledged records to other members.
+   */
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     try {
       while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
@@ -200,8 +206,8 @@ export class ShareSession {
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
     const sent: AcknowledgementsByPartition = isNew ? new Map() : this.records.acknowledgements.take()
     const added = partitions.filter((one) => !this.#known.has(keyOf(one)))
-    // Acknowledging a record adds its partition to the session. A partition that is no longer read must be removed again, or the broker
-    // would lock records that no handler receives.
+    // Acknowledging a record adds its partition to the session. A partition that is no longer read must be removed
+    // again, or the broker would lock records that no handler receives.
     const named = new Map(this.#known)
     for (const [key, [first]] of sent) named.set(key, first!.held.topicPartition)
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, topicPartition]) => topicPartition)
@@ -233,8 +239,9 @@ export class ShareSession {
   }
 
   /**
-   * An acknowledgement cannot overtake a waiting fetch, and a crash in that time repeats its record. While handlers run, a fetch therefore
-   * waits at most half as long as the newest of them has run. A long handler costs about ten further fetches.
+   * An acknowledgement cannot overtake a waiting fetch, and a crash in that time repeats its record. While handlers
+   * run, a fetch therefore waits at most half as long as the newest of them has run. A long handler costs about ten
+   * further fetches.
    */
   #waitMsOf({ waitMs, rank }: FetchPlan): number {
     if (rank !== undefined || !this.records.hasUnsettled) return waitMs
@@ -341,7 +348,8 @@ export class ShareSession {
         }
       }
     }
-    // The broker responds immediately if all partitions have an error, so such a response counts as a failure and causes a backoff.
+    // The broker responds immediately if all partitions have an error, so such a response counts as a failure and
+    // causes a backoff.
     this.#failures = errors > 0 && errors === partitions.size ? this.#failures + 1 : 0
     return deliveries
   }
@@ -371,15 +379,16 @@ interface AcquiredOffset {
   readonly offset: number
   readonly deliveryCount: number
   /**
-   * The record at this offset, or else the acknowledge type to send: `gap` for gaps left by compaction and transactions, and `release`
-   * for a corrupt or malformed record.
+   * The record at this offset, or else the acknowledge type to send: `gap` for gaps left by compaction and
+   * transactions, and `release` for a corrupt or malformed record.
    */
   readonly record: ConsumerRecord | 'gap' | 'release'
 }
 
 /**
- * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. A malformed batch affects
- * only its own offsets. An error would use up the deliveries of all records that were acquired with it.
+ * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. A
+ * malformed batch affects only its own offsets. An error would use up the deliveries of all records that were acquired
+ * with it.
  */
 export function* acquiredOffsets(
   topicPartition: SharedPartition,
@@ -406,7 +415,10 @@ export function* acquiredOffsets(
   }
 }
 
-/** Like `found.next`, but skips the rest of a batch that cannot be decoded or has an offset beyond its end, and adds it to `malformed`. */
+/**
+ * Like `found.next`, but skips the rest of a batch that cannot be decoded or has an offset beyond its end, and adds it
+ * to `malformed`.
+ */
 function nextWellFormed(found: SingleRecords, malformed: Buffer[]): ConsumerRecord | null {
   for (;;) {
     try {

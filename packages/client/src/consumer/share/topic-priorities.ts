@@ -1,7 +1,8 @@
 /**
- * Decides from which of its topics a queue's worker fetches next. A session asks its broker for one topic after another, from the highest
- * priority to the lowest, and starts over when it gets records. Only when all are empty does it wait for any of them. While one broker has
- * records of a topic, no session fetches a lower one. This class has no side effects besides `onChange`.
+ * Decides from which of its topics a queue's worker fetches next. A session asks its broker for one topic after
+ * another, from the highest priority to the lowest, and starts over when it gets records. Only when all are empty does
+ * it wait for any of them. While one broker has records of a topic, no session fetches a lower one. This class has no
+ * side effects besides `onChange`.
  */
 import type { SharedPartition } from './share-membership.ts'
 
@@ -16,8 +17,9 @@ export interface FetchPlan {
 /** The maximum time that the broker blocks a fetch while waiting for records, in ms. */
 export const WAIT_MS = 500
 /**
- * A broker answers a fetch without a wait with nothing while another member is reading the partition, so the end of a backlog is confirmed
- * with a short wait. The first fetch of a topic waits fully, because the broker may have to load the group's state.
+ * A broker answers a fetch without a wait with nothing while another member is reading the partition, so the end of a
+ * backlog is confirmed with a short wait. The first fetch of a topic waits fully, because the broker may have to load
+ * the group's state.
  */
 const CONFIRM_MS = 5
 
@@ -38,7 +40,9 @@ export class TopicPriorities {
     this.#onChange = onChange
   }
 
-  /** Returns the next fetch from a broker that leads these partitions. It has no partitions if the session must wait. */
+  /**
+   * Returns the next fetch from a broker that leads these partitions. It has no partitions if the session must wait.
+   */
   plan(nodeId: number, led: readonly SharedPartition[]): FetchPlan {
     if (!led.some((one) => this.#rankOf(one) === this.#backlogs.get(nodeId))) this.#setBacklog(nodeId, null)
     const lowest = Math.min(...this.#backlogs.entries().flatMap(([id, rank]) => (id === nodeId ? [] : [rank])))

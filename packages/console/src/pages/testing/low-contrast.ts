@@ -1,5 +1,6 @@
 /**
- * Finds the texts that have too little contrast against their background. tests/compat/console.test.ts runs this function inside a page.
+ * Finds the texts that have too little contrast against their background. tests/compat/console.test.ts runs this
+ * function inside a page.
  */
 export function paleTexts(): string[] {
   const canvas = Object.assign(document.createElement('canvas'), { width: 1, height: 1 })

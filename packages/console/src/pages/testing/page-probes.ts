@@ -1,8 +1,14 @@
-/** Finds faults of the layout and of the keyboard focus. tests/compat/console/page-checks.ts runs these functions inside a page. */
+/**
+ * Finds faults of the layout and of the keyboard focus. tests/compat/console/page-checks.ts runs these functions inside
+ * a page.
+ */
 
 type Watched = typeof window & { focusProblems?: () => string[] }
 
-/** Returns the elements that make the page or a dialog scroll sideways. Code samples and tables in dialogs may scroll on their own. */
+/**
+ * Returns the elements that make the page or a dialog scroll sideways. Code samples and tables in dialogs may scroll on
+ * their own.
+ */
 export function overflows(): string[] {
   return [document.documentElement, ...document.querySelectorAll<HTMLElement>('dialog, .detail')]
     .filter(({ scrollWidth, clientWidth }) => scrollWidth > clientWidth)
@@ -13,7 +19,10 @@ export function overflows(): string[] {
     })
 }
 
-/** Checks each element that gets the focus from now on, until `focusProblems()` is called. Returns the number of Tab stops in `within`. */
+/**
+ * Checks each element that gets the focus from now on, until `focusProblems()` is called. Returns the number of Tab
+ * stops in `within`.
+ */
 export function watchFocus(within: string): number {
   const root = document.querySelector(within)!
   const problems: string[] = []

@@ -22,7 +22,10 @@ const RATES = ['leader.replication.throttled.rate', 'follower.replication.thrott
 const BROKERS = ['1', '2'].map((name) => ({ type: 'broker', name }) as const)
 const ORDERS = { type: 'topic', name: 'orders' } as const
 
-/** A follower gets one batch with each fetch, so a throttle of one byte per second holds a move of `orders` for many minutes. */
+/**
+ * A follower gets one batch with each fetch, so a throttle of one byte per second holds a move of `orders` for many
+ * minutes.
+ */
 async function fixture() {
   await using stack = new AsyncDisposableStack()
   const settings = { 'replica.fetch.max.bytes': '1024' }

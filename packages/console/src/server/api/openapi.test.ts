@@ -23,7 +23,9 @@ interface Description {
   readonly components: { readonly schemas: Schemas }
 }
 
-/** Returns a validation error, or null if the value matches the schema. Supports only the keywords that api.ts needs. */
+/**
+ * Returns a validation error, or null if the value matches the schema. Supports only the keywords that api.ts needs.
+ */
 function validationError(value: unknown, schema: Schema, schemas: Schemas): string | null {
   const mismatch = (what: string): string => `${JSON.stringify(value)?.slice(0, 200)} is ${what}`
   const { $ref, anyOf, allOf, items, type } = schema as SchemaParts

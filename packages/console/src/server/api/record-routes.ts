@@ -144,7 +144,10 @@ async function* searchLines(
   )
 }
 
-/** Returns the values of a repeated parameter. The number of values is limited, because every record is scanned once per value. */
+/**
+ * Returns the values of a repeated parameter. The number of values is limited, because every record is scanned once per
+ * value.
+ */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
   if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
@@ -152,8 +155,8 @@ function fewOf(query: URLSearchParams, name: string): string[] {
 }
 
 /**
- * Returns the partitions that have a leader, and the total partition count. Leaderless partitions cannot be read, and must not block the
- * search.
+ * Returns the partitions that have a leader, and the total partition count. Leaderless partitions cannot be read, and
+ * must not block the search.
  */
 async function ledPartitions(client: Client, name: string): Promise<{ led: number[]; count: number }> {
   const [topic] = await describeTopics(client, [name])
@@ -166,8 +169,8 @@ async function ledPartitions(client: Client, name: string): Promise<{ led: numbe
 }
 
 /**
- * Streams the search results. An error after the first line is reported in the last line, with a cursor from which the search can resume
- * when the broker recovers.
+ * Streams the search results. An error after the first line is reported in the last line, with a cursor from which the
+ * search can resume when the broker recovers.
  */
 async function* found(client: Client, options: SearchOptions): AsyncGenerator<RecordLine, void, void> {
   const search = new Search(client, options)
@@ -180,8 +183,9 @@ async function* found(client: Client, options: SearchOptions): AsyncGenerator<Re
 }
 
 /**
- * Searches first in the partition that Java's partitioner chooses for the key. If nothing is found there, it continues immediately with the
- * other partitions, because other clients use different partitioners, and the bytes of a key with a schema differ from its text.
+ * Searches first in the partition that Java's partitioner chooses for the key. If nothing is found there, it continues
+ * immediately with the other partitions, because other clients use different partitioners, and the bytes of a key with
+ * a schema differ from its text.
  */
 async function* searchByKey(
   client: Client,
@@ -219,8 +223,8 @@ async function readOne(
   { client, signal, reader }: ApiContext,
   { topic, partition, offset }: { topic: string; partition: number; offset: number },
 ): Promise<RecordRow> {
-  // Check first that the partition exists. The client would wait for an unknown topic or partition to appear, but a record link refers to
-  // a partition that should already exist.
+  // Check first that the partition exists. The client would wait for an unknown topic or partition to appear, but a
+  // record link refers to a partition that should already exist.
   const { count } = await ledPartitions(client, topic)
   const partitions = partition < count ? [partition] : []
   const [end] = (await planOf(client, topic, { partitions, from: 'oldest', signal })).ranges
@@ -253,8 +257,8 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
       return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
     }),
   }
-  // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record to a new topic
-  // unnoticed.
+  // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record
+  // to a new topic unnoticed.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
   await using producer = new Producer(client)
   const position = await producer.send(topic, record)
@@ -269,7 +273,10 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   throw new HttpError(400, `The ${what} must be null, { "text": … } or { "base64": … }`)
 }
 
-/** Validates and decodes base64. Without validation, Node would skip invalid characters and the wrong bytes would be stored. */
+/**
+ * Validates and decodes base64. Without validation, Node would skip invalid characters and the wrong bytes would be
+ * stored.
+ */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1

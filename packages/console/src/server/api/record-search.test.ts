@@ -45,7 +45,9 @@ async function send(client: Client, records: readonly ProducerRecord[]): Promise
   await Promise.all(records.map((record) => producer.send('t', record)))
 }
 
-/** Record i has a timestamp i seconds after the start. The records are distributed irregularly across the partitions. */
+/**
+ * Record i has a timestamp i seconds after the start. The records are distributed irregularly across the partitions.
+ */
 function spread(count: number, partitions: number): ProducerRecord[] {
   return Array.from({ length: count }, (_, i) => {
     return { partition: (i * 7 + (i >> 3)) % partitions, value: `${i}`, timestampMs: START_MS + i * 1_000 }

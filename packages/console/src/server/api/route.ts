@@ -47,7 +47,10 @@ export interface Route {
   readonly query?: Readonly<Record<string, string>>
   /** The size limit of the request body. Default: 64 KiB. */
   readonly bodyBytesMax?: number
-  /** Rejects if the caller may not use the route. It runs before the body is read, and is required for a limit above the default. */
+  /**
+   * Rejects if the caller may not use the route. It runs before the body is read, and is required for a limit above the
+   * default.
+   */
   readonly authorize?: (name: string, client: Client) => Promise<unknown>
   /** Set to false for a POST route that is read-only. */
   readonly changes?: false

@@ -1,5 +1,6 @@
 /**
- * Lists all routes of the API and registers them with the service. Each handler is called with its context, and its result is sent as JSON.
+ * Lists all routes of the API and registers them with the service. Each handler is called with its context, and its
+ * result is sent as JSON.
  */
 import { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -23,8 +24,8 @@ import { TOPIC_ROUTES } from './topic-routes.ts'
 
 export const API = '/api/v1'
 /**
- * The maximum number of concurrent single-record requests across all users. Further requests wait, because each request needs several times
- * the size of its record in memory.
+ * The maximum number of concurrent single-record requests across all users. Further requests wait, because each request
+ * needs several times the size of its record in memory.
  */
 const OPENED_RECORDS_MAX = 8
 
@@ -135,7 +136,8 @@ async function respond(route: Route, call: ApiCall, context: ApiContext): Promis
 }
 
 /**
- * Rejects malformed percent-encoding. The router would leave such a parameter undecoded, so it could refer to the wrong topic or group.
+ * Rejects malformed percent-encoding. The router would leave such a parameter undecoded, so it could refer to the wrong
+ * topic or group.
  */
 function checkEncoding(path: string): void {
   for (const segment of path.split('/')) {

@@ -270,7 +270,9 @@ async function remove({ part, query }: ApiCall, context: ApiContext, version: nu
   await changeSubject(context, change, (registry) => deleteVersions(registry, { subject, version, permanent }))
 }
 
-/** Only the registry parses the schema, because it bounds the time for that, and the console's thread serves all users. */
+/**
+ * Only the registry parses the schema, because it bounds the time for that, and the console's thread serves all users.
+ */
 async function check(registry: Registry, submission: Submission): Promise<SchemaCheck> {
   try {
     const isNew = (await liveVersions(registry, submission.subject)).length === 0

@@ -1,4 +1,7 @@
-/** The admin operations on ACLs. Their arguments and results have the codes of the protocol, so they are sent without the client's names. */
+/**
+ * The admin operations on ACLs. Their arguments and results have the codes of the protocol, so they are sent without
+ * the client's names.
+ */
 import type { Client } from '@ottla/client'
 import { adminRequest, controllerRequest } from '@ottla/client/admin'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'

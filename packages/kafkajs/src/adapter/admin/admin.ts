@@ -1,4 +1,7 @@
-/** The admin client. Each operation is a function of the client, which this file connects, retries and converts the errors of. */
+/**
+ * The admin client. Each operation is a function of the client, which this file connects, retries and converts the
+ * errors of.
+ */
 import { type Client, unlessAborted } from '@ottla/client'
 import type * as Api from '../../../types/index.js'
 import type { Connection } from '../connection.ts'
@@ -15,7 +18,8 @@ type Operation<Args extends unknown[], Result> = (client: Client, ...args: Args)
 const CONNECTING = /^(ApiVersions|Sasl)/
 
 export function createAdmin(connection: Connection): Api.Admin {
-  // A timeout fails the calls in progress. The client is closed, because it would otherwise repeat their changes after they have failed.
+  // A timeout fails the calls in progress. The client is closed, because it would otherwise repeat their changes after
+  // they have failed.
   connection.observer = ({ stage, apiName, broker, correlationId }) => {
     if (stage !== 'timed-out' || connection.current === null || CONNECTING.test(apiName)) return
     const message = `No response to ${apiName} from ${broker} in ${connection.requestTimeoutMs} ms`
@@ -49,7 +53,8 @@ export function createAdmin(connection: Connection): Api.Admin {
     fetchTopicMetadata: call(topics.fetchTopicMetadata),
     createTopics: call(topics.createTopics),
     createPartitions: call(topics.createPartitions),
-    // A missing topic is reported as in kafkajs, but without its retries, which could delete a new topic of the same name.
+    // A missing topic is reported as in kafkajs, but without its retries, which could delete a new topic of the same
+    // name.
     deleteTopics: (change) =>
       call(topics.deleteTopics)(change).catch((error: unknown) => {
         throw isMissing(error) ? connection.retry.exhausted(error) : error

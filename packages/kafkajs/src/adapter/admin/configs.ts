@@ -1,4 +1,7 @@
-/** The admin operations on settings. They send the requests themselves, because the client has neither synonyms nor AlterConfigs. */
+/**
+ * The admin operations on settings. They send the requests themselves, because the client has neither synonyms nor
+ * AlterConfigs.
+ */
 import type { Client } from '@ottla/client'
 import { adminRequest } from '@ottla/client/admin'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'

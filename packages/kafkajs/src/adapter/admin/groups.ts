@@ -19,7 +19,10 @@ export async function listGroups(client: Client): Promise<{ groups: Api.GroupOve
   return { groups: (await admin.listGroups(client)).map(({ groupId, protocolType }) => ({ groupId, protocolType })) }
 }
 
-/** Sends the request itself, because programs decode the members' metadata and assignments, which the client does not return as bytes. */
+/**
+ * Sends the request itself, because programs decode the members' metadata and assignments, which the client does not
+ * return as bytes.
+ */
 export async function describeGroup(client: Client, groupId: string): Promise<Api.GroupDescription> {
   const { groups } = await new Coordinator(client, groupId).request({
     api: DescribeGroups,

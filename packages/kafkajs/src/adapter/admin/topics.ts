@@ -219,7 +219,9 @@ export async function alterPartitionReassignments(
   if (errors.length > 0) throw new KafkaJSAggregateError(errors.map(({ message }) => message).join('; '), errors)
 }
 
-/** kafkajs returns `name` and `partition`, whereas its types promise `topic` and `partitionIndex`. The result has both. */
+/**
+ * kafkajs returns `name` and `partition`, whereas its types promise `topic` and `partitionIndex`. The result has both.
+ */
 export async function listPartitionReassignments(client: Client, query: ArgumentOf<'listPartitionReassignments'> = {}) {
   const { topics } = query
   const { timeoutMs } = optionsOf(query)

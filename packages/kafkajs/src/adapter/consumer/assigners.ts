@@ -12,7 +12,10 @@ const VERSION_BYTES = 2
 
 type Encodable<Value> = Omit<Value, 'userData'> & { userData?: Buffer | string | null }
 
-/** An assigner chooses the version number freely. The layout is always that of version 0, which later versions only extend. */
+/**
+ * An assigner chooses the version number freely. The layout is always that of version 0, which later versions only
+ * extend.
+ */
 export const AssignerProtocol = {
   MemberMetadata: {
     encode({ version, topics, userData }: Encodable<MemberMetadata>): Buffer {
@@ -65,8 +68,8 @@ export function topicsOf({ memberMetadata }: GroupMember): string[] | null {
 }
 
 /**
- * Deals the partitions to the members round-robin. A topic goes only to its subscribers, and the topics of all members are dealt, so that
- * no partition is left unread while a deployment changes the subscription.
+ * Deals the partitions to the members round-robin. A topic goes only to its subscribers, and the topics of all members
+ * are dealt, so that no partition is left unread while a deployment changes the subscription.
  */
 const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: 'RoundRobinAssigner',

@@ -1,13 +1,17 @@
 /**
- * Orders the commits of one generation. One request is in flight at a time, so that a retried commit cannot overwrite a later one. The
- * commits that wait meanwhile are merged into the next request. The outcome is the same as if each had been sent alone, in order.
+ * Orders the commits of one generation. One request is in flight at a time, so that a retried commit cannot overwrite a
+ * later one. The commits that wait meanwhile are merged into the next request. The outcome is the same as if each had
+ * been sent alone, in order.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { type NewOffset, partitionKey } from '@ottla/client/consumer'
 import { RequestTimeoutError } from '@ottla/client/errors'
 
-/** A broker may reject longer metadata. Such a commit must not be replaced by a later one, because its caller would miss the error. */
+/**
+ * A broker may reject longer metadata. Such a commit must not be replaced by a later one, because its caller would miss
+ * the error.
+ */
 const REPLACEABLE_METADATA_LENGTH_MAX = 256
 
 export interface Committer {

@@ -1,4 +1,7 @@
-/** Tests, through the public API, that a group's offsets never pass an unprocessed message, and that a failed commit is not hidden. */
+/**
+ * Tests, through the public API, that a group's offsets never pass an unprocessed message, and that a failed commit is
+ * not hidden.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'

@@ -72,7 +72,10 @@ class Consumer {
   /** `run` waits for these, because some programs do not await `subscribe`. */
   readonly #subscribing = new Set<Promise<void>>()
   #attempt: Attempt | null = null
-  /** Whether the application has called `stop` since its last `run` or `connect`. During a crash, this cancels the restart. */
+  /**
+   * Whether the application has called `stop` since its last `run` or `connect`. During a crash, this cancels the
+   * restart.
+   */
   #isStopWanted = false
 
   constructor(connection: Connection, config: Api.ConsumerConfig, commitListeners: Set<OnCommitted>) {
@@ -126,7 +129,10 @@ class Consumer {
     )
   }
 
-  /** kafkajs schedules a restart after the events of the crash, so a listener that stops the consumer at once does not cancel it. */
+  /**
+   * kafkajs schedules a restart after the events of the crash, so a listener that stops the consumer at once does not
+   * cancel it.
+   */
   async stop(): Promise<void> {
     if (CRASH_EVENTS.includes(this.#connection.events.current) && this.#attempt?.isDelayed !== false) return
     this.#isStopWanted = true

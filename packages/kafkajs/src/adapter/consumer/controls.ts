@@ -1,4 +1,7 @@
-/** The pauses and pending seeks of a running consumer. They outlast rebalances, and may name partitions that it does not own yet. */
+/**
+ * The pauses and pending seeks of a running consumer. They outlast rebalances, and may name partitions that it does not
+ * own yet.
+ */
 import { type GroupPartition, partitionKey } from '@ottla/client/consumer'
 
 export type Selection = readonly { readonly topic: string; readonly partitions?: readonly number[] }[]

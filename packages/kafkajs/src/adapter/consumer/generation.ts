@@ -1,9 +1,11 @@
 /**
- * Reads a member's partitions from one rebalance to the next. It passes batches to the handler, each partition in order, and applies
- * pauses, seeks and retries between two batches of a partition. Whatever the handler has not resolved is delivered again.
+ * Reads a member's partitions from one rebalance to the next. It passes batches to the handler, each partition in
+ * order, and applies pauses, seeks and retries between two batches of a partition. Whatever the handler has not
+ * resolved is delivered again.
  *
- * No message is delivered while the member's session may have expired, because another member may own the partitions by then. After a
- * handler has failed, every other partition with fetched records delivers a batch before the retry or the crash.
+ * No message is delivered while the member's session may have expired, because another member may own the partitions by
+ * then. After a handler has failed, every other partition with fetched records delivers a batch before the retry or the
+ * crash.
  */
 import { Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -28,7 +30,9 @@ import type { Session } from './settings.ts'
 
 /** How often a generation whose session may have expired checks whether a heartbeat has confirmed it, in ms. */
 const SESSION_CHECK_MS = 100
-/** How long the first fetches of a generation may take before a failed handler crashes the consumer without them, in ms. */
+/**
+ * How long the first fetches of a generation may take before a failed handler crashes the consumer without them, in ms.
+ */
 const FIRST_FETCH_MS_MAX = 500
 
 export interface GenerationOptions {
@@ -81,7 +85,10 @@ export class Generation implements HandlerHost {
     return this.#options.isAssignmentCurrent()
   }
 
-  /** Starts reading the partitions that `offsets` has loaded. Those with the fewest batches are fetched first, in case of another crash. */
+  /**
+   * Starts reading the partitions that `offsets` has loaded. Those with the fewest batches are fetched first, in case
+   * of another crash.
+   */
   start(): void {
     if (this.ending !== null) return
     this.#startedMs = this.session.connection.ports.clock.monotonicMs()
@@ -155,7 +162,10 @@ export class Generation implements HandlerHost {
     }
   }
 
-  /** An offset beyond the end of the log must not stay committed. Once the log has grown past it, a restart would skip records. */
+  /**
+   * An offset beyond the end of the log must not stay committed. Once the log has grown past it, a restart would skip
+   * records.
+   */
   #followResets(): void {
     for (const owned of this.offsets.partitions.values()) {
       const { position } = owned
@@ -176,7 +186,8 @@ export class Generation implements HandlerHost {
         owned.isBusy = false
         this.#tasks.delete(task)
         if (batch !== null) this.session.batchCounts.set(owned.key, this.#batchCountOf(owned) + 1)
-        // The pauses and seeks that were requested meanwhile apply before the fetcher offers the partition's next batch.
+        // The pauses and seeks that were requested meanwhile apply before the fetcher offers the partition's next
+        // batch.
         this.#steer(owned)
         if (batch !== null) this.#fetcher.release(batch)
         this.#taskEnded.notifyAll()

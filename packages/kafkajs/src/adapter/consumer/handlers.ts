@@ -61,7 +61,8 @@ export async function callEachMessage(eachMessage: EachMessageHandler, { host, o
 export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, batch }: Call): Promise<void> {
   const { controls, config } = host.session
   const ends = { lastMessageOffset: Number(batch.messages.at(-1)!.offset), nextOffset: Number(batch.lastOffset()) + 1 }
-  // A handler that has seen a stop, a seek or an expired session may have returned early, so only what it has resolved itself counts as processed.
+  // A handler that has seen a stop, a seek or an expired session may have returned early, so only what it has resolved
+  // itself counts as processed.
   let mayHaveLeft = false
   const noted = (isToLeave: boolean): boolean => {
     mayHaveLeft ||= isToLeave
@@ -86,7 +87,10 @@ export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, 
   if (config.eachBatchAutoResolve && !mayHaveLeft) owned.resolved = ends.nextOffset
 }
 
-/** `onExpired` is called when `heartbeat` reports an expired session. The handler may catch that error, and return early. */
+/**
+ * `onExpired` is called when `heartbeat` reports an expired session. The handler may catch that error, and return
+ * early.
+ */
 function handlerControls(host: HandlerHost, owned: OwnedPartition, onExpired: () => void) {
   return {
     /** Sends a heartbeat if one is due. Also ends a long handler that the group waits for or may have replaced. */

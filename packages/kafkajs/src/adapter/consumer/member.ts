@@ -1,6 +1,7 @@
 /**
- * A consumer's membership in its classic group, from `run` to a stop or a crash. The client's `ClassicMember` joins and sends heartbeats.
- * This class supplies what the members exchange, with the application's assigners, and starts a generation for each assignment.
+ * A consumer's membership in its classic group, from `run` to a stop or a crash. The client's `ClassicMember` joins and
+ * sends heartbeats. This class supplies what the members exchange, with the application's assigners, and starts a
+ * generation for each assignment.
  */
 import { deferred } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -19,7 +20,10 @@ import type { Selection } from './controls.ts'
 import { Generation } from './generation.ts'
 import type { Session } from './settings.ts'
 
-/** A member whose handler is silent for this long leaves the group, so that others take over. Kafka's max.poll.interval.ms is the same. */
+/**
+ * A member whose handler is silent for this long leaves the group, so that others take over. Kafka's
+ * max.poll.interval.ms is the same.
+ */
 const SILENT_MS_MAX = 300_000
 /** How long a stopping member tries to leave its group, in ms. Afterwards the group waits for the session timeout. */
 const LEAVE_MS_MAX = 5000

@@ -1,4 +1,7 @@
-/** The offsets of the partitions that a member owns in one generation: where each starts, what is processed, and what is committed. */
+/**
+ * The offsets of the partitions that a member owns in one generation: where each starts, what is processed, and what is
+ * committed.
+ */
 import { errorMessageOf } from '@ottla/base'
 import { isRetriable, listOffsets, retryRequest } from '@ottla/client'
 import {
@@ -30,7 +33,9 @@ export interface OwnedPartition extends GroupPartition {
   isBackingOff: boolean
   /** The consecutive failures of the handler without progress. */
   failures: number
-  /** The seconds for which the running handler has neither finished a message nor called `heartbeat`; null if none runs. */
+  /**
+   * The seconds for which the running handler has neither finished a message nor called `heartbeat`; null if none runs.
+   */
   silentSeconds: number | null
 }
 
@@ -61,8 +66,8 @@ export class OwnedOffsets {
   }
 
   /**
-   * Finds the first offset of each partition. A start at the end is remembered and, with `autoCommit`, committed. Otherwise a crash or a
-   * rebalance before the first commit would move the start to the new end, and skip records.
+   * Finds the first offset of each partition. A start at the end is remembered and, with `autoCommit`, committed.
+   * Otherwise a crash or a rebalance before the first commit would move the start to the new end, and skip records.
    */
   async load(partitions: readonly GroupPartition[], signal: AbortSignal): Promise<void> {
     if (partitions.length === 0) return
@@ -93,7 +98,10 @@ export class OwnedOffsets {
     }))
   }
 
-  /** A consumer that never commits continues here after a rebalance or a crash, instead of repeating all since its start. */
+  /**
+   * A consumer that never commits continues here after a rebalance or a crash, instead of repeating all since its
+   * start.
+   */
   rememberPositions(): void {
     for (const owned of this.partitions.values()) {
       const { startOffsets } = this.#memoryOf(owned)
@@ -116,12 +124,18 @@ export class OwnedOffsets {
     return this.#commits.add(given)
   }
 
-  /** Commits the processed offsets, unless `autoCommit` is off. Rejects only for an error that a later commit would meet too. */
+  /**
+   * Commits the processed offsets, unless `autoCommit` is off. Rejects only for an error that a later commit would meet
+   * too.
+   */
   async autoCommit(): Promise<void> {
     if (this.#session.config.autoCommit) await this.#tolerating(this.commit())
   }
 
-  /** Commits the last progress, and waits for all commits. Without progress, an offset that the application has committed stays. */
+  /**
+   * Commits the last progress, and waits for all commits. Without progress, an offset that the application has
+   * committed stays.
+   */
   async finish(): Promise<void> {
     const hasProgress = this.partitions.values().some((owned) => this.#nextOffset(owned) !== owned.autoCommitted)
     if (hasProgress) this.autoCommit().catch(() => {})
@@ -153,7 +167,9 @@ export class OwnedOffsets {
     return this.#session.memories.get(topic)!
   }
 
-  /** The deletion of a topic also deletes its committed offsets. All partitions of its successor then count as added. */
+  /**
+   * The deletion of a topic also deletes its committed offsets. All partitions of its successor then count as added.
+   */
   async #forgetRecreated(rows: readonly NewOffset[], signal: AbortSignal): Promise<void> {
     const { client, memories } = this.#session
     const topics = [...new Set(rows.filter(({ offset }) => offset < 0).map(({ topic }) => topic))]

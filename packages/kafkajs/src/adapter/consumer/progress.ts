@@ -1,10 +1,14 @@
-/** Decides where a partition starts and continues, and which offset is committed. No message that is not processed may be passed over. */
+/**
+ * Decides where a partition starts and continues, and which offset is committed. No message that is not processed may
+ * be passed over.
+ */
 import { ZERO_UUID } from '@ottla/protocol'
 import { BEGINNING } from '../constants.ts'
 
 /**
- * Returns where a partition starts. `committed` is −1 if the group has no offset, and −2 after a reset to the beginning. `remembered` is
- * where this run has been without a commit. A partition `isAdded` if it was created while the run was in progress.
+ * Returns where a partition starts. `committed` is −1 if the group has no offset, and −2 after a reset to the
+ * beginning. `remembered` is where this run has been without a commit. A partition `isAdded` if it was created while
+ * the run was in progress.
  */
 export function startOf(facts: {
   readonly committed: number
@@ -23,7 +27,10 @@ export function isRecreated(knownId: string, currentId: string): boolean {
   return knownId !== ZERO_UUID && currentId !== ZERO_UUID && knownId !== currentId
 }
 
-/** Returns the first unprocessed offset after a handler has resolved `offset`. No handler sees the markers after the last message. */
+/**
+ * Returns the first unprocessed offset after a handler has resolved `offset`. No handler sees the markers after the
+ * last message.
+ */
 export function offsetAfter(
   offset: number,
   batch: { readonly lastMessageOffset: number; readonly nextOffset: number },
@@ -31,16 +38,19 @@ export function offsetAfter(
   return offset === batch.lastMessageOffset ? batch.nextOffset : offset + 1
 }
 
-/** A pending seek back to an offset counts already, because the partition may have another owner before the seek is applied. */
+/**
+ * A pending seek back to an offset counts already, because the partition may have another owner before the seek is
+ * applied.
+ */
 export function offsetToCommit(resolved: number, seekTarget: number | undefined): number {
   const target = seekTarget ?? resolved
   return target < 0 ? resolved : Math.min(resolved, target)
 }
 
 /**
- * Returns how a partition continues after a batch: with the following batch, with the rest of this one, or with a fetch at `resolved`. A
- * batch that its handler has left untouched is fetched again, so that it neither starves other partitions nor hides newer records. That
- * does not apply if a failure or a pause has interrupted the handler.
+ * Returns how a partition continues after a batch: with the following batch, with the rest of this one, or with a fetch
+ * at `resolved`. A batch that its handler has left untouched is fetched again, so that it neither starves other
+ * partitions nor hides newer records. That does not apply if a failure or a pause has interrupted the handler.
  */
 export function continuationOf(
   resolved: number,

@@ -8,7 +8,10 @@ import type { Connection } from '../connection.ts'
 import { check, checkName } from '../error-mapping.ts'
 import type { Controls } from './controls.ts'
 
-/** The longest wait of a fetch that any record ends, in ms. A seek or a resume takes effect only after the fetch in flight. */
+/**
+ * The longest wait of a fetch that any record ends, in ms. A seek or a resume takes effect only after the fetch in
+ * flight.
+ */
 const IDLE_FETCH_MS_MAX = 500
 
 export interface Settings {

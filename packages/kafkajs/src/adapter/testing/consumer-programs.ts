@@ -1,11 +1,16 @@
-/** Generates programs of a consumer, and runs them. A program is plain data, so that both libraries get the same one. */
+/**
+ * Generates programs of a consumer, and runs them. A program is plain data, so that both libraries get the same one.
+ */
 import { deferred } from '@ottla/base'
 import type * as Api from '../../../types/index.js'
 import type { Choices } from './choices.ts'
 import { range, Stage } from './stage.ts'
 import { BROKER_HOST } from './world.ts'
 
-/** What a program has to cope with. Each has one of these, because kafkajs's outcome would depend on their timing if they met. */
+/**
+ * What a program has to cope with. Each has one of these, because kafkajs's outcome would depend on their timing if
+ * they met.
+ */
 export const TROUBLES = ['shutdown', 'seeks', 'failures', 'poison', 'rebalance', 'outage', 'takeover'] as const
 
 /** These troubles strike in the middle of a long batch. */
@@ -155,7 +160,8 @@ class Group {
       this.#handle(consumer, { partition, offset: Number(message.offset) })
     const eachBatch: Api.EachBatchHandler = async ({ batch, resolveOffset, isRunning, isStale, heartbeat }) => {
       for (const { offset } of batch.messages) {
-        // Allowed difference: only kafkajs needs this call to stay in its group, and to learn that it has been replaced.
+        // Allowed difference: only kafkajs needs this call to stay in its group, and to learn that it has been
+        // replaced.
         if (checks.includes('heartbeat') || stage.libraryName === 'kafkajs') await heartbeat()
         if ((checks.includes('isRunning') && !isRunning()) || (checks.includes('isStale') && isStale())) return
         await this.#handle(consumer, { partition: batch.partition, offset: Number(offset) })
@@ -212,7 +218,8 @@ class Group {
     // Allowed difference: after a crash or a lost connection, the libraries repeat different messages.
     const mayRepeat = trouble !== 'shutdown' && trouble !== 'seeks'
     const handled = this.#handled.map((offsets) => `${mayRepeat ? [...new Set(offsets)] : offsets}`)
-    // Allowed difference: kafkajs learns of a takeover only from a heartbeat, which it sends after each partition's message.
+    // Allowed difference: kafkajs learns of a takeover only from a heartbeat, which it sends after each partition's
+    // message.
     const lateMax = this.#stage.libraryName === 'adapter' ? 0 : partitions
     const failedCommits = (await Promise.all(this.#commits)).filter((error) => error !== undefined)
     return {
@@ -252,7 +259,8 @@ class Group {
     if (action?.type === 'throw' && visits <= action.times) throw new Error('The database is down')
     if (visits > 1) return
     if (action?.type === 'seek') consumer.seek({ topic, partition, offset: `${action.offset}` })
-    // Allowed difference: kafkajs hides the error of a commit once it is stopping. The error is ignored, but must fail no other commit.
+    // Allowed difference: kafkajs hides the error of a commit once it is stopping. The error is ignored, but must fail
+    // no other commit.
     if (action?.type === 'bad commit')
       consumer.commitOffsets([{ topic, partition, offset: '0', metadata: LONG_METADATA }]).catch(() => {})
     if (action?.type === 'pause') {

@@ -1,4 +1,6 @@
-/** Generates programs of a producer, and runs them. A program is plain data, so that both libraries get the same one. */
+/**
+ * Generates programs of a producer, and runs them. A program is plain data, so that both libraries get the same one.
+ */
 import type * as Api from '../../../types/index.js'
 import type { Choices } from './choices.ts'
 import { range, Stage } from './stage.ts'
@@ -86,7 +88,8 @@ export async function runProducer(stage: Stage, { config, steps }: ProducerProgr
   const outcomes: string[][] = []
   for (const [index, step] of steps.entries()) outcomes.push(await runStep(step, { stage, producer, index }))
   const stored = await storedValues(observer)
-  // Allowed difference: after a lost connection, a send that is not idempotent may be stored twice. kafkajs's sends are not idempotent.
+  // Allowed difference: after a lost connection, a send that is not idempotent may be stored twice. kafkajs's sends are
+  // not idempotent.
   const mayRepeat = (value: string): boolean => {
     const [step, call] = value.split(/[. ]/).map(Number)
     const { around, calls } = steps[step!]!
@@ -164,7 +167,10 @@ async function storedValues(observer: Stage): Promise<Record<string, string[]>> 
   return stored
 }
 
-/** Allowed difference: concurrent calls may be stored in any order. Returns the runs of adjacent messages of one call, sorted by call. */
+/**
+ * Allowed difference: concurrent calls may be stored in any order. Returns the runs of adjacent messages of one call,
+ * sorted by call.
+ */
 function withCallsInOrder(values: readonly string[]): string[] {
   const runs: string[] = []
   for (const value of values) {

@@ -1,4 +1,7 @@
-/** Programs whose results, errors and events must be the same on kafkajs and on the adapter. Each returns what it has observed. */
+/**
+ * Programs whose results, errors and events must be the same on kafkajs and on the adapter. Each returns what it has
+ * observed.
+ */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type * as Api from '../../../types/index.js'
 import { brokerThatCreatesNothing } from './slow-broker.ts'

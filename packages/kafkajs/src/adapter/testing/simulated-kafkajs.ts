@@ -1,6 +1,7 @@
 /**
- * Loads the real kafkajs on simulated time and a simulated network. Its source is not changed: each file is compiled as Node compiles a
- * CommonJS module, with further parameters that hide the global timers, `Date` and `Math`. Nothing global is replaced.
+ * Loads the real kafkajs on simulated time and a simulated network. Its source is not changed: each file is compiled as
+ * Node compiles a CommonJS module, with further parameters that hide the global timers, `Date` and `Math`. Nothing
+ * global is replaced.
  */
 // biome-ignore-all lint/style/noRestrictedImports: This file reads the sources of real kafkajs.
 import { readFileSync } from 'node:fs'
@@ -15,7 +16,10 @@ import type * as Api from '../../../types/index.js'
 type Globals = ReturnType<typeof globalsOf>
 type Listener = (value?: unknown) => void
 
-/** kafkajs polls each idle connection's empty queue with a negative delay. Once a second is enough, and makes simulated time cheap. */
+/**
+ * kafkajs polls each idle connection's empty queue with a negative delay. Once a second is enough, and makes simulated
+ * time cheap.
+ */
 const IDLE_POLL_MS = 1000
 /** kafkajs has a connection timeout of its own, which ends first. */
 const CONNECT_MS_MAX = 3_600_000

@@ -128,7 +128,9 @@ export function recorded(
   return payloads
 }
 
-/** Resolves with what a program can test about the call's error. Messages are left out, because the adapter has its own. */
+/**
+ * Resolves with what a program can test about the call's error. Messages are left out, because the adapter has its own.
+ */
 export async function failure(call: () => unknown): Promise<unknown> {
   try {
     await call()

@@ -1,4 +1,7 @@
-/** A broker, a network and both libraries in simulated time. A test in it has the same outcome on any machine, however that stalls. */
+/**
+ * A broker, a network and both libraries in simulated time. A test in it has the same outcome on any machine, however
+ * that stalls.
+ */
 import { type Random, seededRandom } from '@ottla/base'
 import { MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

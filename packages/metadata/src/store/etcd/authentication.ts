@@ -1,12 +1,13 @@
 /**
- * Authenticates to etcd, and owns the token that the channel sends with its requests. An operator may enable or disable etcd's
- * authentication, and change users, while brokers are running:
+ * Authenticates to etcd, and owns the token that the channel sends with its requests. An operator may enable or disable
+ * etcd's authentication, and change users, while brokers are running:
  *
- * - While authentication is disabled, etcd needs no token and rejects Authenticate requests. A channel with credentials then sends no
- *   token, and authenticates when a request without a token is rejected.
- * - A token expires after a period without use, and is invalidated by every change to users or roles. A rejected token is replaced.
- * - A token names a position in etcd's log, and etcd delays the request until its log is that long. A new or restored etcd therefore rarely
- *   rejects an old token, and a token that only times out is replaced too.
+ * - While authentication is disabled, etcd needs no token and rejects Authenticate requests. A channel with credentials
+ *   then sends no token, and authenticates when a request without a token is rejected.
+ * - A token expires after a period without use, and is invalidated by every change to users or roles. A rejected token
+ *   is replaced.
+ * - A token names a position in etcd's log, and etcd delays the request until its log is that long. A new or restored
+ *   etcd therefore rarely rejects an old token, and a token that only times out is replaced too.
  */
 import { decodeText } from '@ottla/base'
 import { type Disk, DiskError, NodeDisk } from '@ottla/base/disk'
@@ -40,12 +41,15 @@ interface Rejection {
 
 const AUTHENTICATE_MS_MAX = 2_000
 /**
- * The initial backoff after a rejected password. It doubles after each failure, because etcd needs tens of milliseconds of CPU time to
- * check a password.
+ * The initial backoff after a rejected password. It doubles after each failure, because etcd needs tens of milliseconds
+ * of CPU time to check a password.
  */
 const BACKOFF_MS = 250
 const BACKOFF_MS_MAX = 10_000
-/** How long requests may time out before their token is suspected. A failover or a slow etcd must not also pay for a password check. */
+/**
+ * How long requests may time out before their token is suspected. A failover or a slow etcd must not also pay for a
+ * password check.
+ */
 const TIMEOUTS_MS_MAX = 10_000
 
 export class Authenticator {
@@ -90,7 +94,9 @@ export class Authenticator {
     return this.#authenticating
   }
 
-  /** Discards this token, so that the next request authenticates. Does nothing if the token has already been replaced. */
+  /**
+   * Discards this token, so that the next request authenticates. Does nothing if the token has already been replaced.
+   */
   forget(token: Token): void {
     if (this.#account !== null && this.#token === token) this.#token = undefined
   }

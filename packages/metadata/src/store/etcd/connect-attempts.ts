@@ -1,10 +1,11 @@
 /**
- * Limits how long gRPC may try to connect to an etcd member. gRPC has no timeout for TCP, TLS or the HTTP/2 settings, starts no other attempt
- * while one is pending, and leaves the attempt's socket open when its client is closed. After an aborted attempt, it resolves the member's
- * name and connects again.
+ * Limits how long gRPC may try to connect to an etcd member. gRPC has no timeout for TCP, TLS or the HTTP/2 settings,
+ * starts no other attempt while one is pending, and leaves the attempt's socket open when its client is closed. After
+ * an aborted attempt, it resolves the member's name and connects again.
  *
- * gRPC passes each address from its resolver to `net.connect` as the options, so the resolver below adds an abort signal to the addresses.
- * DNS lookups are left to the system's timeouts: they cannot be aborted, and gRPC runs one at a time.
+ * gRPC passes each address from its resolver to `net.connect` as the options, so the resolver below adds an abort
+ * signal to the addresses. DNS lookups are left to the system's timeouts: they cannot be aborted, and gRPC runs one at
+ * a time.
  */
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import type { ChannelOptions, experimental } from '@grpc/grpc-js'

@@ -1,6 +1,6 @@
 /**
- * Checks, when the store is opened, that this broker can use the etcd cluster: its version, the user's permissions, and whether the user
- * may compact the history.
+ * Checks, when the store is opened, that this broker can use the etcd cluster: its version, the user's permissions, and
+ * whether the user may compact the history.
  */
 import type { Logger } from '@ottla/base/logging'
 import { StoreBroken } from '../metadata-store.ts'
@@ -44,7 +44,8 @@ export const CANNOT_COMPACT =
   'This etcd user cannot compact the history, which requires the root role, so etcd will run out of space. Set --auto-compaction-mode and --auto-compaction-retention on etcd, and remove compact=true from metadata.store: see docs/operate/etcd.md'
 
 /**
- * Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early patch releases of 3.6.
+ * Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early
+ * patch releases of 3.6.
  */
 async function versionOf(channel: Pick<EtcdChannel, 'call'>): Promise<string | null> {
   try {
@@ -55,7 +56,10 @@ async function versionOf(channel: Pick<EtcdChannel, 'call'>): Promise<string | n
   }
 }
 
-/** Checks the permissions without writing, using a transaction whose comparison always fails. etcd still authorizes each operation. */
+/**
+ * Checks the permissions without writing, using a transaction whose comparison always fails. etcd still authorizes each
+ * operation.
+ */
 async function checkPermissions(channel: Pick<EtcdChannel, 'call'>, root: string): Promise<void> {
   const key = `${root}~`
   const compare = [{ result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision: NEVER }]

@@ -1,12 +1,12 @@
 /**
- * Manages the connections to an etcd cluster, including failover and request timeouts. There is one connection per member, and requests use
- * the same member until it fails.
+ * Manages the connections to an etcd cluster, including failover and request timeouts. There is one connection per
+ * member, and requests use the same member until it fails.
  *
- * A read-only request is retried on the next member until it times out. A mutating request is sent once, to a member with an established
- * connection. If the response is lost, the caller must determine the outcome.
+ * A read-only request is retried on the next member until it times out. A mutating request is sent once, to a member
+ * with an established connection. If the response is lost, the caller must determine the outcome.
  *
- * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is retried, when its outcome
- * is considered unknown, and when a lease is considered expired.
+ * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is
+ * retried, when its outcome is considered unknown, and when a lease is considered expired.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import { StoreUnavailable } from '../metadata-store.ts'
@@ -61,8 +61,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected the request. If
-   * `accept` throws a transient EtcdError, the response is discarded and the request is retried.
+   * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected
+   * the request. If `accept` throws a transient EtcdError, the response is discarded and the request is retried.
    */
   call<Request, Response>(
     method: Method<Request, Response>,
@@ -80,8 +80,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Sends a request that must not be retried. Rejects with StoreUnavailable if it was not sent, and otherwise with EtcdError. A transient
-   * EtcdError means that the request may have been applied.
+   * Sends a request that must not be retried. Rejects with StoreUnavailable if it was not sent, and otherwise with
+   * EtcdError. A transient EtcdError means that the request may have been applied.
    */
   async sendOnce<Request, Response>(
     method: Method<Request, Response>,
@@ -104,8 +104,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Opens a stream to a member with an established connection. In the result, `leave` makes the next request go to another member, and
-   * `signOut` discards this stream's token, so that the next request authenticates again.
+   * Opens a stream to a member with an established connection. In the result, `leave` makes the next request go to
+   * another member, and `signOut` discards this stream's token, so that the next request authenticates again.
    */
   async stream<Request, Response>(
     method: Method<Request, Response>,
@@ -138,7 +138,10 @@ export class EtcdChannel implements Disposable {
     })
   }
 
-  /** Sends a request once, over a new connection to the current member. An open connection never shows that a name has moved. */
+  /**
+   * Sends a request once, over a new connection to the current member. An open connection never shows that a name has
+   * moved.
+   */
   async callAfresh<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -151,7 +154,8 @@ export class EtcdChannel implements Disposable {
     try {
       return await call(await this.#signIn.tokenFor(known)).catch((error) => {
         if (!(error instanceof EtcdError && (error.isTokenRejected || error.isTimeout))) throw error
-        // Another etcd cluster rejects this token, or delays its request. Its own token must not replace the one that works.
+        // Another etcd cluster rejects this token, or delays its request. Its own token must not replace the one that
+        // works.
         return new Authenticator(this.#options.account, clock).send(connection, call)
       })
     } finally {

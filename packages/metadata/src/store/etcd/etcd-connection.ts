@@ -1,6 +1,6 @@
 /**
- * A connection to one etcd member, for unary and streaming calls. @grpc/grpc-js is loaded lazily, on the first connection.
- * `etcd-channel.ts` handles retries and member selection.
+ * A connection to one etcd member, for unary and streaming calls. @grpc/grpc-js is loaded lazily, on the first
+ * connection. `etcd-channel.ts` handles retries and member selection.
  */
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import { isIP } from 'node:net'
@@ -30,17 +30,23 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A stream of messages from a member. Reading throws when the member or the network ends the stream, but not after `cancel`. */
+/**
+ * A stream of messages from a member. Reading throws when the member or the network ends the stream, but not after
+ * `cancel`.
+ */
 export interface EtcdStream<Message> extends AsyncIterable<Message> {
   cancel(): void
 }
 
-/** The maximum gRPC message size, which must be enough for a page of maximum-size documents. No memory is reserved for it. */
+/**
+ * The maximum gRPC message size, which must be enough for a page of maximum-size documents. No memory is reserved for
+ * it.
+ */
 const MESSAGE_BYTES_MAX = 1024 * 1024 * 1024
 
 /**
- * The timeout of the probe call that diagnoses a connection failure. It is short, because gRPC reports a failed connection immediately, and
- * a pending connection should not be awaited a second time.
+ * The timeout of the probe call that diagnoses a connection failure. It is short, because gRPC reports a failed
+ * connection immediately, and a pending connection should not be awaited a second time.
  */
 const REASON_MS_MAX = 50
 
@@ -57,8 +63,8 @@ const CHANNEL_OPTIONS = {
   'grpc.keepalive_timeout_ms': 3_000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // A member may restart with a different address, and gRPC's default of 30 s between DNS lookups is longer than a broker's session
-  // timeout.
+  // A member may restart with a different address, and gRPC's default of 30 s between DNS lookups is longer than a
+  // broker's session timeout.
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   // The connections are not shared with other gRPC clients, and use no proxy.
   'grpc.use_local_subchannel_pool': 1,
@@ -98,8 +104,8 @@ export class EtcdConnection {
   }
 
   /**
-   * Determines why the connection failed by making an RPC, because gRPC reports the cause only in an RPC's status. The RPC is harmless if
-   * it succeeds.
+   * Determines why the connection failed by making an RPC, because gRPC reports the cause only in an RPC's status. The
+   * RPC is harmless if it succeeds.
    */
   async #whyNotReady(): Promise<string> {
     try {
@@ -146,7 +152,8 @@ export class EtcdConnection {
     { token, timeoutMs }: { token: string | null; timeoutMs?: number },
   ): EtcdStream<Response> {
     const metadata = this.#metadata(token)
-    // With this header, an etcd member that has lost its leader closes the stream. Without the header, the stream would silently stall.
+    // With this header, an etcd member that has lost its leader closes the stream. Without the header, the stream would
+    // silently stall.
     metadata.set('hasleader', 'true')
     const duplex = this.#client.makeBidiStreamRequest(
       method.path,
@@ -155,8 +162,8 @@ export class EtcdConnection {
       metadata,
       timeoutMs === undefined ? {} : { deadline: this.#deadline(timeoutMs) },
     )
-    // The stream's reader receives the error. This listener is needed because an error after the last read would otherwise crash the
-    // process.
+    // The stream's reader receives the error. This listener is needed because an error after the last read would
+    // otherwise crash the process.
     duplex.on('error', () => {})
     duplex.write(request)
     const read = () => this.#read(duplex)
@@ -183,7 +190,10 @@ export class EtcdConnection {
     return metadata
   }
 
-  /** Returns a wall-clock deadline, as gRPC requires. gRPC converts it to a timer immediately, so later clock changes have no effect. */
+  /**
+   * Returns a wall-clock deadline, as gRPC requires. gRPC converts it to a timer immediately, so later clock changes
+   * have no effect.
+   */
   #deadline(timeoutMs: number): number {
     return this.#clock.wallMs() + timeoutMs
   }
@@ -209,8 +219,9 @@ function insecure({ credentials }: Grpc): Security {
 }
 
 /**
- * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC requires a server name, but Node rejects an IP
- * address as a server name. So gRPC is given a reserved name, and this function checks the certificate against the address.
+ * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC requires a server name, but
+ * Node rejects an IP address as a server name. So gRPC is given a reserved name, and this function checks the
+ * certificate against the address.
  */
 function secure({ experimental }: Grpc, address: string, files: TlsFiles): Security {
   const pem = new PemFiles(files)

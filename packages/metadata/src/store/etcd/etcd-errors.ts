@@ -30,8 +30,9 @@ export class EtcdError extends Error {
   }
 
   /**
-   * Whether a retry, on another member or later, may succeed. After such an error it is unknown whether a change was applied. A stale token
-   * is also transient, because even a new token may be rejected while an operator keeps changing users.
+   * Whether a retry, on another member or later, may succeed. After such an error it is unknown whether a change was
+   * applied. A stale token is also transient, because even a new token may be rejected while an operator keeps changing
+   * users.
    */
   get isTransient(): boolean {
     return (
@@ -79,8 +80,8 @@ export class EtcdError extends Error {
   }
 
   /**
-   * Whether the credentials were rejected. Nothing was changed, and requests keep failing until an operator changes etcd's users or this
-   * broker's credentials.
+   * Whether the credentials were rejected. Nothing was changed, and requests keep failing until an operator changes
+   * etcd's users or this broker's credentials.
    */
   get isAccountRejected(): boolean {
     return this.isForbidden || this.isWithoutAccount || /authentication failed/.test(this.details)
@@ -108,8 +109,8 @@ export class EtcdError extends Error {
 }
 
 /**
- * Whether the error concerns the auth token. This includes "revision of auth store is old", which etcd returns for a token issued before
- * the last change to users or roles.
+ * Whether the error concerns the auth token. This includes "revision of auth store is old", which etcd returns for a
+ * token issued before the last change to users or roles.
  */
 export function isAboutToken(details: string): boolean {
   return /auth token|auth store is old/.test(details)

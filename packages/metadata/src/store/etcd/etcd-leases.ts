@@ -1,8 +1,9 @@
 /**
  * What `leases/leases.ts` needs to know about etcd.
  *
- * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is attached to the
- * lease. So epochs are unique and increasing. A commit with a lease is conditional on the revision of that document.
+ * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which
+ * is attached to the lease. So epochs are unique and increasing. A commit with a lease is conditional on the revision
+ * of that document.
  */
 import type { LeaseKind } from '../leases/leases.ts'
 

@@ -1,7 +1,8 @@
 /**
- * The part of etcd's API (version 3.4 and later) that the metadata store uses. The field numbers are those of etcd's `rpc.proto` and
- * `kv.proto`; unused fields are left out. Some types differ from etcd's, with the same encoding: keys and values are strings, enums are
- * `int32`, and lease IDs are `uint64`, so that all IDs are bigints (`grpc-schema.ts`).
+ * The part of etcd's API (version 3.4 and later) that the metadata store uses. The field numbers are those of etcd's
+ * `rpc.proto` and `kv.proto`; unused fields are left out. Some types differ from etcd's, with the same encoding: keys
+ * and values are strings, enums are `int32`, and lease IDs are `uint64`, so that all IDs are bigints
+ * (`grpc-schema.ts`).
  */
 import { GrpcSchema } from './grpc-schema.ts'
 

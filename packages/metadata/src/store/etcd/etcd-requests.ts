@@ -1,6 +1,6 @@
 /**
- * Sends a store's requests to etcd, and aborts them when the store is disposed. Rejects stale responses (`revisions.ts`), so that the
- * channel retries on another member.
+ * Sends a store's requests to etcd, and aborts them when the store is disposed. Rejects stale responses
+ * (`revisions.ts`), so that the channel retries on another member.
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timers } from '@ottla/base/time'
@@ -23,7 +23,10 @@ export interface RequestsOptions {
 
 /** The timeout of a request, including failover. */
 export const REQUEST_MS_MAX = 10_000
-/** The timeout after which the outcome of a commit is reported as unknown. etcd itself times out after five to seven seconds. */
+/**
+ * The timeout after which the outcome of a commit is reported as unknown. etcd itself times out after five to seven
+ * seconds.
+ */
 const COMMIT_MS_MAX = 8_000
 /** How often a new connection checks where the current member's name leads. */
 const SURVEY_INTERVAL_MS = 5_000
@@ -66,8 +69,8 @@ export class Requests {
   }
 
   /**
-   * Performs a linearizable read. The revision in the response header must be at least the latest known revision, even for a page that is
-   * read at an older revision.
+   * Performs a linearizable read. The revision in the response header must be at least the latest known revision, even
+   * for a page that is read at an older revision.
    */
   async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const response = await this.#rangeOnce(request, signal)
@@ -81,7 +84,10 @@ export class Requests {
     return header!.revision
   }
 
-  /** Whether etcd still retains the history after the given revision, which this broker has already seen. Throws StoreBroken. */
+  /**
+   * Whether etcd still retains the history after the given revision, which this broker has already seen. Throws
+   * StoreBroken.
+   */
   async retainsHistoryAfter(revision: number): Promise<boolean> {
     if (revision === 0) return true
     this.latestSeen.raise(revision)
@@ -97,8 +103,8 @@ export class Requests {
   }
 
   /**
-   * Rejects with a transient EtcdError if the transaction may have been applied. After a stale response, the transaction is not sent until
-   * etcd has reported the latest known revision again.
+   * Rejects with a transient EtcdError if the transaction may have been applied. After a stale response, the
+   * transaction is not sent until etcd has reported the latest known revision again.
    */
   async transact(transaction: api.TxnRequest): Promise<api.TxnResponse> {
     const { channel, disposed } = this.#options
@@ -110,7 +116,10 @@ export class Requests {
     return response
   }
 
-  /** Makes the store fail when a name leads to another etcd cluster, although the open connections still work. Ends with the store. */
+  /**
+   * Makes the store fail when a name leads to another etcd cluster, although the open connections still work. Ends with
+   * the store.
+   */
   async followNames(): Promise<void> {
     const { channel, anyKey, timers, disposed: signal } = this.#options
     const wait = () => pause(SURVEY_INTERVAL_MS, { timers, signal })
@@ -135,8 +144,8 @@ export class Requests {
   }
 
   /**
-   * Verifies that etcd was not rolled back by checking a known write. The revision alone is not enough, because a rolled-back etcd cluster
-   * may since have reached a higher revision through new writes.
+   * Verifies that etcd was not rolled back by checking a known write. The revision alone is not enough, because a
+   * rolled-back etcd cluster may since have reached a higher revision through new writes.
    */
   async #confirm(signal?: AbortSignal): Promise<void> {
     const { knownWrite } = this.#revisions

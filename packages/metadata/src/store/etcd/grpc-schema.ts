@@ -1,20 +1,24 @@
 /**
- * Turns the text of a .proto file into gRPC methods, whose messages protobufjs encodes and decodes. Defines the JavaScript types of 64-bit
- * integers: a `uint64` is a bigint, and an `int64` is a number, which is rejected if it would lose precision.
+ * Turns the text of a .proto file into gRPC methods, whose messages protobufjs encodes and decodes. Defines the
+ * JavaScript types of 64-bit integers: a `uint64` is a bigint, and an `int64` is a number, which is rejected if it
+ * would lose precision.
  */
 import protobuf, { type Field, type Type } from 'protobufjs'
 
 export interface Method<Request, Response> {
   readonly path: string
-  /** Omitted fields are not encoded. All other fields are encoded, even if they are zero, because the members of a oneof require that. */
+  /**
+   * Omitted fields are not encoded. All other fields are encoded, even if they are zero, because the members of a oneof
+   * require that.
+   */
   encode(request: Request): Buffer
   /** An absent field is decoded as zero or empty, or as null if it is a message. Throws if the bytes are malformed. */
   decode(bytes: Buffer): Response
 }
 
 /**
- * Edition 2023 has explicit field presence by default. UTF-8 validation is disabled, because one invalid key must not make a whole response
- * unreadable.
+ * Edition 2023 has explicit field presence by default. UTF-8 validation is disabled, because one invalid key must not
+ * make a whole response unreadable.
  */
 const PREAMBLE = 'edition = "2023"; option features.utf8_validation = NONE;'
 

@@ -1,6 +1,6 @@
 /**
- * An etcd watch on a single member, with a liveness check. Ends with an error if the watch stalls or is interrupted. The
- * store then opens a new watch, possibly on another member.
+ * An etcd watch on a single member, with a liveness check. Ends with an error if the watch stalls or is interrupted.
+ * The store then opens a new watch, possibly on another member.
  */
 
 import { assert } from '@ottla/base'
@@ -89,8 +89,8 @@ export async function* guardedWatch(
     leave()
     if (!isRejected(error)) throw error
     signOut()
-    // The token may have expired, which etcd before 3.5.6 reports as a missing permission. Reading the same keys renews the token, or
-    // rejects if the permission really is missing.
+    // The token may have expired, which etcd before 3.5.6 reports as a missing permission. Reading the same keys renews
+    // the token, or rejects if the permission really is missing.
     await requests.range({ key: root, rangeEnd: rootEnd, countOnly: true }, ended)
     throw new StoreUnavailable(error.message, { cause: error })
   } finally {
@@ -118,12 +118,13 @@ interface WatchGuardOptions {
 }
 
 /**
- * Detects a watch that no longer delivers events although its connection is open. This happens when a member is partitioned, overloaded or
- * faulty.
+ * Detects a watch that no longer delivers events although its connection is open. This happens when a member is
+ * partitioned, overloaded or faulty.
  *
- * The guard checks that the watch has reached the latest revision, both periodically and whenever a response reports a newer revision. If
- * other applications use the same etcd, that revision may contain no event for this watch. The store then writes a probe key, which a
- * working watch must deliver. If the probe is not delivered, the watch is cancelled, and the store watches on another member.
+ * The guard checks that the watch has reached the latest revision, both periodically and whenever a response reports a
+ * newer revision. If other applications use the same etcd, that revision may contain no event for this watch. The store
+ * then writes a probe key, which a working watch must deliver. If the probe is not delivered, the watch is cancelled,
+ * and the store watches on another member.
  *
  * Resolves with true if the watch has stalled, and with false when the signal aborts. Rejects if etcd does not respond.
  */
@@ -155,8 +156,9 @@ interface ReadWatchOptions {
 /**
  * Turns the messages of one etcd watch into complete revisions, in order. Handles neither connections nor retries.
  *
- * Validity: the events of a revision arrive in one message or its fragments, and revisions only increase. If a watch violates this rule
- * (etcd has had such bugs, after partitions and under load), it ends as if the history had been compacted, and everything is reloaded.
+ * Validity: the events of a revision arrive in one message or its fragments, and revisions only increase. If a watch
+ * violates this rule (etcd has had such bugs, after partitions and under load), it ends as if the history had been
+ * compacted, and everything is reloaded.
  */
 export async function* readWatch(
   messages: AsyncIterable<WatchResponse>,

@@ -1,6 +1,6 @@
 /**
- * Reports the members of etcd that are down while the others still serve. Requests do not show that, because they stay with one member.
- * The watch has connections of its own, so it never affects their failover.
+ * Reports the members of etcd that are down while the others still serve. Requests do not show that, because they stay
+ * with one member. The watch has connections of its own, so it never affects their failover.
  */
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { pause } from '@ottla/base/time'
@@ -16,7 +16,10 @@ const FAILURES_REPORTED = 3
 
 type Options = Omit<ChannelOptions, 'account'> & { readonly logger: Logger }
 
-/** Resolves when the signal has aborted. The failure of an only address is an outage of the store, which the broker reports. */
+/**
+ * Resolves when the signal has aborted. The failure of an only address is an outage of the store, which the broker
+ * reports.
+ */
 export async function watchMembers(options: Options, signal: AbortSignal): Promise<void> {
   const { addresses } = options
   if (addresses.length > 1) await Promise.all(addresses.map((address) => watch({ ...options, address }, signal)))

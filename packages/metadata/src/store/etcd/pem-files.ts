@@ -1,7 +1,7 @@
 /**
- * The certificates for connections to etcd. The files are read for each new connection, so that they can be rotated while the broker runs:
- * the broker reconnects when etcd restarts, which may be years after the broker started. Unusable files, such as partially written files,
- * are ignored, and the previous certificates stay in use.
+ * The certificates for connections to etcd. The files are read for each new connection, so that they can be rotated
+ * while the broker runs: the broker reconnects when etcd restarts, which may be years after the broker started.
+ * Unusable files, such as partially written files, are ignored, and the previous certificates stay in use.
  */
 // biome-ignore lint/style/noRestrictedImports: Only types are imported.
 import type { experimental } from '@grpc/grpc-js'
@@ -26,8 +26,8 @@ interface Contents {
 }
 
 /**
- * Provides the certificates to gRPC. gRPC reads the fields of a certificate update for each new connection, so getters are sufficient, and
- * the files need not be watched.
+ * Provides the certificates to gRPC. gRPC reads the fields of a certificate update for each new connection, so getters
+ * are sufficient, and the files need not be watched.
  */
 export class PemFiles implements experimental.CertificateProvider {
   readonly #files: TlsFiles
@@ -56,7 +56,10 @@ export class PemFiles implements experimental.CertificateProvider {
     return Buffer.from(this.#newest().key!)
   }
 
-  /** The cast is safe without a CA certificate: gRPC passes the undefined field to Node, which then uses its default CAs. */
+  /**
+   * The cast is safe without a CA certificate: gRPC passes the undefined field to Node, which then uses its default
+   * CAs.
+   */
   addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
     listener(this as experimental.CaCertificateUpdate)
   }

@@ -1,7 +1,7 @@
 /**
- * Handles the etcd errors that persist until an operator intervenes: etcd is out of space, its data is corrupt, it rejects this broker's
- * credentials, or its limits are too small. Logs when each condition starts and clears, and makes a rejected caller back off before it
- * retries.
+ * Handles the etcd errors that persist until an operator intervenes: etcd is out of space, its data is corrupt, it
+ * rejects this broker's credentials, or its limits are too small. Logs when each condition starts and clears, and makes
+ * a rejected caller back off before it retries.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -60,8 +60,8 @@ export class PermanentErrors {
   readonly #lockout: AlarmWatch
   readonly #limits: AlarmWatch
   /**
-   * Whether etcd has ever accepted the credentials. A later rejection is then treated as temporary, because an operator is changing users
-   * and may still revert the change.
+   * Whether etcd has ever accepted the credentials. A later rejection is then treated as temporary, because an operator
+   * is changing users and may still revert the change.
    */
   #wasAccountAccepted = false
   /** Whether a transaction was denied, and none has succeeded since. The user may still be allowed to read. */
@@ -86,7 +86,9 @@ export class PermanentErrors {
     this.#isWriteDenied = true
   }
 
-  /** Call after a successful transaction, which proves that etcd accepts the credentials and the size of the changes. */
+  /**
+   * Call after a successful transaction, which proves that etcd accepts the credentials and the size of the changes.
+   */
   transacted(): void {
     this.#isWriteDenied = false
     this.#saw(this.#lockout, false)
@@ -112,7 +114,8 @@ export class PermanentErrors {
         this.#saw(this.#space, isRaised(api.ALARM_NOSPACE))
         this.#saw(this.#damage, isRaised(api.ALARM_CORRUPT))
       } catch {
-        // Errors are ignored here, because reads and commits report them. The user may also lack permission to list alarms.
+        // Errors are ignored here, because reads and commits report them. The user may also lack permission to list
+        // alarms.
       }
       await pause(ALARM_CHECK_MS, { timers, signal: disposed })
     }
@@ -138,8 +141,8 @@ interface AlarmTexts {
 }
 
 /**
- * Logs a problem that only an operator can solve: once when it starts, and once when it clears. While an alarm is active, etcd rejects
- * every change, but still serves reads.
+ * Logs a problem that only an operator can solve: once when it starts, and once when it clears. While an alarm is
+ * active, etcd rejects every change, but still serves reads.
  */
 class AlarmWatch {
   readonly #logger: Logger

@@ -1,13 +1,13 @@
 /**
  * Tracks the latest etcd revision that this process has seen, and checks each response against it.
  *
- * The revision of a linearizable response is never below a revision that was known when the request was sent, and all members belong to one
- * cluster. An etcd cluster that was restored from a backup, or has lost data, violates this rule: documents that brokers have used are
- * gone, and no conditional commit would detect that. The store then fails.
+ * The revision of a linearizable response is never below a revision that was known when the request was sent, and all
+ * members belong to one cluster. An etcd cluster that was restored from a backup, or has lost data, violates this rule:
+ * documents that brokers have used are gone, and no conditional commit would detect that. The store then fails.
  *
- * A single stale response does not prove a rollback: etcd before 3.4.42, 3.5.28 and 3.6.9 may send a stale response around an election,
- * after a process was paused. Stale responses are discarded, and the request is retried. etcd is considered to have been rolled back only
- * if all responses remain stale for longer than any election takes.
+ * A single stale response does not prove a rollback: etcd before 3.4.42, 3.5.28 and 3.6.9 may send a stale response
+ * around an election, after a process was paused. Stale responses are discarded, and the request is retried. etcd is
+ * considered to have been rolled back only if all responses remain stale for longer than any election takes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -25,7 +25,10 @@ interface Waiter {
   readonly done: Deferred<boolean>
 }
 
-/** A monotonically increasing number that callers can wait for. There are few waiters: at most one per watch, for its liveness check. */
+/**
+ * A monotonically increasing number that callers can wait for. There are few waiters: at most one per watch, for its
+ * liveness check.
+ */
 export class Level {
   readonly #timers: Timers
   readonly #waiters = new Set<Waiter>()
@@ -63,7 +66,8 @@ export class Level {
     try {
       return await waiter.done.promise
     } finally {
-      // Remove the waiter and its listener. This method is called repeatedly for the lifetime of the process, so they would leak.
+      // Remove the waiter and its listener. This method is called repeatedly for the lifetime of the process, so they
+      // would leak.
       this.#waiters.delete(waiter)
       signal.removeEventListener('abort', abort)
       timer.cancel()
@@ -72,7 +76,8 @@ export class Level {
 }
 
 /**
- * A key and the revision at which it was written. A rolled-back etcd cluster lacks this write, or has a different write at that revision.
+ * A key and the revision at which it was written. A rolled-back etcd cluster lacks this write, or has a different write
+ * at that revision.
  */
 export interface KnownWrite {
   readonly key: string
@@ -86,8 +91,8 @@ interface StalePeriod {
 }
 
 /**
- * How long responses may be stale before etcd is considered rolled back. This is longer than any election, which takes a second or two with
- * etcd's defaults.
+ * How long responses may be stale before etcd is considered rolled back. This is longer than any election, which takes
+ * a second or two with etcd's defaults.
  */
 const STALE_MS_MAX = 10_000
 /** A longer gap between two stale responses starts a new series, because this process may have been paused. */
@@ -130,8 +135,8 @@ export class Revisions {
   }
 
   /**
-   * `known` is the latest revision that was known when the request was sent. Throws StoreBroken, or a transient EtcdError for a stale
-   * response.
+   * `known` is the latest revision that was known when the request was sent. Throws StoreBroken, or a transient
+   * EtcdError for a stale response.
    */
   accept(header: Header | null, known: number): void {
     const { clusterId, revision } = header ?? { clusterId: 0n, revision: 0 }
@@ -151,7 +156,9 @@ export class Revisions {
     )
   }
 
-  /** `found` is the key's mod revision as of the known write's revision, or 0 if the key is absent. Throws StoreBroken. */
+  /**
+   * `found` is the key's mod revision as of the known write's revision, or 0 if the key is absent. Throws StoreBroken.
+   */
   confirm({ revision: known }: KnownWrite, found: number): void {
     if (found !== known) throw this.#rollbackError('has different data at that revision', known)
     this.#stalePeriod = null

@@ -1,7 +1,8 @@
 /**
- * The memory that the event loop shares with the lease renewal thread. It holds the time of the event loop's last tick, and the earliest
- * time at which each lease may expire. All times come from the event loop's clock (`SuspendAwareClock`), so two different clocks are never
- * compared. The TTL of a renewed lease is measured from the last tick *before* the renewal request was sent.
+ * The memory that the event loop shares with the lease renewal thread. It holds the time of the event loop's last tick,
+ * and the earliest time at which each lease may expire. All times come from the event loop's clock
+ * (`SuspendAwareClock`), so two different clocks are never compared. The TTL of a renewed lease is measured from the
+ * last tick *before* the renewal request was sent.
  *
  *   int64[0]       µs of the last tick
  *   int64[1 + n]   µs at which lease n may expire; 0 if there is no lease n, −1 if the store reported that it has ended
@@ -38,7 +39,10 @@ export class LeaseClock {
     Atomics.store(this.#words, 1 + slot, BigInt(Math.floor(endMs * US_PER_MS)))
   }
 
-  /** Extends a lease. Never shortens it, because responses may arrive out of order, and never revives a lease that has ended. */
+  /**
+   * Extends a lease. Never shortens it, because responses may arrive out of order, and never revives a lease that has
+   * ended.
+   */
   extend(slot: number, endMs: number): void {
     if (this.#isUsed(slot) && endMs > this.endMs(slot)) this.setEnd(slot, endMs)
   }

@@ -1,6 +1,7 @@
 /**
- * Renews leases periodically, as long as the broker's event loop ticks (`leases.ts`). After a third of a lease's TTL without a tick, the
- * lease is no longer renewed, because a process that cannot do its work must lose its leases. This code can run in any thread.
+ * Renews leases periodically, as long as the broker's event loop ticks (`leases.ts`). After a third of a lease's TTL
+ * without a tick, the lease is no longer renewed, because a process that cannot do its work must lose its leases. This
+ * code can run in any thread.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import type { LeaseClock } from './lease-clock.ts'
@@ -10,7 +11,10 @@ export interface LeaseRoundsOptions {
   /** The clock of this thread. */
   readonly clock: Clock
   readonly timers: Timers
-  /** Renews the lease in the store. Returns the remaining TTL, or 0 if the lease has ended. Rejects if the store does not respond. */
+  /**
+   * Renews the lease in the store. Returns the remaining TTL, or 0 if the lease has ended. Rejects if the store does
+   * not respond.
+   */
   readonly keepAlive: (id: bigint, timeoutMs: number) => Promise<number>
   /** Reports an ended lease or a failed renewal to the event loop. */
   readonly report: (event: LeaseEvent) => void
@@ -29,7 +33,8 @@ export interface RenewedLease {
 /** The number of renewals per TTL. */
 const ROUNDS = 6
 /**
- * The TTL is divided by this number to get both the maximum tolerated event loop stall and the timeout of a renewal request.
+ * The TTL is divided by this number to get both the maximum tolerated event loop stall and the timeout of a renewal
+ * request.
  */
 const STALL_TTL_DIVISOR = 3
 

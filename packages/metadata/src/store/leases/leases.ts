@@ -1,12 +1,14 @@
 /**
  * Manages this process's leases in an external store, and owns the renewal thread (`serve-leases.ts`).
  *
- * A renewal proves the work: the thread has its own connection, so it renews only while the event loop ticks, and the event loop ticks only
- * while the store answers its own requests. A process that is blocked, or whose requests fail, therefore loses its leases.
+ * A renewal proves the work: the thread has its own connection, so it renews only while the event loop ticks, and the
+ * event loop ticks only while the store answers its own requests. A process that is blocked, or whose requests fail,
+ * therefore loses its leases.
  *
- * In this process, a lease's TTL starts at the last tick before the renewal request was sent. The store starts the TTL later, so a lease
- * always expires locally first. The event loop checks its leases periodically and on each call of `isLive`. So after a pause
- * of the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
+ * In this process, a lease's TTL starts at the last tick before the renewal request was sent. The store starts the TTL
+ * later, so a lease always expires locally first. The event loop checks its leases periodically and on each call of
+ * `isLive`. So after a pause of the process, or of the machine (`SuspendAwareClock`), an expired lease is detected
+ * before the process acts on it.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -18,8 +20,8 @@ import type { LeaseEvent } from './lease-rounds.ts'
 import type { LeaseCommand, LeaseThreadData } from './serve-leases.ts'
 
 /**
- * The smallest wall-clock jump that is treated as a suspension. Smaller differences are clock corrections, or rounding errors due to the
- * millisecond resolution of wall-clock time.
+ * The smallest wall-clock jump that is treated as a suspension. Smaller differences are clock corrections, or rounding
+ * errors due to the millisecond resolution of wall-clock time.
  */
 const JUMP_MS_MIN = 50
 
@@ -42,7 +44,10 @@ export interface LeasesOptions {
   readonly revoke: (id: bigint) => Promise<void>
   /** Sends a cheap read over the connections of the event loop, for a process that has nothing else to ask. */
   readonly probe: () => Promise<unknown>
-  /** Renews a lease over those connections, after the thread has failed to. Returns the remaining TTL, or 0 if the lease has ended. */
+  /**
+   * Renews a lease over those connections, after the thread has failed to. Returns the remaining TTL, or 0 if the lease
+   * has ended.
+   */
   readonly renew?: (id: bigint) => Promise<number>
 }
 
@@ -57,8 +62,9 @@ export interface Grant {
 /** The number of checks per TTL. Measuring from the last tick shortens a renewed lease by about one such interval. */
 const CHECKS = 12
 /**
- * The share of the TTL for which the event loop ticks without an answer. With the thread's own tolerance, that outlasts every outage of the
- * store that a lease can survive, so an election in etcd costs no more leases than it would without this rule.
+ * The share of the TTL for which the event loop ticks without an answer. With the thread's own tolerance, that outlasts
+ * every outage of the store that a lease can survive, so an election in etcd costs no more leases than it would without
+ * this rule.
  */
 const UNANSWERED_SHARE_MAX = 1 / 2
 
@@ -87,7 +93,10 @@ export class Leases implements AsyncDisposable {
     this.time = new SuspendAwareClock(options.clock)
   }
 
-  /** Starts the renewal thread in advance, because on a busy machine starting a thread can take as long as the first lease's TTL. */
+  /**
+   * Starts the renewal thread in advance, because on a busy machine starting a thread can take as long as the first
+   * lease's TTL.
+   */
   prepare(): void {
     this.#thread ??= this.#startThread()
   }
@@ -114,7 +123,9 @@ export class Leases implements AsyncDisposable {
     this.#tick()
   }
 
-  /** Call after a commit that was applied, or was denied for lack of a permission. After a denial, reads prove nothing. */
+  /**
+   * Call after a commit that was applied, or was denied for lack of a permission. After a denial, reads prove nothing.
+   */
   wrote({ isPermitted }: { readonly isPermitted: boolean }): void {
     this.#mayWrite = isPermitted
   }
@@ -153,8 +164,8 @@ export class Leases implements AsyncDisposable {
   }
 
   /**
-   * Checks the leases for expiry before it publishes the tick, so that an event loop that resumes after a pause does not cause an expired
-   * lease to be renewed.
+   * Checks the leases for expiry before it publishes the tick, so that an event loop that resumes after a pause does
+   * not cause an expired lease to be renewed.
    */
   #tick(): void {
     for (const held of [...this.#held.values()]) this.#isLive(held)
@@ -249,9 +260,9 @@ export class Leases implements AsyncDisposable {
 }
 
 /**
- * A monotonic clock that includes the time for which the machine was suspended, as happens with a sleeping laptop or a paused virtual
- * machine. The system's monotonic clock may stop during a suspension, and only the wall clock shows the elapsed time. So a forward jump of
- * the wall clock is treated as elapsed time. A backward jump is ignored.
+ * A monotonic clock that includes the time for which the machine was suspended, as happens with a sleeping laptop or a
+ * paused virtual machine. The system's monotonic clock may stop during a suspension, and only the wall clock shows the
+ * elapsed time. So a forward jump of the wall clock is treated as elapsed time. A backward jump is ignored.
  */
 class SuspendAwareClock {
   readonly #clock: Clock

@@ -1,4 +1,7 @@
-/** The body of a lease renewal thread. Each external store has an entry module that supplies the request that renews a lease. */
+/**
+ * The body of a lease renewal thread. Each external store has an entry module that supplies the request that renews a
+ * lease.
+ */
 import type { BackgroundThreadHost } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { LeaseClock } from './lease-clock.ts'

@@ -1,9 +1,9 @@
 /**
  * An in-memory metadata store, for embedded brokers without persistent storage, for tests and for the simulator.
  *
- * Its content is a separate object (`memoryContent()`), so that a broker can crash and another broker can open the same content. All
- * commits are then preserved, and the leases of the crashed process have ended. `faults` injects a commit with an unknown outcome, which
- * may or may not be applied.
+ * Its content is a separate object (`memoryContent()`), so that a broker can crash and another broker can open the same
+ * content. All commits are then preserved, and the leases of the crashed process have ended. `faults` injects a commit
+ * with an unknown outcome, which may or may not be applied.
  */
 import { assert, deferred } from '@ottla/base'
 import {

@@ -1,6 +1,6 @@
 /**
- * Lets several brokers share a store (local-cluster.ts, store/thread/store-server.ts, tests, the simulator). Each broker has its own view.
- * Disposing a view ends only that broker's leases and watches, as a process exit would.
+ * Lets several brokers share a store (local-cluster.ts, store/thread/store-server.ts, tests, the simulator). Each
+ * broker has its own view. Disposing a view ends only that broker's leases and watches, as a process exit would.
  */
 import { assert } from '@ottla/base'
 import type { CommitOutcome, CommitRequest, Lease, MetadataStore, Snapshot, WatchEvent } from '../metadata-store.ts'
@@ -24,7 +24,8 @@ export class StoreView implements MetadataStore {
 
   async commit(request: CommitRequest): Promise<CommitOutcome> {
     assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
-    // Reject the commit if the lease has ended. Otherwise its keys would be written without a lease, and would never be removed.
+    // Reject the commit if the lease has ended. Otherwise its keys would be written without a lease, and would never be
+    // removed.
     if (request.lease?.isLive() === false) return CONFLICT
     return this.#store.commit(request)
   }

@@ -6,7 +6,10 @@ import { type Candidate, choosePrimary } from './primary-choice.ts'
 
 const VERSION_MIN = 14
 const VERSION_FACTOR = 10_000
-/** Matches the SQLSTATEs with which a managed service withholds a function: unsupported, missing, forbidden, or not applicable. */
+/**
+ * Matches the SQLSTATEs with which a managed service withholds a function: unsupported, missing, forbidden, or not
+ * applicable.
+ */
 const WITHHELD = /^(0A000|42883|42501|55000|XX000)$/
 
 export interface Facts {
@@ -31,7 +34,10 @@ export interface SurveyOptions extends ConnectOptions {
   readonly onFormer: (connection: PostgresConnection) => void
 }
 
-/** Resolves with the primary. Of equal hosts, the first wins. Writes nothing. Rejects with a PostgresError that names each host's reason. */
+/**
+ * Resolves with the primary. Of equal hosts, the first wins. Writes nothing. Rejects with a PostgresError that names
+ * each host's reason.
+ */
 export async function surveyHosts(hosts: readonly PostgresHost[], options: SurveyOptions): Promise<Primary> {
   const { target, signal, onFormer } = options
   const bounds = { timeoutMs: target.connectTimeoutMs, signal }

@@ -1,13 +1,17 @@
 /**
- * Decides which leases have expired, without the database's clock. Each renewal increments a counter. A lease has expired when this
- * process has seen the same counter for the lease's TTL, on its own monotonic clock, while the server was available.
+ * Decides which leases have expired, without the database's clock. Each renewal increments a counter. A lease has
+ * expired when this process has seen the same counter for the lease's TTL, on its own monotonic clock, while the server
+ * was available.
  *
- * The holder measures its TTL from before it sent the renewal, and this process from after it saw the result. So a lease always ends for
- * its holder first.
+ * The holder measures its TTL from before it sent the renewal, and this process from after it saw the result. So a
+ * lease always ends for its holder first.
  */
 import type { LeaseRow } from './postgres-requests.ts'
 
-/** At most this much time counts between two observations. Any more may have been a pause of the server or of this process. */
+/**
+ * At most this much time counts between two observations. Any more may have been a pause of the server or of this
+ * process.
+ */
 const STEP_MS_MAX = 1_000
 /** A holder renews six times in each TTL. After this share of the TTL, it has missed a renewal. */
 const OVERDUE_SHARE = 1 / 3
@@ -33,7 +37,10 @@ export function observe(
   return { server, atMs, leases: leases.map((lease) => ({ ...lease, silentMs: silentMsOf(lease) })) }
 }
 
-/** Whether the next observation must also write. A server that answers reads but cannot commit renewals is in an outage too. */
+/**
+ * Whether the next observation must also write. A server that answers reads but cannot commit renewals is in an outage
+ * too.
+ */
 export function needsWriteProbe(observation: Observation | null): boolean {
   return observation?.leases.some(({ silentMs, ttlMs }) => silentMs >= ttlMs * OVERDUE_SHARE) === true
 }

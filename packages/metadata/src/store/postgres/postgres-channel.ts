@@ -1,6 +1,7 @@
 /**
- * Sends requests to the primary, over a few connections that carry no state. Each request is sent once. A failure closes only the connection
- * that has failed, and starts a survey of the hosts. When a survey or a response shows another server, all connections move to it.
+ * Sends requests to the primary, over a few connections that carry no state. Each request is sent once. A failure
+ * closes only the connection that has failed, and starts a survey of the hosts. When a survey or a response shows
+ * another server, all connections move to it.
  */
 import { deferred } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -57,12 +58,18 @@ export class PostgresChannel implements Disposable {
   #lineage: string | null = null
   /** The connections to the current server. */
   readonly #pool = new Set<PostgresConnection>()
-  /** These are used in turn, because a NAT gateway or a load balancer silently drops a connection that stays idle for minutes. */
+  /**
+   * These are used in turn, because a NAT gateway or a load balancer silently drops a connection that stays idle for
+   * minutes.
+   */
   #idle: PostgresConnection[] = []
   /** The connections to the servers that this one has replaced. Once a name has moved, nothing else can reach them. */
   readonly #former: PostgresConnection[] = []
   #opening = 0
-  /** Whether an attempt to connect has failed since the last successful survey. Requests then share the open connections. */
+  /**
+   * Whether an attempt to connect has failed since the last successful survey. Requests then share the open
+   * connections.
+   */
   #isRefused = false
   #freed = deferred<void>()
   #survey: Promise<Primary> | null = null
@@ -87,7 +94,9 @@ export class PostgresChannel implements Disposable {
     return this.#survey
   }
 
-  /** Rejects with PostgresError, also if the server is not the primary. The request may have been executed nevertheless. */
+  /**
+   * Rejects with PostgresError, also if the server is not the primary. The request may have been executed nevertheless.
+   */
   async request(request: Request, options: RequestOptions = {}): Promise<Response> {
     const { schema } = this.#options.target
     return await this.#withConnection(options, async (connection, bounds) => {
@@ -96,7 +105,8 @@ export class PostgresChannel implements Disposable {
       const [head, ...rows] = (await connection.query(statements, bounds)) as [Head]
       const refusal = NOT_PRIMARY[head.status]
       if (refusal !== undefined) {
-        // The server now remembers its successor. If this process did too, it would undo an operator's removal of the mark.
+        // The server now remembers its successor. If this process did too, it would undo an operator's removal of the
+        // mark.
         if (head.status === 'superseded') this.#lineage = null
         connection[Symbol.dispose]()
         throw new PostgresError(`PostgreSQL at ${addressOf(host)} ${refusal}`)
@@ -112,7 +122,10 @@ export class PostgresChannel implements Disposable {
     })
   }
 
-  /** Returns the revision of whichever server answers, or null after an error. Nothing verifies it, so it is only a hint. */
+  /**
+   * Returns the revision of whichever server answers, or null after an error. Nothing verifies it, so it is only a
+   * hint.
+   */
   async peekRevision(options: RequestOptions): Promise<number | null> {
     return await this.run(peekStatements(this.#options.target.schema), options).then(
       ([revision]) => Number(revision),

@@ -1,6 +1,7 @@
 /**
- * One connection to one PostgreSQL server. This is the only file that imports the driver. It gives `sslmode` the meanings that it has in
- * libpq, bounds each wait, and replaces the driver's errors, so that no object with a password reaches a log.
+ * One connection to one PostgreSQL server. This is the only file that imports the driver. It gives `sslmode` the
+ * meanings that it has in libpq, bounds each wait, and replaces the driver's errors, so that no object with a password
+ * reaches a log.
  */
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import { Socket } from 'node:net'
@@ -52,7 +53,10 @@ const ATTEMPTS: Readonly<Record<PostgresTarget['sslMode'], readonly boolean[]>> 
 /** Matches the SQLSTATEs for rejected credentials, an unknown database, and a missing privilege. */
 const MISCONFIGURED_STATE = /^(28...|3D000|42501)$/
 const MISCONFIGURED_CODE = /CERT|SIGNATURE|^ERR_OSSL/
-/** libpq has no limit, and the driver's default is below common advice. This one bounds the CPU time that a server can demand. */
+/**
+ * libpq has no limit, and the driver's default is below common advice. This one bounds the CPU time that a server can
+ * demand.
+ */
 const SCRAM_ITERATIONS_MAX = 10_000_000
 /** Matches the SQLSTATEs with which the server ends a connection. */
 const DISCONNECTED = /^(08|57P)/
@@ -142,8 +146,9 @@ export class PostgresConnection implements Disposable {
   }
 
   /**
-   * Sends the statements as one message of the simple protocol, which the server runs as one transaction. Returns the first column of the
-   * last statement. Rejects with PostgresError, and closes the connection unless the server has only reported an error.
+   * Sends the statements as one message of the simple protocol, which the server runs as one transaction. Returns the
+   * first column of the last statement. Rejects with PostgresError, and closes the connection unless the server has
+   * only reported an error.
    */
   async query(statements: readonly string[], { timeoutMs, signal }: QueryOptions): Promise<unknown[]> {
     const silence = new AbortController()
@@ -196,7 +201,10 @@ export class PostgresConnection implements Disposable {
   }
 }
 
-/** Reads the TLS files for each connection, but parses them only when they have changed. A provider's bundle of CAs takes 20 ms to parse. */
+/**
+ * Reads the TLS files for each connection, but parses them only when they have changed. A provider's bundle of CAs
+ * takes 20 ms to parse.
+ */
 export class TlsOptions {
   readonly #target: PostgresTarget
   #parsed: { readonly text: string; readonly context: SecureContext } | null = null
@@ -224,7 +232,10 @@ export class TlsOptions {
 
 type DriverConnection = pg.Connection & { attachListeners(stream: Socket): void }
 
-/** The driver's parser throws from a `data` listener, which would end the process. It does so if the server asks for GSSAPI or SSPI. */
+/**
+ * The driver's parser throws from a `data` listener, which would end the process. It does so if the server asks for
+ * GSSAPI or SSPI.
+ */
 function catchParserErrors(connection: DriverConnection): void {
   const attach = connection.attachListeners.bind(connection)
   connection.attachListeners = (stream) => {

@@ -1,4 +1,7 @@
-/** What `leases/leases.ts` needs to know about PostgreSQL. A lease is a row with a random id, and its epoch comes from a counter. */
+/**
+ * What `leases/leases.ts` needs to know about PostgreSQL. A lease is a row with a random id, and its epoch comes from a
+ * counter.
+ */
 import type { LeaseKind } from '../leases/leases.ts'
 
 export const POSTGRES_LEASES: LeaseKind = {

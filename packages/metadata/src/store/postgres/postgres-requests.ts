@@ -2,7 +2,10 @@
 import { assert } from '@ottla/base'
 import { READ_COMMITTED, TRANSACTION_SETTINGS } from './postgres-schema.ts'
 
-/** Identifies one state of the store. A server that has lost a revision gives its next revision the same number, but another token. */
+/**
+ * Identifies one state of the store. A server that has lost a revision gives its next revision the same number, but
+ * another token.
+ */
 export interface Mark {
   readonly revision: number
   readonly token: string
@@ -37,7 +40,9 @@ export type Operation =
   | { readonly op: 'leases'; readonly writes: boolean }
 
 export type Request = Operation & {
-  /** The latest state that the process has seen. The server refuses the request unless it has passed through that state. */
+  /**
+   * The latest state that the process has seen. The server refuses the request unless it has passed through that state.
+   */
   readonly seen?: Mark | null
   /** The newest primary that the process has seen. An older one refuses this request and all later ones. */
   readonly lineage?: string | null
@@ -68,7 +73,10 @@ export interface Response {
   readonly rows: readonly unknown[]
 }
 
-/** The request is a literal, because parameters need the extended protocol, in which a client can stop before it has ended its transaction. */
+/**
+ * The request is a literal, because parameters need the extended protocol, in which a client can stop before it has
+ * ended its transaction.
+ */
 export function statementsOf(schema: string, request: Request): string[] {
   const json = JSON.stringify(request)
   assert(!/['\\]/.test(json), 'A request must contain nothing that needs escaping in SQL')

@@ -1,8 +1,9 @@
 /**
  * The tables of a cluster in PostgreSQL, and the function that executes each request. README.md has the invariants.
  *
- * Keys and values are `bytea`, so neither the database's encoding nor its collation matters. They travel as base64 in JSON, so a request
- * consists of ASCII without quotes or backslashes. A key may be longer than an index entry, so it is indexed by its hash and by its start.
+ * Keys and values are `bytea`, so neither the database's encoding nor its collation matters. They travel as base64 in
+ * JSON, so a request consists of ASCII without quotes or backslashes. A key may be longer than an index entry, so it is
+ * indexed by its hash and by its start.
  *
  * A change of anything here needs a new SCHEMA_VERSION, because the first broker's definitions stay in the database.
  */
@@ -15,7 +16,10 @@ const PAGE_BYTES_MAX = 4 * 1024 * 1024
 const PAGE_REVISIONS_MAX = 200
 const INDEXED_BYTES = 128
 
-/** The system identifier and the WAL timeline of a primary, as `SYSTEM/TIMELINE`. The first 8 digits of a WAL file name are its timeline. */
+/**
+ * The system identifier and the WAL timeline of a primary, as `SYSTEM/TIMELINE`. The first 8 digits of a WAL file name
+ * are its timeline.
+ */
 export const LINEAGE_SQL = `(SELECT system_identifier FROM pg_catalog.pg_control_system())::text || '/' ||
   ('x' || pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8))::bit(32)::bigint::text`
 
@@ -45,7 +49,10 @@ CREATE TABLE ottla_leases (id bigint PRIMARY KEY, ttl_ms bigint NOT NULL, renewa
 INSERT INTO ottla_state (version) VALUES (${SCHEMA_VERSION});
 INSERT INTO ottla_revisions (revision) VALUES (0);`
 
-/** Returns why this server must not serve the request, or null. Records the proof of a failover or a rollback for other processes. */
+/**
+ * Returns why this server must not serve the request, or null. Records the proof of a failover or a rollback for other
+ * processes.
+ */
 const REFUSAL = `
 DECLARE
   state ottla_state;
@@ -98,7 +105,10 @@ BEGIN
   DELETE FROM ottla_revisions WHERE revision = written - ${TOKENS_MAX};
 END`
 
-/** Each statement that returns a revision together with data reads both from one snapshot. The first row is the head of the response. */
+/**
+ * Each statement that returns a revision together with data reads both from one snapshot. The first row is the head of
+ * the response.
+ */
 const REQUEST = `
 DECLARE
   op text := request->>'op';
@@ -208,8 +218,8 @@ export const READ_COMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED'
  *
  * - Only READ COMMITTED lets a commit see the one that it has waited for.
  * - A revision must be durable before it is visible.
- * - The timeouts free the server of a request that its client has abandoned. `tcp_user_timeout` ends a response that is not being read,
- *   whose snapshot would prevent vacuuming.
+ * - The timeouts free the server of a request that its client has abandoned. `tcp_user_timeout` ends a response that is
+ *   not being read, whose snapshot would prevent vacuuming.
  */
 export const TRANSACTION_SETTINGS: readonly string[] = [
   READ_COMMITTED,
@@ -220,7 +230,10 @@ export const TRANSACTION_SETTINGS: readonly string[] = [
   'SET LOCAL client_min_messages = error',
 ]
 
-/** Creates everything in one transaction, unless it exists. The lock serializes brokers that start together, and ends with the transaction. */
+/**
+ * Creates everything in one transaction, unless it exists. The lock serializes brokers that start together, and ends
+ * with the transaction.
+ */
 export function installStatements(schema: string): string[] {
   const create = (signature: string, body: string): string =>
     // A plan that is cached while a table is small must not scan the table when it is large.

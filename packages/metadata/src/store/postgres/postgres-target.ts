@@ -1,4 +1,7 @@
-/** Where a cluster's metadata is in PostgreSQL, and how to connect to it. This is plain data, so that it can be sent to a thread. */
+/**
+ * Where a cluster's metadata is in PostgreSQL, and how to connect to it. This is plain data, so that it can be sent to
+ * a thread.
+ */
 
 export interface PostgresHost {
   /** A name or an IP address, without brackets. */

@@ -1,4 +1,7 @@
-/** Decides which of the hosts in the URL is the primary. A lineage is `SYSTEM/TIMELINE`, or null if the server does not reveal it. */
+/**
+ * Decides which of the hosts in the URL is the primary. A lineage is `SYSTEM/TIMELINE`, or null if the server does not
+ * reveal it.
+ */
 
 export interface Candidate {
   readonly lineage: string | null
@@ -21,7 +24,10 @@ export function choosePrimary<Host extends Candidate>(writable: readonly Host[])
     : { type: 'several' }
 }
 
-/** Returns the lineage to remember after a server has shown `found`. A restored dump or an upgrade has another system, and starts again. */
+/**
+ * Returns the lineage to remember after a server has shown `found`. A restored dump or an upgrade has another system,
+ * and starts again.
+ */
 export function newestLineage(known: string | null, found: string | null): string | null {
   return found === null || supersedes(known, found) ? known : found
 }

@@ -1,6 +1,7 @@
 /**
- * PostgreSQL normalizes a SCRAM password with SASLprep, but uses it as it is if SASLprep rejects one of its characters, such as an emoji. The
- * driver always normalizes. The exact rule needs the tables of Unicode 3.2, so a connection tries the likelier form first, and then the other.
+ * PostgreSQL normalizes a SCRAM password with SASLprep, but uses it as it is if SASLprep rejects one of its characters,
+ * such as an emoji. The driver always normalizes. The exact rule needs the tables of Unicode 3.2, so a connection tries
+ * the likelier form first, and then the other.
  */
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import { createHash, createHmac, pbkdf2 } from 'node:crypto'

@@ -12,9 +12,9 @@ export function serverOf({ lineage, started }: Pick<Head, 'lineage' | 'started'>
 }
 
 /**
- * Returns the state after a response, or null if the response must be discarded. The server has verified `sent`, the mark in the request.
- * If another server has advanced the mark meanwhile, the two may have different revisions after `sent`. A generation that has changed
- * during the request is never adopted, so the next request is refused.
+ * Returns the state after a response, or null if the response must be discarded. The server has verified `sent`, the
+ * mark in the request. If another server has advanced the mark meanwhile, the two may have different revisions after
+ * `sent`. A generation that has changed during the request is never adopted, so the next request is refused.
  */
 export function afterResponse(
   current: Seen | null,

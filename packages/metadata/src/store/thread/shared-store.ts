@@ -1,10 +1,10 @@
 /**
- * A proxy for a metadata store that another process or thread owns. The server side is store-server.ts. For brokers that run in their own
- * processes, the owner is the first process of `ottla start --brokers 3`. Otherwise the owner is a thread in the broker's process
- * (threaded-store.ts).
+ * A proxy for a metadata store that another process or thread owns. The server side is store-server.ts. For brokers
+ * that run in their own processes, the owner is the first process of `ottla start --brokers 3`. Otherwise the owner is
+ * a thread in the broker's process (threaded-store.ts).
  *
- * In this process, a lease's TTL starts when the last renewal request was sent. The owner starts the TTL later, so a lease always expires
- * locally first, and `isLive` is correct immediately after a pause of this process.
+ * In this process, a lease's TTL starts when the last renewal request was sent. The owner starts the TTL later, so a
+ * lease always expires locally first, and `isLive` is correct immediately after a pause of this process.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -148,8 +148,8 @@ export class SharedStore implements MetadataStore {
   }
 
   /**
-   * Ends all pending calls because no more responses will arrive. The error is null if this store was disposed, in which case watches end
-   * without an error.
+   * Ends all pending calls because no more responses will arrive. The error is null if this store was disposed, in
+   * which case watches end without an error.
    */
   #abandon(error: StoreBroken | null): void {
     for (const { call, result } of this.#pending.values()) {
@@ -160,7 +160,10 @@ export class SharedStore implements MetadataStore {
     this.#pending.clear()
   }
 
-  /** Sends a request and ignores the response. Failures are ignored too, because the request is moot once the server has exited. */
+  /**
+   * Sends a request and ignores the response. Failures are ignored too, because the request is moot once the server has
+   * exited.
+   */
   #notify<Call extends StoreCall>(call: Call, request: StoreCalls[Call]['request']): void {
     this.#request(call, request).catch(() => {})
   }
@@ -169,8 +172,8 @@ export class SharedStore implements MetadataStore {
     const held = this.#leases.get(epoch)
     if (held === undefined) return false
     if (this.#options.clock.monotonicMs() < held.endMs) return true
-    // Release the lease explicitly, because it may not have expired in the store yet, and its keys must be deleted once this broker
-    // considers the lease lost.
+    // Release the lease explicitly, because it may not have expired in the store yet, and its keys must be deleted once
+    // this broker considers the lease lost.
     void this.#release(epoch)
     return false
   }

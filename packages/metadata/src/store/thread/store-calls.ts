@@ -1,6 +1,6 @@
 /**
- * The messages between a broker and the process or thread that owns its metadata store. Each request has an id, which its response echoes.
- * All messages are plain data, sent as JSON between processes.
+ * The messages between a broker and the process or thread that owns its metadata store. Each request has an id, which
+ * its response echoes. All messages are plain data, sent as JSON between processes.
  */
 import type { ChangeSet, CommitOutcome, Snapshot, WatchEvent } from '../metadata-store.ts'
 
@@ -19,7 +19,10 @@ export interface StoreCalls {
   }
   /** Ends a watch. */
   readonly unwatch: { readonly request: { readonly watch: number }; readonly response: null }
-  /** Returns the epoch of the new lease. With a TTL of Infinity, which JSON cannot represent, the lease lasts until it is released. */
+  /**
+   * Returns the epoch of the new lease. With a TTL of Infinity, which JSON cannot represent, the lease lasts until it
+   * is released.
+   */
   readonly lease: { readonly request: { readonly ttlMs: number }; readonly response: number }
   readonly release: { readonly request: { readonly lease: number }; readonly response: null }
   /** A heartbeat that renews the broker's leases. Every other request also serves as a heartbeat. */

@@ -1,8 +1,9 @@
 /**
  * Serves a local metadata store to another process or thread. The client side is shared-store.ts.
  *
- * A broker's leases end when its process exits, or when the broker has sent no request for the lease's TTL. That time is measured in ticks
- * of this event loop, so a broker does not lose its lease merely because this process was busy or paused.
+ * A broker's leases end when its process exits, or when the broker has sent no request for the lease's TTL. That time
+ * is measured in ticks of this event loop, so a broker does not lose its lease merely because this process was busy or
+ * paused.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 import { StoreView } from '../memory/store-view.ts'

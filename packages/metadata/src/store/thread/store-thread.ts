@@ -1,6 +1,6 @@
 /**
- * The thread that owns the metadata store's SQLite file. SQLite blocks on the disk in each commit, so it must not run on a broker's event
- * loop. The client side is threaded-store.ts.
+ * The thread that owns the metadata store's SQLite file. SQLite blocks on the disk in each commit, so it must not run
+ * on a broker's event loop. The client side is threaded-store.ts.
  */
 import { NodeDisk } from '@ottla/base/disk'
 import { serveBackgroundThread } from '@ottla/base/threads'
@@ -17,7 +17,10 @@ export interface OpenStoreFile {
 
 export type ToStoreThread = OpenStoreFile | StoreRequest | 'close'
 
-/** The thread first sends `opened`, or an error if it cannot open the file. It then responds to requests, and finally sends `closed`. */
+/**
+ * The thread first sends `opened`, or an error if it cannot open the file. It then responds to requests, and finally
+ * sends `closed`.
+ */
 export type FromStoreThread = StoreReply | 'opened' | 'closed' | { readonly cannotOpen: string }
 
 serveBackgroundThread((host) => {

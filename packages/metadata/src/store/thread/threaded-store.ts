@@ -1,6 +1,6 @@
 /**
- * The metadata store for the brokers of one machine: an SQLite file owned by a thread of this process (store-thread.ts), so that metadata
- * changes do not block the event loop when the disk is slow.
+ * The metadata store for the brokers of one machine: an SQLite file owned by a thread of this process
+ * (store-thread.ts), so that metadata changes do not block the event loop when the disk is slow.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
@@ -22,8 +22,8 @@ export interface ThreadedStoreOptions {
 }
 
 /**
- * A thread that opens one store, and exits when that store is disposed. The thread starts immediately, so its startup can overlap with
- * loading the broker's code.
+ * A thread that opens one store, and exits when that store is disposed. The thread starts immediately, so its startup
+ * can overlap with loading the broker's code.
  */
 export class StoreThread {
   readonly #thread: BackgroundThread
@@ -40,11 +40,15 @@ export class StoreThread {
     })
   }
 
-  /** Opens the store. Must be called at most once. Throws StoreBroken if the file is not a metadata store, or is in a newer format. */
+  /**
+   * Opens the store. Must be called at most once. Throws StoreBroken if the file is not a metadata store, or is in a
+   * newer format.
+   */
   async open({ directory, clock, timers, historyRevisionsMax }: ThreadedStoreOptions): Promise<MetadataStore> {
     // The process must not exit while its broker waits for the store during startup or shutdown.
     this.#thread.keepProcess()
-    // Leases never expire here: the broker and the thread always exit together, and a pause of the process must not end a lease.
+    // Leases never expire here: the broker and the thread always exit together, and a pause of the process must not end
+    // a lease.
     const leaseMs = Number.POSITIVE_INFINITY
     const send = (message: ToStoreThread): void => this.#thread.post(message)
     this.#store = new SharedStore({ isShared: false, clock, timers, send, close: () => this.#close(), leaseMs })

@@ -52,12 +52,17 @@ const GOOGLE_FILES: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
 const STANDARD_TYPES = createRegistry(DESCRIPTOR)
 const STANDARD_SYMBOLS = standardSymbols()
 
-/** Throws InvalidSchemaError if the schema is ambiguous or exceeds a bound. Other violations of protoc's rules are warnings. */
+/**
+ * Throws InvalidSchemaError if the schema is ambiguous or exceeds a bound. Other violations of protoc's rules are
+ * warnings.
+ */
 export function compile(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
   return new Compilation(references).compile(text, { validates: true })
 }
 
-/** Resolves only the types and the standard options. The result may break protoc's other rules, and cannot be printed. */
+/**
+ * Resolves only the types and the standard options. The result may break protoc's other rules, and cannot be printed.
+ */
 export function compileTypes(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
   try {
     return new Compilation(references).compile(text, { validates: false })
@@ -159,7 +164,9 @@ class Compilation {
     return exported
   }
 
-  /** Confluent's converters use the options of META_FILE without importing it. The stored text does not gain the import. */
+  /**
+   * Confluent's converters use the options of META_FILE without importing it. The stored text does not gain the import.
+   */
   #importMeta(file: DeclaredFile): void {
     const isTaken = ['.confluent.Meta', '.confluent.Rule'].some((name) => this.#symbols.find(name) !== undefined)
     if (!isTaken && !this.#files.has(META_FILE)) this.#import(META_FILE)
@@ -236,7 +243,9 @@ function standardSymbols(): Symbols {
   return symbols
 }
 
-/** Returns the imports of `.proto` text that need a reference, because they are not built in. Throws InvalidSchemaError. */
+/**
+ * Returns the imports of `.proto` text that need a reference, because they are not built in. Throws InvalidSchemaError.
+ */
 export function importsToReference(text: string): string[] {
   return parseProto(text).proto.dependency.filter((name) => !isBuiltIn(name))
 }

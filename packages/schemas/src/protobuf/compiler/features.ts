@@ -12,7 +12,10 @@ export function isRequired(field: Declared<'field'>): boolean {
   )
 }
 
-/** Whether an edition feature gives the field implicit presence, so that a reader cannot distinguish a zero value from an absent one. */
+/**
+ * Whether an edition feature gives the field implicit presence, so that a reader cannot distinguish a zero value from
+ * an absent one.
+ */
 export function hasImplicitPresence(field: Declared<'field'>): boolean {
   const { proto } = field
   if (proto.label === Label.REPEATED || proto.extendee !== '' || oneofIndexOf(proto) >= 0) return false

@@ -1,4 +1,7 @@
-/** protoc's rules for a single field: its number, label, type and standard options, and the rules for maps and extensions. */
+/**
+ * protoc's rules for a single field: its number, label, type and standard options, and the rules for maps and
+ * extensions.
+ */
 import { isFieldSet } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import { hasImplicitPresence, isClosed, isRequired } from './features.ts'
@@ -113,7 +116,9 @@ function featureFault(field: Field, symbols: Symbols): string | null {
     : null
 }
 
-/** The message type of a group or map entry is declared in the same scope as its field, and is named after the field. */
+/**
+ * The message type of a group or map entry is declared in the same scope as its field, and is named after the field.
+ */
 function nestedTypeFault({ proto, parent }: Field, symbols: Symbols): string | null {
   const type = symbols.messageOf(proto)
   if (type === null) return null

@@ -1,4 +1,7 @@
-/** Completes a file's descriptor as protoc does: type names become full names, and fields get their type, JSON name and default. */
+/**
+ * Completes a file's descriptor as protoc does: type names become full names, and fields get their type, JSON name and
+ * default.
+ */
 import type { FieldDescriptorProto } from '@bufbuild/protobuf/wkt'
 import { quoted } from '../../bounded-work.ts'
 import { defaultText, describeEnum, describeType, scalarOf } from './literals.ts'

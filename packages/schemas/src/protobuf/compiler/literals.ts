@@ -67,7 +67,8 @@ export function defaultText(value: Scalar, type: Type): string {
   if (!Number.isFinite(value)) return String(value).replace('Infinity', 'inf').toLowerCase()
   const short = withDigits(value, type === Type.FLOAT ? 6 : 15)
   const isExact = (type === Type.FLOAT ? Math.fround(Number(short)) : Number(short)) === value
-  // protoc prints a subnormal float in the long form, because it treats the underflow when parsing the short form as a failed round trip.
+  // protoc prints a subnormal float in the long form, because it treats the underflow when parsing the short form as a
+  // failed round trip.
   const isSubnormal = type === Type.FLOAT && Math.abs(value) < 2 ** -126
   return isExact && !isSubnormal ? short : withDigits(value, type === Type.FLOAT ? 9 : 17)
 }

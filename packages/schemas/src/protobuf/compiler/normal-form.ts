@@ -1,4 +1,7 @@
-/** Normalizes a compiled schema in place by sorting the elements whose order is insignificant. Declared messages keep their indexes. */
+/**
+ * Normalizes a compiled schema in place by sorting the elements whose order is insignificant. Declared messages keep
+ * their indexes.
+ */
 import type { DescriptorProto, FieldDescriptorProto, FileDescriptorProto } from '@bufbuild/protobuf/wkt'
 import type { CompiledSchema } from './compiler.ts'
 import { containerOf, oneofIndexOf, Type } from './source-file.ts'
@@ -13,8 +16,8 @@ export function normalize({ file, symbols }: CompiledSchema): void {
     proto.reservedName.sort()
     proto.reservedRange.sort((a, b) => a.start - b.start)
     if (kind === 'enum') {
-      // The first value keeps its position because it is the default. The sort is stable, because the first alias of a number is the name
-      // used in JSON.
+      // The first value keeps its position because it is the default. The sort is stable, because the first alias of a
+      // number is the name used in JSON.
       proto.value = [proto.value[0]!, ...proto.value.slice(1).sort((a, b) => a.number - b.number)]
       continue
     }
@@ -26,8 +29,8 @@ export function normalize({ file, symbols }: CompiledSchema): void {
 }
 
 /**
- * Confluent's registry and its Java serializer print oneofs after the other fields, so a schema's identity must not depend on the position
- * of its oneofs.
+ * Confluent's registry and its Java serializer print oneofs after the other fields, so a schema's identity must not
+ * depend on the position of its oneofs.
  */
 export function moveOneofsLast({ file, symbols }: CompiledSchema): void {
   for (const { kind, proto } of file.declarations) {
@@ -52,7 +55,10 @@ function sortExtensions(container: FileDescriptorProto | DescriptorProto, symbol
   reorderImpliedMessages(container, symbols)
 }
 
-/** Reorders the implicit messages of maps and groups among themselves, so that they are in the same order as their fields. */
+/**
+ * Reorders the implicit messages of maps and groups among themselves, so that they are in the same order as their
+ * fields.
+ */
 function reorderImpliedMessages(container: FileDescriptorProto | DescriptorProto, symbols: Symbols): void {
   const { messages, extensions } = containerOf(container)
   const implied = [...('field' in container ? container.field : []), ...extensions]

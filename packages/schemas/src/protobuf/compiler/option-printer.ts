@@ -20,8 +20,8 @@ import { optionsSchemaOf } from './options.ts'
 import { type OptionStatement, Type } from './source-file.ts'
 
 /**
- * The lowest field number of a custom option. Lower numbers belong to standard options, which are dropped if descriptor.proto no longer
- * declares them.
+ * The lowest field number of a custom option. Lower numbers belong to standard options, which are dropped if
+ * descriptor.proto no longer declares them.
  */
 const CUSTOM_NUMBER_MIN = 1000
 

@@ -1,7 +1,8 @@
 /**
- * Interprets the option statements of a file, and stores them in its descriptor. Custom options become unknown fields of the options
- * messages. They are interpreted in a second pass, because their types depend on standard options such as `features`.
- * As in Confluent's registry, a statement that cannot be interpreted stays in the text only, unless it affects the encoding.
+ * Interprets the option statements of a file, and stores them in its descriptor. Custom options become unknown fields
+ * of the options messages. They are interpreted in a second pass, because their types depend on standard options such
+ * as `features`. As in Confluent's registry, a statement that cannot be interpreted stays in the text only, unless it
+ * affects the encoding.
  */
 import { type DescMessage, fromBinary, type Message, mergeFromBinary, toBinary } from '@bufbuild/protobuf'
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'

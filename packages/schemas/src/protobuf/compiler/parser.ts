@@ -1,6 +1,6 @@
 /**
- * Parses `.proto` text into a descriptor with the layout that protoc produces. It checks only the grammar: type names stay as written, and
- * options and defaults stay literals.
+ * Parses `.proto` text into a descriptor with the layout that protoc produces. It checks only the grammar: type names
+ * stay as written, and options and defaults stay literals.
  */
 import { isUtf8 } from 'node:buffer'
 import { create } from '@bufbuild/protobuf'

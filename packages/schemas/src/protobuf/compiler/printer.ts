@@ -1,6 +1,6 @@
 /**
- * Prints a linked descriptor as `.proto` text, in the layout of Confluent's registry. Compiling the text gives the same descriptor. In
- * particular, each message keeps its index, because records identify their type by it.
+ * Prints a linked descriptor as `.proto` text, in the layout of Confluent's registry. Compiling the text gives the same
+ * descriptor. In particular, each message keeps its index, because records identify their type by it.
  */
 import type { Message } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
@@ -21,7 +21,10 @@ import {
 
 export interface PrintStyle {
   readonly names: 'written' | 'full'
-  /** Returns true for a map entry that is printed as `map<K, V>`. Other entries are printed as messages with the option `map_entry`. */
+  /**
+   * Returns true for a map entry that is printed as `map<K, V>`. Other entries are printed as messages with the option
+   * `map_entry`.
+   */
   readonly isImplied: (entry: wkt.DescriptorProto, outer: wkt.DescriptorProto) => boolean
   /** Whether to omit everything that generated code does not contain or depend on. */
   readonly runtimeOnly: boolean
@@ -89,8 +92,8 @@ class Printer {
   }
 
   /**
-   * A map or group field implicitly declares a message at its own position, so the statements are merged in an order that preserves message
-   * indexes.
+   * A map or group field implicitly declares a message at its own position, so the statements are merged in an order
+   * that preserves message indexes.
    */
   #members(container: wkt.FileDescriptorProto | wkt.DescriptorProto, fields: readonly Statement[]): string[] {
     const { messages, enums, extensions } = containerOf(container)
@@ -137,7 +140,9 @@ class Printer {
     })
   }
 
-  /** Adjacent extensions of one message share a block. A group starts a block, because other messages may precede it. */
+  /**
+   * Adjacent extensions of one message share a block. A group starts a block, because other messages may precede it.
+   */
   #extendBlocks(extensions: readonly wkt.FieldDescriptorProto[]): Statement[] {
     const runs: wkt.FieldDescriptorProto[][] = []
     for (const field of extensions) {

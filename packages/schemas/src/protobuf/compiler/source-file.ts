@@ -1,4 +1,7 @@
-/** One Protobuf file during compilation: its descriptor, and the information from its text that a descriptor cannot represent. */
+/**
+ * One Protobuf file during compilation: its descriptor, and the information from its text that a descriptor cannot
+ * represent.
+ */
 
 import { isFieldSet } from '@bufbuild/protobuf'
 import {
@@ -31,7 +34,10 @@ export interface OptionStatement {
   readonly offset: number
 }
 
-/** The maps are keyed by descriptor elements. They are empty if the file was supplied as a descriptor rather than as text. */
+/**
+ * The maps are keyed by descriptor elements. They are empty if the file was supplied as a descriptor rather than as
+ * text.
+ */
 export interface SourceFile {
   readonly proto: FileDescriptorProto
   readonly text: string
@@ -40,7 +46,10 @@ export interface SourceFile {
   readonly defaults: Map<FieldDescriptorProto, Literal>
   /** The map entries that were written as `map<K, V>` instead of as messages. */
   readonly impliedEntries: Set<DescriptorProto>
-  /** The option statements that the descriptor lacks, because they are undeclared or invalid. The printed text keeps them. */
+  /**
+   * The option statements that the descriptor lacks, because they are undeclared or invalid. The printed text keeps
+   * them.
+   */
   readonly uninterpreted: Map<object, OptionStatement[]>
   /** The violations of protoc's rules that do not affect decoding. See `addWarning`. */
   readonly warnings: string[]

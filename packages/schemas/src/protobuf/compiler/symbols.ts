@@ -120,7 +120,10 @@ export class Symbols {
     return this.#nestedNames.has(fullName.split('.')[1]!) ? fullName : fullName.slice(1)
   }
 
-  /** Looks up the first part of a name from the innermost scope outward, and the other parts only within the first match. */
+  /**
+   * Looks up the first part of a name from the innermost scope outward, and the other parts only within the first
+   * match.
+   */
   resolve(name: string, { scope, file, typesOnly }: Lookup): Declaration | string {
     const [first, ...rest] = name.replace(/^\./, '').split('.') as [string, ...string[]]
     const isVisible = (one: Declaration): boolean => file.visible.has(one.kind === 'package' ? one : one.file.proto)

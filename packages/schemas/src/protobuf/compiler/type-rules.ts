@@ -140,7 +140,10 @@ function checkOneofs({ proto }: Declared<'message'>, symbols: Symbols): void {
   }
 }
 
-/** Default JSON names must be distinct even if `json_name` overrides them. Legacy messages only need distinct custom names. */
+/**
+ * Default JSON names must be distinct even if `json_name` overrides them. Legacy messages only need distinct custom
+ * names.
+ */
 function checkJsonNames(message: Declared<'message'>, symbols: Symbols): void {
   const isLegacy = hasLegacyJson(message)
   for (const usesCustom of [false, true]) {

@@ -1,6 +1,7 @@
 /**
- * Applies protoc's rules to a linked file. A violation is an error if it makes decoding ambiguous or impossible, and otherwise a warning,
- * because Confluent's registry accepts such files. This module contains the rules that span several declarations.
+ * Applies protoc's rules to a linked file. A violation is an error if it makes decoding ambiguous or impossible, and
+ * otherwise a warning, because Confluent's registry accepts such files. This module contains the rules that span
+ * several declarations.
  */
 
 import { isFieldSet } from '@bufbuild/protobuf'

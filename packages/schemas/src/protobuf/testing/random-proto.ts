@@ -1,4 +1,7 @@
-/** Generates `.proto` files that use most of the language. Most are valid. `mutated` changes a file so that it is often invalid. */
+/**
+ * Generates `.proto` files that use most of the language. Most are valid. `mutated` changes a file so that it is often
+ * invalid.
+ */
 import type { Random } from '@ottla/base'
 import type { ReferencedSchema } from '../../definition.ts'
 

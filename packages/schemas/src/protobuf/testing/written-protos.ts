@@ -1,4 +1,7 @@
-/** Handwritten `.proto` files. The unit tests check which files are valid, and `npm run interop -- protoc` checks that protoc agrees. */
+/**
+ * Handwritten `.proto` files. The unit tests check which files are valid, and `npm run interop -- protoc` checks that
+ * protoc agrees.
+ */
 
 const P2 = 'syntax = "proto2";'
 const P3 = 'syntax = "proto3";'

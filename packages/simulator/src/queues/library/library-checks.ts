@@ -123,7 +123,10 @@ function* checkRate({ history, plan, wall }: Checked): Generator<string> {
       yield `rate exceeded: ${index + 1} attempts began until ${seconds(startMs)}`
 }
 
-/** While a job of high priority waits, a worker may start the lower jobs of one fetch from each broker, and of a fetch in flight. */
+/**
+ * While a job of high priority waits, a worker may start the lower jobs of one fetch from each broker, and of a fetch
+ * in flight.
+ */
 function* checkPriorities({ history, plan, brokers }: Checked): Generator<string> {
   // With a rate limit, a job may wait in another worker.
   if (plan.hasRateLimit) return

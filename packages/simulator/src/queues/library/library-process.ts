@@ -1,4 +1,7 @@
-/** One process of an application that uses `kafka.queue`: it works, runs the schedule, and adds jobs whose ids the others add too. */
+/**
+ * One process of an application that uses `kafka.queue`: it works, runs the schedule, and adds jobs whose ids the
+ * others add too.
+ */
 import { aborted } from '@ottla/base'
 import { pause, type Timers } from '@ottla/base/time'
 import { type Client, formats } from '@ottla/client'

@@ -1,6 +1,7 @@
 /**
- * One run of an application that uses `kafka.queue` with a random set of its features, through faults, rollouts and kills. A steady client
- * adds jobs, awaits their results, and pauses the queue. library-checks.ts judges the run after the queue has drained.
+ * One run of an application that uses `kafka.queue` with a random set of its features, through faults, rollouts and
+ * kills. A steady client adds jobs, awaits their results, and pauses the queue. library-checks.ts judges the run after
+ * the queue has drained.
  */
 import type { Random } from '@ottla/base'
 import { pause } from '@ottla/base/time'

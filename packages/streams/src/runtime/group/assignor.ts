@@ -1,9 +1,9 @@
 /**
  * Assigns tasks to instances. Pure.
  *
- * The tasks of each sub-topology are spread evenly, and keep their current owner if the balance allows it. A task moves only to an instance
- * that has its state, unless no instance has it. Until then the target instance runs a warm-up replica, and requests a rebalance once the
- * replica has caught up.
+ * The tasks of each sub-topology are spread evenly, and keep their current owner if the balance allows it. A task moves
+ * only to an instance that has its state, unless no instance has it. Until then the target instance runs a warm-up
+ * replica, and requests a rebalance once the replica has caught up.
  */
 
 /** A replica that lags by at most this many changelog records is treated as caught up. */
@@ -76,7 +76,10 @@ function lagOf({ id, offset }: PlannedTask, { warm, offsets }: Member): number {
   return warm.has(id) ? 0 : offset - (offsets.get(id) ?? 0)
 }
 
-/** Chooses each task's target member. Members below their quota take unowned and surplus tasks, those with the least lag first. */
+/**
+ * Chooses each task's target member. Members below their quota take unowned and surplus tasks, those with the least lag
+ * first.
+ */
 function balance(tasks: readonly PlannedTask[], members: readonly Member[]): void {
   const spare = quotasOf(tasks, members)
   for (const { owner } of tasks) if (owner !== undefined) spare.set(owner, spare.get(owner)! - 1)
@@ -94,8 +97,8 @@ function balance(tasks: readonly PlannedTask[], members: readonly Member[]): voi
 }
 
 /**
- * If the tasks do not divide evenly, the extra tasks go to the least loaded members, preferring members that already have the tasks or
- * their state.
+ * If the tasks do not divide evenly, the extra tasks go to the least loaded members, preferring members that already
+ * have the tasks or their state.
  */
 function quotasOf(tasks: readonly PlannedTask[], members: readonly Member[]): Map<Member, number> {
   const ranked = members.map((member) => ({

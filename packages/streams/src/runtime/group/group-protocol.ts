@@ -1,8 +1,10 @@
 /**
- * The metadata that the instances of an application exchange in a rebalance, and the group leader's assignment logic. Pure.
+ * The metadata that the instances of an application exchange in a rebalance, and the group leader's assignment logic.
+ * Pure.
  *
- * The messages are JSON in the user data of Kafka's consumer protocol, so that tools show the group's partitions and lag, and the offsets
- * of its inputs do not expire while it runs. Later versions may add fields. An incompatible change needs another `PROTOCOL_NAME`.
+ * The messages are JSON in the user data of Kafka's consumer protocol, so that tools show the group's partitions and
+ * lag, and the offsets of its inputs do not expire while it runs. Later versions may add fields. An incompatible change
+ * needs another `PROTOCOL_NAME`.
  */
 import {
   ConsumerProtocolAssignment,
@@ -24,7 +26,10 @@ export type Structure = readonly {
 }[]
 
 export interface MemberReport {
-  /** A counter that changes with each join, because the coordinator does not start a rebalance if the member's metadata is unchanged. */
+  /**
+   * A counter that changes with each join, because the coordinator does not start a rebalance if the member's metadata
+   * is unchanged.
+   */
   readonly joinCount: number
   readonly startedMs: number
   readonly isBounded: boolean
@@ -38,7 +43,10 @@ export interface MemberReport {
 }
 
 export interface MemberAssignment extends TaskAssignment {
-  /** An instance is `waiting` for a rollout or a bounded run to end. A bounded run is `rejected` if the application was running. */
+  /**
+   * An instance is `waiting` for a rollout or a bounded run to end. A bounded run is `rejected` if the application was
+   * running.
+   */
   readonly status: 'accepted' | 'waiting' | 'rejected'
 }
 
@@ -55,8 +63,9 @@ export function taskCount({ inputs }: Structure[number]): number {
 }
 
 /**
- * Assigns tasks only to instances with the same topology structure, because tasks of different structures could share an input or a store.
- * The structure that most instances run wins, and the newest instance breaks a tie. So a rolling upgrade switches once, at its midpoint.
+ * Assigns tasks only to instances with the same topology structure, because tasks of different structures could share
+ * an input or a store. The structure that most instances run wins, and the newest instance breaks a tie. So a rolling
+ * upgrade switches once, at its midpoint.
  */
 export function assignGroup(members: readonly ReportedMember[]): Map<string, MemberAssignment> {
   const byAge = members.toSorted((a, b) => a.startedMs - b.startedMs || (a.memberId < b.memberId ? -1 : 1))

@@ -1,6 +1,6 @@
 /**
- * The membership of an instance in its application's classic group. An instance commits and pauses before it joins, so a task can move in
- * a single rebalance, and no transaction spans two generations.
+ * The membership of an instance in its application's classic group. An instance commits and pauses before it joins, so
+ * a task can move in a single rebalance, and no transaction spans two generations.
  */
 import { randomUuid } from '@ottla/base'
 import { Coordinator } from '@ottla/client'
@@ -34,7 +34,10 @@ export interface MembershipHost {
   /** Resolves when the instance has committed or rolled back. It processes nothing until the next `adopt`. */
   pause(): Promise<void>
   report(): Pick<MemberReport, 'structure' | 'active' | 'warm' | 'offsets'>
-  /** `isContinuous` is false if the instance has missed a generation, during which another instance may have run its tasks. */
+  /**
+   * `isContinuous` is false if the instance has missed a generation, during which another instance may have run its
+   * tasks.
+   */
   adopt(assignment: MemberAssignment, generation: { identity: MemberIdentity; isContinuous: boolean }): void
   /** Called every second. Returns true to request a rebalance. */
   needsRebalance(): boolean
@@ -69,7 +72,8 @@ export class Membership {
       lane: this.#lane,
       groupInstanceId: null,
       sessionTimeoutMs: settings.sessionTimeoutMs,
-      // A shorter timeout would shorten the lease, whose end rolls back the work of a handler that `sessionTimeoutMs` allows for.
+      // A shorter timeout would shorten the lease, whose end rolls back the work of a handler that `sessionTimeoutMs`
+      // allows for.
       rebalanceTimeoutMs: Math.max(REBALANCE_TIMEOUT_MS, settings.sessionTimeoutMs),
       heartbeatIntervalMs: Math.min(HEARTBEAT_INTERVAL_MS_MAX, settings.sessionTimeoutMs / 3),
     })
@@ -81,8 +85,9 @@ export class Membership {
   }
 
   /**
-   * Stays in the group until the signal aborts. `predecessor` is the member id of the previous process in this state directory. That member
-   * is removed from the group to avoid waiting for its session timeout after a crash. Never rejects.
+   * Stays in the group until the signal aborts. `predecessor` is the member id of the previous process in this state
+   * directory. That member is removed from the group to avoid waiting for its session timeout after a crash. Never
+   * rejects.
    */
   async run(predecessor: string | undefined, signal: AbortSignal): Promise<void> {
     // A failed removal is ignored: the session timeout still applies, and the join reports any persistent error.

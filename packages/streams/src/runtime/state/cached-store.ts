@@ -1,9 +1,9 @@
 /**
- * The store of an active task: a write-back cache of decoded values in front of the local state store. Uncommitted writes exist only here,
- * so dropping this object rolls them back.
+ * The store of an active task: a write-back cache of decoded values in front of the local state store. Uncommitted
+ * writes exist only here, so dropping this object rolls them back.
  *
- * Invariant: every key whose current value differs from the value on disk has a cache entry. So an entry is evicted only when its last
- * change has been committed and saved.
+ * Invariant: every key whose current value differs from the value on disk has a cache entry. So an entry is evicted
+ * only when its last change has been committed and saved.
  */
 import { assert } from '@ottla/base'
 import type { RecordBytes } from '@ottla/protocol/records'
@@ -42,13 +42,16 @@ export class CachedStore implements Store {
   /** The changes that checkpoints have taken and that are not committed yet, oldest first. */
   #uncommitted: readonly Change[] = []
   /**
-   * Whether the cache has all entries, so that no read needs the local state store. This is true for an initially empty store until the
-   * first eviction.
+   * Whether the cache has all entries, so that no read needs the local state store. This is true for an initially empty
+   * store until the first eviction.
    */
   #isComplete: boolean
   /** The sorted keys that a range scan must consider. The index is built by the first range scan. */
   #index: SortedKeys | null = null
-  /** A key range that is known to have no values. It lets an operator that deletes from the front avoid rescanning its tombstones. */
+  /**
+   * A key range that is known to have no values. It lets an operator that deletes from the front avoid rescanning its
+   * tombstones.
+   */
   #gap = { from: '', to: '' }
   #bytes = 0
   #newValueBytes = 100
@@ -139,7 +142,8 @@ export class CachedStore implements Store {
   }
 
   /**
-   * Applies changes to the local state store after Kafka has committed them. `nextOffset` may be too low, because a replay is idempotent.
+   * Applies changes to the local state store after Kafka has committed them. `nextOffset` may be too low, because a
+   * replay is idempotent.
    */
   committed(changes: readonly Change[], nextOffset: number): void {
     for (const { storeKey, value } of changes) this.copy.apply(storeKey, value)
@@ -147,7 +151,10 @@ export class CachedStore implements Store {
     this.copy.nextOffset = Math.max(this.copy.nextOffset, nextOffset)
   }
 
-  /** Evicts entries down to this size: first absent keys, then those that were not used since the last eviction, oldest first. */
+  /**
+   * Evicts entries down to this size: first absent keys, then those that were not used since the last eviction, oldest
+   * first.
+   */
   evict(bytesMax: number): void {
     if (this.#bytes <= bytesMax) return
     const pinned = new Set(this.copy.unsavedKeys())

@@ -1,5 +1,6 @@
 /**
- * The SQLite tables of one store partition. Keys are text, whose UTF-8 order is the order of the keys, and values are text or blobs.
+ * The SQLite tables of one store partition. Keys are text, whose UTF-8 order is the order of the keys, and values are
+ * text or blobs.
  *
  * | table | contents |
  * | --- | --- |
@@ -87,8 +88,8 @@ export class CopyTables {
   }
 
   /**
-   * Appends the following writes to a new run. Writing each batch into a large table would rewrite a page for almost every row, so the cost
-   * of a row would grow with the table. Runs and their merge write each page once.
+   * Appends the following writes to a new run. Writing each batch into a large table would rewrite a page for almost
+   * every row, so the cost of a row would grow with the table. Runs and their merge write each page once.
    */
   beginRun(): void {
     if (this.#load !== null) return void this.#load.run++
@@ -128,7 +129,10 @@ export class CopyTables {
   }
 }
 
-/** Text is read as a blob, because `node:sqlite` ends a string at its first NUL. That module also binds an empty buffer as NULL. */
+/**
+ * Text is read as a blob, because `node:sqlite` ends a string at its first NUL. That module also binds an empty buffer
+ * as NULL.
+ */
 function prepareStatements(file: StateFile, id: number) {
   const [small, large] = [`copy_${id}`, `large_${id}`]
   const range = [small, large]

@@ -18,7 +18,10 @@ const UNSAVED_BYTES_MAX = 16 * 1024 * 1024
 /** One step of a purge deletes this many rows, or returns this many pages to the file system. */
 const PURGED_ROWS = 2000
 const PURGED_PAGES = 500
-/** The suffix of `changelog_id`. A release that reads only `copy_<id>` takes such a copy for another changelog's, and restores it. */
+/**
+ * The suffix of `changelog_id`. A release that reads only `copy_<id>` takes such a copy for another changelog's, and
+ * restores it.
+ */
 const LAYOUT_SUFFIX = ' layout 2'
 
 const SCHEMA = `
@@ -91,7 +94,10 @@ export class LocalState {
     return bytes >= UNSAVED_BYTES_MAX
   }
 
-  /** Saves these copies, and yields to the event loop between the steps. By default, it omits the copies that a restore is merging. */
+  /**
+   * Saves these copies, and yields to the event loop between the steps. By default, it omits the copies that a restore
+   * is merging.
+   */
   async flush(timers: Pick<Timers, 'endOfTurn'>, copies?: readonly StoreCopy[]): Promise<void> {
     for (const copy of copies ?? this.copies) {
       if (copies === undefined && copy.isStaged && !copy.isLoading) continue

@@ -1,4 +1,6 @@
-/** An ordered set of strings, as a list of sorted chunks. An insertion or deletion moves the elements of one chunk only. */
+/**
+ * An ordered set of strings, as a list of sorted chunks. An insertion or deletion moves the elements of one chunk only.
+ */
 
 const CHUNK_LENGTH_MAX = 512
 

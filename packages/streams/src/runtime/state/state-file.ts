@@ -1,9 +1,10 @@
 /**
- * Opens and locks the SQLite file of a state directory. This is the runtime's only access to the disk, and the simulator replaces it.
+ * Opens and locks the SQLite file of a state directory. This is the runtime's only access to the disk, and the
+ * simulator replaces it.
  *
- * The exclusive locking mode holds a file lock until the process closes the file or exits. With `synchronous = NORMAL`, a power failure
- * may undo the last transactions but does not corrupt the file. The lost changes are restored from the changelogs.
- * Temporary data stays in memory, because the state directory may be the only writable one.
+ * The exclusive locking mode holds a file lock until the process closes the file or exits. With `synchronous = NORMAL`,
+ * a power failure may undo the last transactions but does not corrupt the file. The lost changes are restored from the
+ * changelogs. Temporary data stays in memory, because the state directory may be the only writable one.
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: This file is the I/O adapter of the state.
 // biome-ignore-all lint/style/noRestrictedImports: This file is the I/O adapter of the state.
@@ -28,7 +29,10 @@ const SQLITE_BUSY = 5
 const SQLITE_CORRUPT = 11
 const SQLITE_NOTADB = 26
 
-/** Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. This function and the file's methods throw StreamsError. */
+/**
+ * Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. This function and the file's methods throw
+ * StreamsError.
+ */
 export async function openStateFile(stateDirectory: string, applicationId: string): Promise<StateFile> {
   const directory = resolve(stateDirectory, applicationId)
   let database: DatabaseSync | undefined
@@ -72,9 +76,9 @@ export function transaction<T>(file: StateFile, act: () => T): T {
 }
 
 /**
- * A process loses its POSIX lock when it closes any descriptor of the file, for example after copying it for a backup. So the instance also
- * binds an abstract socket that is named after the directory, which the kernel releases at exit. The open descriptor keeps the inode
- * number from being reused. Returns the function that releases both.
+ * A process loses its POSIX lock when it closes any descriptor of the file, for example after copying it for a backup.
+ * So the instance also binds an abstract socket that is named after the directory, which the kernel releases at exit.
+ * The open descriptor keeps the inode number from being reused. Returns the function that releases both.
  */
 async function reserve(directory: string): Promise<() => void> {
   const descriptor = openSync(directory, 'r')
@@ -95,7 +99,10 @@ async function reserve(directory: string): Promise<() => void> {
   throw Object.assign(error, { errcode: SQLITE_BUSY })
 }
 
-/** Errors are converted where they occur, because a handler may use SQLite too, and its errors are not about the state directory. */
+/**
+ * Errors are converted where they occur, because a handler may use SQLite too, and its errors are not about the state
+ * directory.
+ */
 function withStreamsErrors(
   database: DatabaseSync,
   { directory, release }: { directory: string; release: () => void },

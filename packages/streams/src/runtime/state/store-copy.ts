@@ -1,9 +1,10 @@
 /**
- * One partition of a store, with encoded values: a cache of its changelog partition. Changes are buffered in memory, and saved in short
- * steps, between which the event loop runs.
+ * One partition of a store, with encoded values: a cache of its changelog partition. Changes are buffered in memory,
+ * and saved in short steps, between which the event loop runs.
  *
- * Validity rule: the tables contain all committed changelog records below the saved offset, perhaps some later ones, and no uncommitted
- * ones. Crash rule: the offset is saved after the changes, so a crash only moves it back, and a replay is idempotent.
+ * Validity rule: the tables contain all committed changelog records below the saved offset, perhaps some later ones,
+ * and no uncommitted ones. Crash rule: the offset is saved after the changes, so a crash only moves it back, and a
+ * replay is idempotent.
  */
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { StoreKey, StoreRange } from '../../topology.ts'
@@ -38,11 +39,17 @@ export class StoreCopy {
   readonly name: CopyName
   /** The offset at which to continue reading the changelog. */
   nextOffset: number
-  /** The last time at which the store was known to contain all committed records, or its creation time, in ms since the Unix epoch. */
+  /**
+   * The last time at which the store was known to contain all committed records, or its creation time, in ms since the
+   * Unix epoch.
+   */
   completeAtMs: number
   /** The size of the changes that no save has begun to write. */
   unsavedBytes = 0
-  /** Set during a long restore. The saves then only stage the changes, and the first save afterwards makes them readable. */
+  /**
+   * Set during a long restore. The saves then only stage the changes, and the first save afterwards makes them
+   * readable.
+   */
   isLoading = false
   readonly #file: StateFile
   #unsaved: Changes = new Map()

@@ -1,4 +1,7 @@
-/** Compares with the results of Apache Kafka's assignors for small groups: `range` exactly, `uniform` by balance and number of moves. */
+/**
+ * Compares with the results of Apache Kafka's assignors for small groups: `range` exactly, `uniform` by balance and
+ * number of moves.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignorNamed } from '../consumer/target-assignment.ts'

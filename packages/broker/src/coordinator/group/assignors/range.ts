@@ -1,8 +1,8 @@
 /**
- * The "range" assignor. Each subscriber of a topic receives one contiguous range of partitions. If the partitions cannot be divided evenly,
- * the first subscribers receive one more. Topics with the same partition count and the same subscribers are therefore co-partitioned. The
- * previous assignment is not used. Assignments are still stable, because members are sorted by id, with static members first, sorted by
- * instance id.
+ * The "range" assignor. Each subscriber of a topic receives one contiguous range of partitions. If the partitions
+ * cannot be divided evenly, the first subscribers receive one more. Topics with the same partition count and the same
+ * subscribers are therefore co-partitioned. The previous assignment is not used. Assignments are still stable, because
+ * members are sorted by id, with static members first, sorted by instance id.
  */
 import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput, SubscribedMember } from './assignors.ts'

@@ -55,7 +55,9 @@ test('assignments stay balanced and sticky while members, subscriptions and part
   })
 })
 
-/** Verifies an assignment in which the partitions of all given topics are distributed together among their subscribers. */
+/**
+ * Verifies an assignment in which the partitions of all given topics are distributed together among their subscribers.
+ */
 function verify(
   result: ReadonlyMap<string, TopicPartitions>,
   of: { members: ReadonlyMap<string, SharingMember>; counts: Counts; topics: readonly string[] },

@@ -1,11 +1,12 @@
 /**
- * The share group assignor. Several members may consume one partition, so each partition is assigned to the same number of members:
- * just enough that no member is idle. The partition counts of members differ by at most one, and members keep their previous partitions
- * where that balance allows it.
+ * The share group assignor. Several members may consume one partition, so each partition is assigned to the same number
+ * of members: just enough that no member is idle. The partition counts of members differ by at most one, and members
+ * keep their previous partitions where that balance allows it.
  *
- * As in Kafka's assignor of the same name, the partitions of all topics are distributed together if all members subscribe to the same
- * topics. Otherwise each topic is distributed separately among its subscribers. Kafka's assignor may assign a partition to one member too
- * few; in that case this assignor swaps partitions between two members. The assignor has no side effects.
+ * As in Kafka's assignor of the same name, the partitions of all topics are distributed together if all members
+ * subscribe to the same topics. Otherwise each topic is distributed separately among its subscribers. Kafka's assignor
+ * may assign a partition to one member too few; in that case this assignor swaps partitions between two members. The
+ * assignor has no side effects.
  */
 import type { Uuid } from '@ottla/metadata'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
@@ -131,8 +132,8 @@ function retainedBy(assigned: TopicPartitions, partitions: readonly AssignablePa
 }
 
 /**
- * Sets the number of partitions for each member. If the partitions do not divide evenly, the members that previously had the most
- * partitions receive one extra.
+ * Sets the number of partitions for each member. If the partitions do not divide evenly, the members that previously
+ * had the most partitions receive one extra.
  */
 function setQuotas(
   sharers: readonly ShareAssignee[],
@@ -145,8 +146,8 @@ function setQuotas(
 }
 
 /**
- * Handles the case where every member below its quota already has this partition. One such member takes over a different partition from a
- * donor that lacks this partition, and the donor receives this partition in exchange.
+ * Handles the case where every member below its quota already has this partition. One such member takes over a
+ * different partition from a donor that lacks this partition, and the donor receives this partition in exchange.
  */
 function exchange(partition: AssignablePartition, sharers: readonly ShareAssignee[]): void {
   const open = sharers.find(({ isFull }) => !isFull)!

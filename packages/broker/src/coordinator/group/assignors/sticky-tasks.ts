@@ -1,10 +1,10 @@
 /**
- * Assigns the tasks of a Kafka Streams application (Kafka's "sticky" assignor). A task stays on its member, or moves to a member that has
- * the task's local state, as long as the members remain balanced. The remaining tasks go to the process with the fewest tasks per member.
- * The assignor has no side effects.
+ * Assigns the tasks of a Kafka Streams application (Kafka's "sticky" assignor). A task stays on its member, or moves to
+ * a member that has the task's local state, as long as the members remain balanced. The remaining tasks go to the
+ * process with the fewest tasks per member. The assignor has no side effects.
  *
- * Standby tasks are then assigned in the same way. A process hosts each task at most once, because a standby in the same process as the
- * active task adds no fault tolerance. There may therefore be fewer standby tasks than configured.
+ * Standby tasks are then assigned in the same way. A process hosts each task at most once, because a standby in the
+ * same process as the active task adds no fault tolerance. There may therefore be fewer standby tasks than configured.
  */
 import { has, type TopicPartitions } from './topic-partitions.ts'
 
@@ -85,7 +85,10 @@ function buildMembers(input: TasksInput['members']): Map<string, Member> {
 /** The members that previously hosted each task or its state. */
 class PreviousHolders {
   readonly #active = new Map<string, Member>()
-  /** Members with a standby task come first, then members with other local state; among these, the most caught-up comes first. */
+  /**
+   * Members with a standby task come first, then members with other local state; among these, the most caught-up comes
+   * first.
+   */
   readonly #state = new Map<string, Member[]>()
 
   constructor(input: TasksInput['members'], members: ReadonlyMap<string, Member>) {
@@ -170,8 +173,8 @@ function assignStandby(
 }
 
 /**
- * The maximum number of tasks that a member may receive through sticky assignment. It is an even share of the tasks among the members that
- * are below their quota, rounded up.
+ * The maximum number of tasks that a member may receive through sticky assignment. It is an even share of the tasks
+ * among the members that are below their quota, rounded up.
  */
 class Quota {
   #tasks: number
@@ -200,8 +203,8 @@ class Quota {
 }
 
 /**
- * Assigns each task to the member with the fewest tasks in the least loaded process that does not host the task. If there is no such
- * process, the task stays unassigned.
+ * Assigns each task to the member with the fewest tasks in the least loaded process that does not host the task. If
+ * there is no such process, the task stays unassigned.
  */
 function giveToLeastLoaded(
   tasks: readonly Task[],

@@ -1,13 +1,15 @@
 /**
- * The "uniform" assignor. It distributes the partitions as evenly as the subscriptions allow, and moves as few partitions as possible.
+ * The "uniform" assignor. It distributes the partitions as evenly as the subscriptions allow, and moves as few
+ * partitions as possible.
  *
- * Topics with the same subscribers form a class. First, members retain the partitions that they are allowed to keep. Then each unassigned
- * partition goes to its least loaded subscriber. Then, class by class, the most loaded member that owns a partition of the class transfers
- * a partition to the least loaded member, until their loads differ by at most one.
+ * Topics with the same subscribers form a class. First, members retain the partitions that they are allowed to keep.
+ * Then each unassigned partition goes to its least loaded subscriber. Then, class by class, the most loaded member that
+ * owns a partition of the class transfers a partition to the least loaded member, until their loads differ by at most
+ * one.
  *
- * If all members subscribe to the same topics, there is one class, and the result is optimal in both respects. With several classes,
- * balancing one class may unbalance another, so the last step is repeated, at most ROUNDS_MAX times. The running time grows with the number
- * of partitions plus the number of members of each class.
+ * If all members subscribe to the same topics, there is one class, and the result is optimal in both respects. With
+ * several classes, balancing one class may unbalance another, so the last step is repeated, at most ROUNDS_MAX times.
+ * The running time grows with the number of partitions plus the number of members of each class.
  */
 
 import { assert } from '@ottla/base'
@@ -15,7 +17,10 @@ import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput } from './assignors.ts'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
-/** The maximum number of balancing rounds. Each roughly halves the imbalance. Only overlapping subscriptions need more than one. */
+/**
+ * The maximum number of balancing rounds. Each roughly halves the imbalance. Only overlapping subscriptions need more
+ * than one.
+ */
 const ROUNDS_MAX = 16
 const UNASSIGNED = -1
 
@@ -113,8 +118,8 @@ class Distribution {
   }
 
   /**
-   * Returns false if the member cannot retain the partition: the partition no longer exists, the member does not subscribe to its topic, or
-   * another member owns it.
+   * Returns false if the member cannot retain the partition: the partition no longer exists, the member does not
+   * subscribe to its topic, or another member owns it.
    */
   #keepOne(member: number, topic: Topic | undefined, partition: number): boolean {
     if (topic === undefined || partition >= topic.count) return false
@@ -149,8 +154,8 @@ class Distribution {
 }
 
 /**
- * The partitions of a class by owner, in ascending order. Each member has a contiguous range of one array, and partitions are taken from
- * the end of that range.
+ * The partitions of a class by owner, in ascending order. Each member has a contiguous range of one array, and
+ * partitions are taken from the end of that range.
  */
 class HeldPartitions {
   readonly #partitions: Int32Array
@@ -198,7 +203,9 @@ function topicsOf({ members, partitionCount }: AssignorInput): Map<Uuid, Topic> 
   return topics
 }
 
-/** Classes with the most partitions per subscriber come first. On a tie, the class with fewer subscribers comes first. */
+/**
+ * Classes with the most partitions per subscriber come first. On a tie, the class with fewer subscribers comes first.
+ */
 function classesOf({ members }: AssignorInput, topics: ReadonlyMap<Uuid, Topic>): TopicClass[] {
   const alike = membersBySubscription(members)
   const subscriptionsOf = new Map<Uuid, number[]>(Array.from(topics.keys(), (id) => [id, []]))
@@ -237,7 +244,9 @@ function sizeOf({ subscribers }: TopicClass): number {
   return subscribers.length
 }
 
-/** A bucket of members with the same load. Members are removed from both ends, so that they are selected round robin. */
+/**
+ * A bucket of members with the same load. Members are removed from both ends, so that they are selected round robin.
+ */
 interface Level {
   readonly members: number[]
   head: number
@@ -284,8 +293,8 @@ class LoadLevels {
   }
 
   /**
-   * Returns one of the most loaded members for which `canGive` is true. Members with a higher load are dropped from further
-   * consideration.
+   * Returns one of the most loaded members for which `canGive` is true. Members with a higher load are dropped from
+   * further consideration.
    */
   mostWith(canGive: (member: number) => boolean): number | null {
     while (this.#count > 0) {

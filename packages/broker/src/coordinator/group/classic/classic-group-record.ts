@@ -1,6 +1,7 @@
 /**
- * The stored form of a classic group: one GroupMetadata record contains the whole group. The log does not record a rebalance in progress.
- * After a failover, the group is either Stable in the last generation that was written, or Empty.
+ * The stored form of a classic group: one GroupMetadata record contains the whole group. The log does not record a
+ * rebalance in progress. After a failover, the group is either Stable in the last generation that was written, or
+ * Empty.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -32,7 +33,10 @@ export function groupMetadataRecord(group: ClassicGroupState, membership: Member
   )
 }
 
-/** The record of a group that was just created by a JoinGroup request. It has no members, because no generation is complete yet. */
+/**
+ * The record of a group that was just created by a JoinGroup request. It has no members, because no generation is
+ * complete yet.
+ */
 export function newGroupRecord({ groupId, phaseSinceMs }: ClassicGroupState): CoordinatorRecord {
   const value = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
   return groupRecord('groupMetadata', { group: groupId }, { ...value, currentStateTimestamp: phaseSinceMs })
@@ -58,15 +62,16 @@ export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordVa
   group.protocol = value.members.length === 0 ? value.protocol : (value.protocol ?? '')
   for (const row of value.members) group.add(memberOf(row, group.protocol ?? ''), value.protocolType)
   group.isRebalanceDue = value.members.length > 0 && value.leader === null
-  // Older versions of Ottla may have written a leader that is not a member. In that case the first member is the leader.
+  // Older versions of Ottla may have written a leader that is not a member. In that case the first member is the
+  // leader.
   if (value.leader !== null && group.members.get(value.leader) !== undefined) group.leaderId = value.leader
   group.protocolType = value.protocolType === '' ? null : value.protocolType
   group.knownTopics = subscribedTopicsOf(group)
 }
 
 /**
- * Called when the group's tombstone is in the log. From now on the group's timers must have no effect, because another group may reuse the
- * group id.
+ * Called when the group's tombstone is in the log. From now on the group's timers must have no effect, because another
+ * group may reuse the group id.
  */
 export function endGroup(group: ClassicGroupState): void {
   group.members = new Members()

@@ -12,8 +12,8 @@ import type { GroupEnvironment } from '../group.ts'
 import { type ClassicMember, Members } from './classic-members.ts'
 
 /**
- * Kafka's names for the group states. PreparingRebalance is the join phase. In CompletingRebalance, the members wait for the group leader's
- * SyncGroup. Dead means that the group was unloaded or removed from the log.
+ * Kafka's names for the group states. PreparingRebalance is the join phase. In CompletingRebalance, the members wait
+ * for the group leader's SyncGroup. Dead means that the group was unloaded or removed from the log.
  */
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
@@ -44,8 +44,8 @@ export class ClassicGroupState {
   /** Whether a new member has joined during the current initial rebalance delay. */
   newMemberAdded = false
   /**
-   * Whether the group's record in the log has members but no leader. Such a record indicates that the group must rebalance, even after a
-   * coordinator failover.
+   * Whether the group's record in the log has members but no leader. Such a record indicates that the group must
+   * rebalance, even after a coordinator failover.
    */
   isRebalanceDue = false
   /** The callback to run once the current step's record is appended. Null if no record is being written. */
@@ -102,8 +102,8 @@ export class ClassicGroupState {
   }
 
   /**
-   * Records that the current step writes a record for this group. In the same event loop turn, the log either rejects the record, or
-   * appends it and `apply` is called.
+   * Records that the current step writes a record for this group. In the same event loop turn, the log either rejects
+   * the record, or appends it and `apply` is called.
    */
   beginWrite(whenAppended: () => void = () => {}): void {
     assert(this.#whenAppended === null, `Group "${this.groupId}" must write only one record at a time`)

@@ -1,10 +1,10 @@
 /**
- * A group that uses the classic protocol: the members join and agree on a generation, and the group leader assigns the partitions. This
- * class implements the coordinator's interface for all group types. The requests that change the group are handled in `join-group.ts`,
- * `sync-group.ts`, `classic-heartbeat.ts` and `leave-group.ts`.
+ * A group that uses the classic protocol: the members join and agree on a generation, and the group leader assigns the
+ * partitions. This class implements the coordinator's interface for all group types. The requests that change the group
+ * are handled in `join-group.ts`, `sync-group.ts`, `classic-heartbeat.ts` and `leave-group.ts`.
  *
- * The log contains only generations (`classic-group-record.ts`). A rebalance in progress exists only in this coordinator's memory. If the
- * coordinator changes, the members receive NOT_COORDINATOR and rejoin.
+ * The log contains only generations (`classic-group-record.ts`). A rebalance in progress exists only in this
+ * coordinator's memory. If the coordinator changes, the members receive NOT_COORDINATOR and rejoin.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord, Step } from '../../runtime/state-machine.ts'
@@ -23,8 +23,8 @@ export class ClassicGroup extends ClassicGroupState implements Group {
   readonly kind = 'classic'
 
   /**
-   * Applies a record. If this coordinator wrote the record, this completes the state change that the writing step began. During log replay,
-   * it loads the whole group from the record.
+   * Applies a record. If this coordinator wrote the record, this completes the state change that the writing step
+   * began. During log replay, it loads the whole group from the record.
    */
   apply(record: GroupRecord): void {
     assert(record.type === 'groupMetadata', 'A classic group must have only GroupMetadata records')
@@ -42,8 +42,8 @@ export class ClassicGroup extends ClassicGroupState implements Group {
   loaded(nowMs: number): Step {
     return buildStep(this, nowMs, (context) => {
       for (const member of this.members.all()) startSession(context, member)
-      // If the maximum group size was lowered, the members must rejoin, and the last members to join are rejected. Until then, all members
-      // can commit their offsets.
+      // If the maximum group size was lowered, the members must rejoin, and the last members to join are rejected.
+      // Until then, all members can commit their offsets.
       const isTooLarge = this.members.count > this.environment.settings(this.groupId).maxSize
       if (isTooLarge || this.isRebalanceDue) beginJoinPhase(context)
     })
@@ -78,7 +78,10 @@ export class ClassicGroup extends ClassicGroupState implements Group {
     return null
   }
 
-  /** Also returns null if the members are consumers whose subscriptions cannot be parsed, because they may consume any topic. */
+  /**
+   * Also returns null if the members are consumers whose subscriptions cannot be parsed, because they may consume any
+   * topic.
+   */
   subscribedTopics(): ReadonlySet<string> | null {
     return this.knownTopics
   }

@@ -1,8 +1,8 @@
 /**
- * The members of a classic group: the coordinator's state for each member, and `Members`, which holds them in join order. `Members`
- * maintains all aggregate counts incrementally, so that a join or sync is no slower in a large group. The counted fields must therefore be
- * changed only through the methods of `Members`. `Members` also tracks pending member ids, which were issued but not used yet (KIP-394),
- * and the members that have not sent SyncGroup.
+ * The members of a classic group: the coordinator's state for each member, and `Members`, which holds them in join
+ * order. `Members` maintains all aggregate counts incrementally, so that a join or sync is no slower in a large group.
+ * The counted fields must therefore be changed only through the methods of `Members`. `Members` also tracks pending
+ * member ids, which were issued but not used yet (KIP-394), and the members that have not sent SyncGroup.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName, RequestOf, ResponseInputOf } from '@ottla/protocol'
@@ -12,7 +12,8 @@ import type { Ticket } from '../../runtime/state-machine.ts'
 import { CountsByKey } from '../counts-by-key.ts'
 
 /**
- * A protocol that the member supports, with metadata for the group leader. For consumers, the protocol name is an assignor name.
+ * A protocol that the member supports, with metadata for the group leader. For consumers, the protocol name is an
+ * assignor name.
  */
 export interface MemberProtocol {
   readonly name: string
@@ -43,11 +44,14 @@ export interface MemberSettings {
 
 export interface ClassicMember extends MemberIdentity {
   terms: MemberSettings
-  /** The member's assignment, which is empty until the group leader sends it. It is always a copy, never a view into a request buffer. */
+  /**
+   * The member's assignment, which is empty until the group leader sends it. It is always a copy, never a view into a
+   * request buffer.
+   */
   assignment: Buffer
   /**
-   * Whether the member is waiting for its first JoinGroup response. Such a member has no generation yet, so it cannot send heartbeats, but
-   * it can still time out.
+   * Whether the member is waiting for its first JoinGroup response. Such a member has no generation yet, so it cannot
+   * send heartbeats, but it can still time out.
    */
   isNew: boolean
   /** Changed only by `Members.beginWait` and `Members.endWait`, which count the waiting members. */
@@ -150,7 +154,10 @@ export class Members {
     member.terms = terms
   }
 
-  /** Parks the member's JoinGroup until the join phase ends. Returns the member's earlier JoinGroup, which the caller must complete. */
+  /**
+   * Parks the member's JoinGroup until the join phase ends. Returns the member's earlier JoinGroup, which the caller
+   * must complete.
+   */
   beginWait(member: ClassicMember, waiting: WaitingJoin): WaitingJoin | null {
     const before = this.endWait(member)
     member.waitingJoin = waiting
@@ -261,7 +268,10 @@ export function metadataFor(member: ClassicMember, protocol: string | null): Buf
   return member.terms.protocols.find(({ name }) => name === protocol)?.metadata ?? null
 }
 
-/** Returns a copy with its own backing memory. A small copy made by `Buffer.from` would keep one of Node's pooled buffers alive. */
+/**
+ * Returns a copy with its own backing memory. A small copy made by `Buffer.from` would keep one of Node's pooled
+ * buffers alive.
+ */
 export function ownCopy(bytes: Buffer): Buffer {
   if (bytes.length === 0) return NO_BYTES
   const copy = Buffer.allocUnsafeSlow(bytes.length)
@@ -274,9 +284,10 @@ function countProtocols(support: CountsByKey<string>, protocols: readonly Member
 }
 
 /**
- * Selects the protocol of a generation from the protocols of each member. Each member votes for the first of its protocols that all members
- * support. The protocol with the most votes wins; on a tie, the one that was voted for first. Requires at least one member and a common
- * protocol: a JoinGroup that would leave no common protocol has already been rejected.
+ * Selects the protocol of a generation from the protocols of each member. Each member votes for the first of its
+ * protocols that all members support. The protocol with the most votes wins; on a tie, the one that was voted for
+ * first. Requires at least one member and a common protocol: a JoinGroup that would leave no common protocol has
+ * already been rejected.
  */
 export function selectProtocol(choices: readonly (readonly MemberProtocol[])[]): string {
   const support = new CountsByKey<string>()

@@ -1,4 +1,7 @@
-/** The request types of the classic protocol, the responses to JoinGroup and SyncGroup, and the completion of pending requests. */
+/**
+ * The request types of the classic protocol, the responses to JoinGroup and SyncGroup, and the completion of pending
+ * requests.
+ */
 import { assert } from '@ottla/base'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
@@ -23,7 +26,10 @@ export type LeaveRequest = RequestOf<typeof LeaveGroup>
 export type LeaveReply = ResponseInputOf<typeof LeaveGroup>
 export type LeaveCall = Call<LeaveRequest, LeaveReply>
 
-/** The first JoinGroup version whose response has a protocol type. In earlier versions, the protocol name cannot be null. */
+/**
+ * The first JoinGroup version whose response has a protocol type. In earlier versions, the protocol name cannot be
+ * null.
+ */
 const JOIN_VERSION_WITH_PROTOCOL_TYPE = 7
 
 export function joinRejection(apiVersion: number, error: ErrorName, memberId = ''): JoinReply {
@@ -31,7 +37,9 @@ export function joinRejection(apiVersion: number, error: ErrorName, memberId = '
   return { errorCode: errorCode(error), protocolName, leader: '', memberId, members: [] }
 }
 
-/** The JoinGroup response of the current generation for one member. The group leader's response also lists all members. */
+/**
+ * The JoinGroup response of the current generation for one member. The group leader's response also lists all members.
+ */
 export function joinReply(group: ClassicGroupState, memberId: string): JoinReply {
   assert(group.protocol !== null && group.leaderId !== null, 'A generation must have a protocol and a leader')
   return {

@@ -1,6 +1,7 @@
 /**
- * Handles a static member that rejoins without its member id (KIP-345). The member receives a new id and replaces its previous incarnation,
- * which is fenced. If the group is stable and its assignment is still valid, there is no rebalance; only the new id is written.
+ * Handles a static member that rejoins without its member id (KIP-345). The member receives a new id and replaces its
+ * previous incarnation, which is fenced. If the group is stable and its assignment is still valid, there is no
+ * rebalance; only the new id is written.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -37,21 +38,22 @@ export function replaceStaticMember(context: ClassicContext, call: JoinCall, ret
   const successor = newMember({ ...member, memberId }, { terms, assignment: member.assignment })
   stopMemberTimer(context, member.memberId)
   startSession(context, successor)
-  // Replacing a member in place writes a record that has a leader. A pending rebalance is stored as a record without a leader, so the new
-  // record would hide that rebalance from the next coordinator.
+  // Replacing a member in place writes a record that has a leader. A pending rebalance is stored as a record without a
+  // leader, so the new record would hide that rebalance from the next coordinator.
   if (group.phase === 'Stable' && !group.isRebalanceDue && keepsAssignment(context, member, successor))
     return replaceInPlace(context, call, { member, successor })
   fence(context, member)
   group.replace(member, successor)
   group.members.beginWait(successor, { ticket: call.ticket, apiVersion: call.caller.apiVersion })
-  // In CompletingRebalance, the leader may be computing an assignment for the old member id, so that generation is abandoned.
+  // In CompletingRebalance, the leader may be computing an assignment for the old member id, so that generation is
+  // abandoned.
   rebalance(context)
 }
 
 /**
- * Whether the current assignment is still valid for the rejoining member. The application may have restarted with different topics. Also, a
- * restarted leader does not notice partitions that were added while it was offline, because it detects only additions made after its
- * restart.
+ * Whether the current assignment is still valid for the rejoining member. The application may have restarted with
+ * different topics. Also, a restarted leader does not notice partitions that were added while it was offline, because
+ * it detects only additions made after its restart.
  */
 function keepsAssignment({ group }: ClassicContext, member: ClassicMember, successor: ClassicMember): boolean {
   const hasSeenAll = group.leaderId !== member.memberId || isAllAssigned(group)
@@ -79,8 +81,8 @@ function replaceInPlace(
   step.respond(call.ticket, replyInPlace())
 
   /**
-   * Before KIP-814, the response could not instruct a rejoining leader to keep the assignment. The response therefore reports the member's
-   * old id as the leader, so that the member does not compute an assignment.
+   * Before KIP-814, the response could not instruct a rejoining leader to keep the assignment. The response therefore
+   * reports the member's old id as the leader, so that the member does not compute an assignment.
    */
   function replyInPlace() {
     const reply = joinReply(group, successor.memberId)

@@ -1,6 +1,7 @@
 /**
- * Turns an event of a classic group, such as a request or an expired timer, into a step for the runner. `buildStep` calls the event's
- * handler, which changes the group and adds responses, timers and at most one record to `context.step`.
+ * Turns an event of a classic group, such as a request or an expired timer, into a step for the runner. `buildStep`
+ * calls the event's handler, which changes the group and adds responses, timers and at most one record to
+ * `context.step`.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -31,18 +32,21 @@ export function buildStep(group: ClassicGroupState, nowMs: number, act: (context
 interface Write {
   readonly record: CoordinatorRecord
   /**
-   * Updates the group's state to match the record. Called through `ClassicGroup.apply`, in the event loop turn in which the runner appends
-   * the record.
+   * Updates the group's state to match the record. Called through `ClassicGroup.apply`, in the event loop turn in which
+   * the runner appends the record.
    */
   readonly appended?: () => void
   /**
-   * Called if the log rejects the record. The rest of the event's step is then discarded, and this function builds a new step. If null, the
-   * step is executed without its record.
+   * Called if the log rejects the record. The rest of the event's step is then discarded, and this function builds a
+   * new step. If null, the step is executed without its record.
    */
   readonly rejected: ((context: ClassicContext, error: ErrorName) => void) | null
 }
 
-/** Collects the responses, timers and record of a step. If a timer is started or stopped several times, the last call takes precedence. */
+/**
+ * Collects the responses, timers and record of a step. If a timer is started or stopped several times, the last call
+ * takes precedence.
+ */
 class StepBuilder {
   readonly #responses: PendingResponse[] = []
   readonly #timers = new Map<string, TimerStart>()
@@ -69,8 +73,8 @@ class StepBuilder {
   }
 
   finish({ group, nowMs }: ClassicContext): Step {
-    // The responses wait only for this group's records to be committed, not for those of all groups in the partition. A step without
-    // responses or timers has nothing to wait for.
+    // The responses wait only for this group's records to be committed, not for those of all groups in the partition. A
+    // step without responses or timers has nothing to wait for.
     const hasNoWaiters = this.#responses.length === 0 && this.#timers.size === 0
     const effects = step({
       responses: this.#responses,
@@ -91,8 +95,8 @@ class StepBuilder {
 }
 
 /**
- * A group-level timer. `initialJoin` limits the first join phase of an empty group, `join` a later join phase, and `sync` the time in which
- * the members must send SyncGroup.
+ * A group-level timer. `initialJoin` limits the first join phase of an empty group, `join` a later join phase, and
+ * `sync` the time in which the members must send SyncGroup.
  */
 interface GroupTimer {
   readonly kind: 'initialJoin' | 'join' | 'sync'
@@ -102,8 +106,8 @@ interface GroupTimer {
 }
 
 export function startGroupTimer({ group, step }: ClassicContext, { kind, afterMs, expired }: GroupTimer): void {
-  // The timer starts only once the step is committed, because only then are the members notified to rejoin or to send SyncGroup. The
-  // initial rebalance delay is an exception, because its members have already joined.
+  // The timer starts only once the step is committed, because only then are the members notified to rejoin or to send
+  // SyncGroup. The initial rebalance delay is an exception, because its members have already joined.
   const startsOnceCommitted = kind !== 'initialJoin'
   const key = groupKey(group.groupId, kind === 'sync' ? 'sync' : 'join')
   step.start({ key, afterMs, startsOnceCommitted, fire: fire(group, expired) })

@@ -33,7 +33,10 @@ export function haveSameTopics(
   return !ours || !theirs || new Set(ours).symmetricDifference(new Set(theirs)).size === 0
 }
 
-/** Whether every partition of the group's topics is assigned to a member. Returns true if the topics or an assignment are unknown. */
+/**
+ * Whether every partition of the group's topics is assigned to a member. Returns true if the topics or an assignment
+ * are unknown.
+ */
 export function isAllAssigned({ knownTopics, members, environment }: ClassicGroupState): boolean {
   const image = environment.image()
   const taken = new Map<Uuid, Set<number>>()
@@ -47,7 +50,10 @@ export function isAllAssigned({ knownTopics, members, environment }: ClassicGrou
   )
 }
 
-/** Every version of the subscription begins with the fields of version 0, which include the topics, so the rest is not parsed. */
+/**
+ * Every version of the subscription begins with the fields of version 0, which include the topics, so the rest is not
+ * parsed.
+ */
 function topicsIn(metadata: Buffer | null): readonly string[] | null {
   if (metadata === null) return null
   try {

@@ -10,7 +10,10 @@ export type DescribedGroup = ResponseInputOf<typeof DescribeGroups>['groups'][nu
 
 const DESCRIBE_VERSION_WITH_NOT_FOUND = 6
 
-/** During a rebalance, the protocol is omitted because it may change. The previous assignments are still valid and are included. */
+/**
+ * During a rebalance, the protocol is omitted because it may change. The previous assignments are still valid and are
+ * included.
+ */
 export function describeGroup(group: ClassicGroupState): DescribedGroup {
   const isStable = group.phase === 'Stable'
   const members = Array.from(group.members.all(), (member) => {

@@ -1,7 +1,7 @@
 /**
- * Supports the conversion between classic groups and consumer groups (KIP-848): exports the members of a classic group, and builds a
- * classic group from the members of a consumer group. `consumer/upgrade-group.ts` and `consumer/downgrade-group.ts` decide when a group is
- * converted.
+ * Supports the conversion between classic groups and consumer groups (KIP-848): exports the members of a classic group,
+ * and builds a classic group from the members of a consumer group. `consumer/upgrade-group.ts` and
+ * `consumer/downgrade-group.ts` decide when a group is converted.
  */
 import { assert } from '@ottla/base'
 import { type CoordinatorRecord, respond, type Step, step } from '../../runtime/state-machine.ts'
@@ -24,7 +24,10 @@ import { beginJoinPhase, startSession } from './rebalance.ts'
 export interface ConvertibleMember extends MemberIdentity {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
-  /** The supported protocols, in the member's order of preference. After a failover, only the selected protocol is known. */
+  /**
+   * The supported protocols, in the member's order of preference. After a failover, only the selected protocol is
+   * known.
+   */
   readonly protocols: readonly MemberProtocol[]
   /** The metadata for the generation's protocol or, if there is none, for the member's preferred protocol. */
   readonly subscription: Buffer
@@ -42,8 +45,9 @@ export function convertibleMembers(group: ClassicGroup): ConvertibleMember[] {
 }
 
 /**
- * Returns the step to execute with the records that replace the group. The step cancels the timers and makes waiting members rejoin. It
- * does not change the group, so the group can continue if the log rejects the records; otherwise the caller discards the group.
+ * Returns the step to execute with the records that replace the group. The step cancels the timers and makes waiting
+ * members rejoin. It does not change the group, so the group can continue if the log rejects the records; otherwise the
+ * caller discards the group.
  */
 export function whenReplaced(group: ClassicGroup): Step {
   const responses = [...group.members.all()].flatMap(({ memberId, waitingJoin, waitingSync }) => {
@@ -60,7 +64,10 @@ export interface ClassicGroupParts {
   readonly groupId: string
   readonly environment: GroupEnvironment
   readonly generation: number
-  /** The members. There must be at least one, and all must support a common protocol. The first member becomes the group leader. */
+  /**
+   * The members. There must be at least one, and all must support a common protocol. The first member becomes the group
+   * leader.
+   */
   readonly members: readonly Omit<ConvertibleMember, 'subscription'>[]
 }
 
@@ -69,15 +76,15 @@ export interface MadeClassicGroup {
   /** The GroupMetadata record for the whole group. `group` may be used once this record is applied to it. */
   readonly record: CoordinatorRecord
   /**
-   * Starts the session timers, and starts a rebalance to account for the consumer protocol member that has left. Must be called after the
-   * record is applied.
+   * Starts the session timers, and starts a rebalance to account for the consumer protocol member that has left. Must
+   * be called after the record is applied.
    */
   startRebalancing(nowMs: number): Step
 }
 
 /**
- * Builds a stable classic group of consumers. The in-memory group holds all protocols of its members, but the record contains only the
- * selected protocol.
+ * Builds a stable classic group of consumers. The in-memory group holds all protocols of its members, but the record
+ * contains only the selected protocol.
  */
 export function classicGroupOf(parts: ClassicGroupParts, nowMs: number): MadeClassicGroup {
   assert(parts.members.length > 0, 'A group must have members to be converted')
@@ -94,15 +101,15 @@ export function classicGroupOf(parts: ClassicGroupParts, nowMs: number): MadeCla
   group.phaseSinceMs = nowMs
   group.knownTopics = subscribedTopicsOf(group)
   group.beginWrite()
-  // The record has no leader, so if another coordinator loads the group before the next generation is written, that coordinator starts the
-  // pending rebalance.
+  // The record has no leader, so if another coordinator loads the group before the next generation is written, that
+  // coordinator starts the pending rebalance.
   const record = groupMetadataRecord(group, {
     members: group.members.all(),
     leaderId: null,
     assignmentOf: ({ assignment }) => assignment,
   })
-  // The group may have changed since its record was written: new members already have a timer, a rebalance may have begun, or all members
-  // may have left.
+  // The group may have changed since its record was written: new members already have a timer, a rebalance may have
+  // begun, or all members may have left.
   const startRebalancing = (startMs: number) =>
     buildStep(group, startMs, (context) => {
       for (const member of group.members.all()) if (!member.isNew) startSession(context, member)

@@ -1,7 +1,7 @@
 /**
- * A randomized model test of a group: members join with random protocols, time out, leave, rejoin and retry; appends are rejected;
- * coordinators fail over. After every event, the fixture checks the group's invariants and that no ticket is lost or completed twice. This
- * file checks what clients and the log see over time.
+ * A randomized model test of a group: members join with random protocols, time out, leave, rejoin and retry; appends
+ * are rejected; coordinators fail over. After every event, the fixture checks the group's invariants and that no ticket
+ * is lost or completed twice. This file checks what clients and the log see over time.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -172,7 +172,10 @@ class Simulation {
     }
   }
 
-  /** Asserts that the in-memory and persisted generations never decrease, except that a failover reverts to the persisted one. */
+  /**
+   * Asserts that the in-memory and persisted generations never decrease, except that a failover reverts to the
+   * persisted one.
+   */
   #checkGenerations(tookOver: boolean): void {
     const { fixture } = this
     for (const { generation } of fixture.records(this.#recordCount)) {

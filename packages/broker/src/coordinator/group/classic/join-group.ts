@@ -1,7 +1,8 @@
 /**
- * Handles JoinGroup for a classic group. New members join here, and every member rejoins for each generation. A new dynamic member that
- * uses version 4 or later needs two requests: the first only obtains a member id (KIP-394). A member that rejoins without changes receives
- * the current generation. Static members that rejoin without their member id are handled in `classic-static-members.ts`.
+ * Handles JoinGroup for a classic group. New members join here, and every member rejoins for each generation. A new
+ * dynamic member that uses version 4 or later needs two requests: the first only obtains a member id (KIP-394). A
+ * member that rejoins without changes receives the current generation. Static members that rejoin without their member
+ * id are handled in `classic-static-members.ts`.
  */
 import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
@@ -17,12 +18,15 @@ const JOIN_VERSION_WITH_REBALANCE_TIMEOUT = 1
 const JOIN_VERSION_THAT_REQUIRES_MEMBER_ID = 4
 
 /**
- * A new member that is waiting for its first JoinGroup response has no generation yet and cannot send heartbeats, so this timeout replaces
- * its session timeout. The timeout removes clients that have disappeared; a live client rejoins.
+ * A new member that is waiting for its first JoinGroup response has no generation yet and cannot send heartbeats, so
+ * this timeout replaces its session timeout. The timeout removes clients that have disappeared; a live client rejoins.
  */
 const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
-/** The maximum number of member ids that were issued but not used yet. Only clients that never rejoin can reach this limit. */
+/**
+ * The maximum number of member ids that were issued but not used yet. Only clients that never rejoin can reach this
+ * limit.
+ */
 export const PENDING_IDS_MAX = 10_000
 /** The same for all groups of a broker. */
 export const ALL_PENDING_IDS_MAX = 100_000
@@ -34,14 +38,16 @@ export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: numbe
 }
 
 /**
- * Handles the first JoinGroup for a group id. The record persists the group across a coordinator failover, but the issued member id is not
- * persisted. If the log rejects the record, the group is discarded, and the next join creates a new one.
+ * Handles the first JoinGroup for a group id. The record persists the group across a coordinator failover, but the
+ * issued member id is not persisted. If the log rejects the record, the group is discarded, and the next join creates a
+ * new one.
  */
 export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   const { caller, ticket } = call
   return buildStep(group, nowMs, (context) => {
     join(context, call)
-    // If the join only obtains a member id, or is rejected, the new group stays Empty. Record the current time as its transition time.
+    // If the join only obtains a member id, or is rejected, the new group stays Empty. Record the current time as its
+    // transition time.
     if (group.phaseSinceMs === -1) group.phaseSinceMs = nowMs
     context.step.write({
       record: newGroupRecord(group),
@@ -61,8 +67,8 @@ function join(context: ClassicContext, call: JoinCall): void {
 }
 
 /**
- * Whether the group has capacity for the member. During a join phase, only members that have already rejoined are counted, so if the
- * maximum size was lowered, the last members to rejoin are rejected.
+ * Whether the group has capacity for the member. During a join phase, only members that have already rejoined are
+ * counted, so if the maximum size was lowered, the last members to rejoin are rejected.
  */
 function hasCapacityFor({ group }: ClassicContext, memberId: string): boolean {
   const { members, phase } = group
@@ -122,8 +128,9 @@ function joinExistingMember(context: ClassicContext, call: JoinCall): void {
 }
 
 /**
- * Whether the member rejoins with the same metadata as in the current generation, which means that it only missed a response. The leader of
- * a stable group is an exception: it rejoins when the partitions of a topic have changed, which is not reflected in the leader's metadata.
+ * Whether the member rejoins with the same metadata as in the current generation, which means that it only missed a
+ * response. The leader of a stable group is an exception: it rejoins when the partitions of a topic have changed, which
+ * is not reflected in the leader's metadata.
  */
 function isUnchangedRejoin({ group }: ClassicContext, member: ClassicMember, terms: MemberSettings): boolean {
   if (group.phase === 'PreparingRebalance') return false
@@ -131,7 +138,10 @@ function isUnchangedRejoin({ group }: ClassicContext, member: ClassicMember, ter
   return sameProtocols(member.terms.protocols, terms.protocols)
 }
 
-/** Adds a new member. It receives its JoinGroup response at the end of the join phase, from `announceGeneration` in `rebalance.ts`. */
+/**
+ * Adds a new member. It receives its JoinGroup response at the end of the join phase, from `announceGeneration` in
+ * `rebalance.ts`.
+ */
 function addMember(context: ClassicContext, call: JoinCall, memberId: string): void {
   const { group } = context
   const { groupInstanceId, protocolType } = call.request

@@ -1,6 +1,6 @@
 /**
- * Handles LeaveGroup for a classic group. Up to version 2, a request contains one member. Later versions contain several, each with its own
- * error code. Administrators remove static members by instance id alone.
+ * Handles LeaveGroup for a classic group. Up to version 2, a request contains one member. Later versions contain
+ * several, each with its own error code. Administrators remove static members by instance id alone.
  */
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'

@@ -1,6 +1,7 @@
 /**
- * Tests classic members that follow the protocol while other members join and leave, the log rejects records, and the coordinator fails
- * over. No member that keeps sending heartbeats is removed, and all members converge on one generation.
+ * Tests classic members that follow the protocol while other members join and leave, the log rejects records, and the
+ * coordinator fails over. No member that keeps sending heartbeats is removed, and all members converge on one
+ * generation.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

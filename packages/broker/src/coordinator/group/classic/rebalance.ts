@@ -1,11 +1,11 @@
 /**
- * The rebalance of a classic group: the join phase, from its start to each member's JoinGroup response. The members then send SyncGroup
- * (`sync-group.ts`). The functions appear in the order in which they run, followed by session handling and member removal, which can start
- * or end a join phase.
+ * The rebalance of a classic group: the join phase, from its start to each member's JoinGroup response. The members
+ * then send SyncGroup (`sync-group.ts`). The functions appear in the order in which they run, followed by session
+ * handling and member removal, which can start or end a join phase.
  *
- * The join phase ends when all members have joined and all recently issued member ids are in use, or after the longest rebalance timeout of
- * the members. Dynamic members that have not joined are then removed. Static members remain until their session expires (KIP-345), or until
- * the SyncGroup timeout expires.
+ * The join phase ends when all members have joined and all recently issued member ids are in use, or after the longest
+ * rebalance timeout of the members. Dynamic members that have not joined are then removed. Static members remain until
+ * their session expires (KIP-345), or until the SyncGroup timeout expires.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -20,7 +20,9 @@ import { subscribedTopicsOf } from './classic-subscriptions.ts'
 /** How long a join phase waits for a pending member id. A client normally rejoins as soon as it receives its id. */
 const NEW_ID_AWAITED_MS = 5_000
 
-/** Starts a rebalance. Must be called when the members or their protocols differ from those of the current generation. */
+/**
+ * Starts a rebalance. Must be called when the members or their protocols differ from those of the current generation.
+ */
 export function rebalance(context: ClassicContext): void {
   if (context.group.phase === 'PreparingRebalance') endJoinPhaseIfComplete(context)
   else beginJoinPhase(context)
@@ -44,8 +46,8 @@ function dropAssignments(context: ClassicContext): void {
 }
 
 /**
- * The first join phase of an empty group waits for `group.initial.rebalance.delay.ms` (KIP-134), and repeats that delay if
- * members have joined meanwhile, up to the largest rebalance timeout.
+ * The first join phase of an empty group waits for `group.initial.rebalance.delay.ms` (KIP-134), and repeats that delay
+ * if members have joined meanwhile, up to the largest rebalance timeout.
  */
 function waitForFirstMembers(context: ClassicContext): void {
   const { group } = context
@@ -53,7 +55,10 @@ function waitForFirstMembers(context: ClassicContext): void {
   waitForNewMembers(context, { delayMs, leftMs: Math.max(group.members.rebalanceTimeoutMs() - delayMs, 0) })
 }
 
-/** Waits `delayMs` for more members to join. `leftMs` is the remaining time by which the initial rebalance delay can be extended. */
+/**
+ * Waits `delayMs` for more members to join. `leftMs` is the remaining time by which the initial rebalance delay can be
+ * extended.
+ */
 function waitForNewMembers(context: ClassicContext, { delayMs, leftMs }: { delayMs: number; leftMs: number }): void {
   context.group.newMemberAdded = false
   startGroupTimer(context, { kind: 'initialJoin', afterMs: delayMs, expired: extendOrEnd })
@@ -78,8 +83,8 @@ function endJoinPhaseIfOpen(context: ClassicContext): void {
 }
 
 /**
- * Ends the join phase if all members have joined. The first join phase of an empty group is an exception: it ends when its timer fires, or
- * when a session expires and no member is left to wait for.
+ * Ends the join phase if all members have joined. The first join phase of an empty group is an exception: it ends when
+ * its timer fires, or when a session expires and no member is left to wait for.
  */
 export function endJoinPhaseIfComplete(context: ClassicContext): void {
   const { phase, isInFirstJoinPhase, members } = context.group
@@ -99,7 +104,10 @@ function endJoinPhase(context: ClassicContext): void {
   beginGeneration(context)
 }
 
-/** If the leader has not joined, the first member that has joined becomes the leader. Returns false if no member has joined. */
+/**
+ * If the leader has not joined, the first member that has joined becomes the leader. Returns false if no member has
+ * joined.
+ */
 function electJoinedLeader(group: ClassicGroupState): boolean {
   const leader = group.members.get(group.leaderId!)
   if (leader?.waitingJoin) return true
@@ -122,7 +130,8 @@ function beginGeneration(context: ClassicContext): void {
   group.members.awaitedSyncs.clear()
   group.moveTo(choices.length === 0 ? 'Empty' : 'CompletingRebalance', nowMs)
   if (choices.length > 0) return announceGeneration(context)
-  // The group is empty even if the log rejects the record. A failover would then restore the last generation, and its members would expire.
+  // The group is empty even if the log rejects the record. A failover would then restore the last generation, and its
+  // members would expire.
   context.step.write({ record: emptyGroupRecord(group), rejected: null })
 }
 
@@ -171,8 +180,8 @@ export function expiryTimer(group: ClassicGroupState, memberId: string, afterMs:
 }
 
 /**
- * Returns the expiry timer for a pending member id. A join phase waits for the id only during the first part of the id's lifetime, because
- * the client may have crashed or may never have received the id.
+ * Returns the expiry timer for a pending member id. A join phase waits for the id only during the first part of the
+ * id's lifetime, because the client may have crashed or may never have received the id.
  */
 export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifetimeMs: number): TimerStart {
   if (lifetimeMs <= NEW_ID_AWAITED_MS) return expiryTimer(group, memberId, lifetimeMs)

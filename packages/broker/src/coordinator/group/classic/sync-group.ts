@@ -1,7 +1,7 @@
 /**
- * Handles SyncGroup for a classic group. The group leader sends the assignments of all members, and the coordinator writes them with the
- * generation. The group is stable once the record is appended. Once the record is committed, all waiting members receive their assignments.
- * Members that send SyncGroup later do not wait for the group leader.
+ * Handles SyncGroup for a classic group. The group leader sends the assignments of all members, and the coordinator
+ * writes them with the generation. The group is stable once the record is appended. Once the record is committed, all
+ * waiting members receive their assignments. Members that send SyncGroup later do not wait for the group leader.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'

@@ -1,6 +1,7 @@
 /**
- * Tracks the member epoch at which each partition was assigned to a member (KIP-1251). The member may commit offsets for a partition with
- * that epoch or a later one, because a commit may be in flight while the group bumps the member's epoch.
+ * Tracks the member epoch at which each partition was assigned to a member (KIP-1251). The member may commit offsets
+ * for a partition with that epoch or a later one, because a commit may be in flight while the group bumps the member's
+ * epoch.
  */
 import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
@@ -23,7 +24,10 @@ export function assignmentEpoch(owner: Owner, topicId: Uuid, partition: number):
   return isOwned ? (owner.since.get(topicId)?.get(partition) ?? owner.epoch) : null
 }
 
-/** Returns the assignment epochs of the partitions that the member keeps when it moves to a new epoch or revokes other partitions. */
+/**
+ * Returns the assignment epochs of the partitions that the member keeps when it moves to a new epoch or revokes other
+ * partitions.
+ */
 export function retainedEpochs(owner: Owner, next: Omit<Owner, 'since'>): AssignmentEpochs {
   const since = new Map<Uuid, Map<number, number>>()
   for (const [topicId, partitions] of [...next.assigned, ...next.revoking]) {
@@ -40,7 +44,10 @@ export function retainedEpochs(owner: Owner, next: Omit<Owner, 'since'>): Assign
 type EpochsList = readonly {
   readonly topicId: Uuid
   readonly partitions: readonly number[]
-  /** One epoch per partition. Null or empty in records written before Kafka 4.3, or if all epochs equal the member's current epoch. */
+  /**
+   * One epoch per partition. Null or empty in records written before Kafka 4.3, or if all epochs equal the member's
+   * current epoch.
+   */
   readonly assignmentEpochs: readonly number[] | null
 }[]
 

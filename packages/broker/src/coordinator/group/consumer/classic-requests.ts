@@ -1,7 +1,8 @@
 /**
- * Handles requests from members of a consumer group that still use the classic protocol (KIP-848, online migration). Their generation is
- * the member epoch. The coordinator computes the assignment, so JoinGroup returns immediately, there is no group leader, and SyncGroup only
- * fetches the assignment. A heartbeat response makes the member rejoin if it has to revoke partitions or can receive new ones.
+ * Handles requests from members of a consumer group that still use the classic protocol (KIP-848, online migration).
+ * Their generation is the member epoch. The coordinator computes the assignment, so JoinGroup returns immediately,
+ * there is no group leader, and SyncGroup only fetches the assignment. A heartbeat response makes the member rejoin if
+ * it has to revoke partitions or can receive new ones.
  */
 
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
@@ -70,7 +71,10 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   return isLast ? together([joined, downgradeSoon(context)]) : joined
 }
 
-/** Whether the request comes from a new dynamic member, which first receives its member id and must then rejoin with it (KIP-394). */
+/**
+ * Whether the request comes from a new dynamic member, which first receives its member id and must then rejoin with it
+ * (KIP-394).
+ */
 function requiresKnownMemberId({ request, caller }: JoinCall): boolean {
   const isUnnamed = request.memberId === '' && request.groupInstanceId === null
   return isUnnamed && caller.apiVersion >= JOIN_VERSION_THAT_REQUIRES_MEMBER_ID
@@ -192,7 +196,8 @@ function syncOutcome(context: GroupContext, request: SyncCall['request']): SyncO
   if (typeof member === 'string') return { error: member, timers: [] }
   const error = generationError(member, request.generationId) ?? protocolError(member, request)
   if (error !== null) return { error, timers: [] }
-  // A member that has to revoke partitions has already joined for the new epoch. SyncGroup returns the partitions that it retains.
+  // A member that has to revoke partitions has already joined for the new epoch. SyncGroup returns the partitions that
+  // it retains.
   const hasStaleEpoch = context.state.groupEpoch > member.epoch && member.state !== 'unrevoked'
   return hasStaleEpoch ? { error: 'REBALANCE_IN_PROGRESS', timers: awaitJoin(context, member) } : { member }
 }
@@ -208,8 +213,8 @@ function classicMember(
 }
 
 /**
- * Finds the member that a LeaveGroup request removes. The member may use the classic or the consumer protocol, because administrators have
- * no other request to remove a member.
+ * Finds the member that a LeaveGroup request removes. The member may use the classic or the consumer protocol, because
+ * administrators have no other request to remove a member.
  */
 function leaver(context: GroupContext, memberId: string, groupInstanceId: string | null): Member {
   if (groupInstanceId === null) return knownMember(context, memberId)
@@ -230,8 +235,8 @@ function protocolError({ classic }: Member, request: SyncCall['request']): Error
 }
 
 /**
- * Whether other members have released all partitions that this member is waiting for. If the member rejoined when only some were released,
- * it would have to rejoin again for the rest.
+ * Whether other members have released all partitions that this member is waiting for. If the member rejoined when only
+ * some were released, it would have to rejoin again for the rest.
  */
 function areAwaitedPartitionsReleased({ state }: GroupContext, member: Member): boolean {
   if (member.state !== 'unreleased') return false
@@ -244,7 +249,10 @@ function areAwaitedPartitionsReleased({ state }: GroupContext, member: Member): 
   return true
 }
 
-/** Starts the timeout within which the member must rejoin. The timeout runs from the first time that the member is notified. */
+/**
+ * Starts the timeout within which the member must rejoin. The timeout runs from the first time that the member is
+ * notified.
+ */
 function awaitJoin(context: GroupContext, member: Member): TimerStart[] {
   const { joinsAwaited } = context.soft
   if (joinsAwaited.has(member.memberId)) return []
@@ -252,7 +260,10 @@ function awaitJoin(context: GroupContext, member: Member): TimerStart[] {
   return [memberTimer(context, member, { purpose: 'join', afterMs: member.rebalanceTimeoutMs })]
 }
 
-/** Calls `find`, and converts a ProtocolError into its error name, because classic responses have no error message field. */
+/**
+ * Calls `find`, and converts a ProtocolError into its error name, because classic responses have no error message
+ * field.
+ */
 function caught<T>(find: () => T): T | ErrorName {
   try {
     return find()

@@ -1,6 +1,6 @@
 /**
- * The context in which a consumer group handles an event: the group's state, the state machine's environment, and soft state, which is not
- * in the log and may be lost on failover.
+ * The context in which a consumer group handles an event: the group's state, the state machine's environment, and soft
+ * state, which is not in the log and may be lost on failover.
  */
 import type { TimerStart } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
@@ -13,7 +13,10 @@ import type { GroupState } from './consumer-group-state.ts'
 import type { Member } from './consumer-member.ts'
 
 export interface SoftState {
-  /** Whether a subscribed topic may have changed since the last epoch. If so, the topic metadata is rechecked on the next heartbeat. */
+  /**
+   * Whether a subscribed topic may have changed since the last epoch. If so, the topic metadata is rechecked on the
+   * next heartbeat.
+   */
   areTopicsStale: boolean
   isResolving: boolean
   /** Classic members that were asked to rejoin and have not done so yet. */

@@ -1,4 +1,6 @@
-/** The changes that one event makes to a consumer group: to its members, and to their subscribed regular expressions. */
+/**
+ * The changes that one event makes to a consumer group: to its members, and to their subscribed regular expressions.
+ */
 import type { Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
@@ -104,8 +106,8 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
 }
 
 /**
- * The tombstones that remove a whole group from the log. The group's own tombstone comes last, so that a reader of an incomplete log never
- * finds members without their group.
+ * The tombstones that remove a whole group from the log. The group's own tombstone comes last, so that a reader of an
+ * incomplete log never finds members without their group.
  */
 export function groupTombstones({
   groupId,

@@ -1,6 +1,6 @@
 /**
- * The persistent state of a consumer group. Only `apply` changes it, both in normal operation and during replay. After compaction, the
- * records of a member can appear in any order, so no record depends on another.
+ * The persistent state of a consumer group. Only `apply` changes it, both in normal operation and during replay. After
+ * compaction, the records of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
@@ -61,8 +61,8 @@ export class GroupState {
   metadataHash = 0n
   assignmentEpoch = FIRST_EPOCH
   /**
-   * Whether the log contains a partition metadata record, which Kafka wrote before 4.1. The record is not used, because the metadata image
-   * supersedes it, but it must be deleted together with the group.
+   * Whether the log contains a partition metadata record, which Kafka wrote before 4.1. The record is not used, because
+   * the metadata image supersedes it, but it must be deleted together with the group.
    */
   hasPartitionMetadata = false
   classicMemberCount = 0
@@ -116,8 +116,8 @@ export class GroupState {
   }
 
   /**
-   * For tests and the simulator: asserts the invariants that hold between events. Checks every partition of every member. A log written by
-   * another version may violate these invariants.
+   * For tests and the simulator: asserts the invariants that hold between events. Checks every partition of every
+   * member. A log written by another version may violate these invariants.
    */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
@@ -260,7 +260,9 @@ export class PartitionOwners {
     return this.#owners.get(topicId)?.get(partition)
   }
 
-  /** Assigns the partitions to the member, overwriting any previous owner, because the latest record takes precedence. */
+  /**
+   * Assigns the partitions to the member, overwriting any previous owner, because the latest record takes precedence.
+   */
   take(memberId: string, all: TopicPartitions): void {
     for (const [topicId, partitions] of all) {
       const owners = this.#owners.get(topicId) ?? new Map<number, string>()

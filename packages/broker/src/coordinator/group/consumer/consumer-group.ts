@@ -1,7 +1,8 @@
 /**
- * A group that uses the consumer protocol (KIP-848): the coordinator computes the target assignment, and heartbeat responses reconcile each
- * member with it. `group-machine.ts` calls this class. `consumer-heartbeat.ts` and `leave-consumer-group.ts` handle the requests, using
- * `member-update.ts` and `reconcile-member.ts`. `classic-requests.ts` handles members that use the classic protocol.
+ * A group that uses the consumer protocol (KIP-848): the coordinator computes the target assignment, and heartbeat
+ * responses reconcile each member with it. `group-machine.ts` calls this class. `consumer-heartbeat.ts` and
+ * `leave-consumer-group.ts` handle the requests, using `member-update.ts` and `reconcile-member.ts`.
+ * `classic-requests.ts` handles members that use the classic protocol.
  */
 
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
@@ -25,8 +26,9 @@ import { leaveByHeartbeat, removeMembers } from './leave-consumer-group.ts'
 
 export interface ConsumerGroupParts extends HeartbeatGroupParts {
   /**
-   * Called while building a step that converts this group to a classic group. The last record of the step belongs to `successor`, which
-   * replaces this group when the group's tombstone is applied. If the log rejects the records, nothing changes.
+   * Called while building a step that converts this group to a classic group. The last record of the step belongs to
+   * `successor`, which replaces this group when the group's tombstone is applied. If the log rejects the records,
+   * nothing changes.
    */
   readonly registerOnFirstRecord: (successor: ClassicGroup) => void
 }
@@ -58,8 +60,9 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
   }
 
   /**
-   * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` runs against the group with
-   * `records` temporarily applied. Afterwards the group is empty again, and receives its state when the records are actually applied.
+   * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` runs
+   * against the group with `records` temporarily applied. Afterwards the group is empty again, and receives its state
+   * when the records are actually applied.
    */
   static withPendingRecords(
     parts: ConsumerGroupParts,
@@ -127,8 +130,8 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
   }
 
   /**
-   * The topics that members subscribe to by name, and those that matched a regular expression when it was last resolved. Returns null while
-   * any regular expression is unresolved.
+   * The topics that members subscribe to by name, and those that matched a regular expression when it was last
+   * resolved. Returns null while any regular expression is unresolved.
    */
   subscribedTopics(): ReadonlySet<string> | null {
     const { regexes, resolved } = this.#state

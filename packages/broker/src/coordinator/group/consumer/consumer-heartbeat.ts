@@ -1,7 +1,7 @@
 /**
- * Handles ConsumerGroupHeartbeat from a joining or existing member (KIP-848). Identifies the member and extracts its metadata from the
- * request; `member-update.ts` decides what changes as a result. All changes go into a draft: the group itself changes when the draft's
- * records are appended.
+ * Handles ConsumerGroupHeartbeat from a joining or existing member (KIP-848). Identifies the member and extracts its
+ * metadata from the request; `member-update.ts` decides what changes as a result. All changes go into a draft: the
+ * group itself changes when the draft's records are appended.
  */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -67,8 +67,8 @@ export function heartbeat(
     ...(request.wantsSessionTimeout && { groupSessionTimeoutMs: context.settings().consumerSessionTimeoutMs }),
   }
   const responses = [respond(ticket, reply)]
-  // If the log rejects the records, the member receives the error. The member's session is still renewed, because the heartbeat shows that
-  // the member is alive.
+  // If the log rejects the records, the member receives the error. The member's session is still renewed, because the
+  // heartbeat shows that the member is alive.
   const isKnown = context.state.members.has(member.memberId)
   return step({
     records: draft.records,
@@ -81,7 +81,8 @@ export function heartbeat(
 }
 
 /**
- * Whether the request contains all fields. A consumer sends a full request first, and again whenever an earlier request may have been lost.
+ * Whether the request contains all fields. A consumer sends a full request first, and again whenever an earlier request
+ * may have been lost.
  */
 function isFullRequest(request: HeartbeatRequest): boolean {
   const { rebalanceTimeoutMs, topicPartitions, subscribedTopicNames, subscribedTopicRegex } = request
@@ -90,9 +91,10 @@ function isFullRequest(request: HeartbeatRequest): boolean {
 }
 
 /**
- * Returns the member's heartbeat interval, which is short while the member waits for other members to release partitions. No member
- * consumes those partitions between their revocation and this member's next heartbeat; in Kafka, that gap can be a whole regular interval.
- * In a large group, the short interval is raised so that it causes at most 1,000 heartbeats per second.
+ * Returns the member's heartbeat interval, which is short while the member waits for other members to release
+ * partitions. No member consumes those partitions between their revocation and this member's next heartbeat; in Kafka,
+ * that gap can be a whole regular interval. In a large group, the short interval is raised so that it causes at most
+ * 1,000 heartbeats per second.
  */
 function intervalMs({ settings, state: { members } }: GroupContext, { state }: Member): number {
   const { consumerHeartbeatIntervalMs: usualMs } = settings()
@@ -111,8 +113,8 @@ function memberOf(context: GroupContext, draft: GroupDraft, request: HeartbeatRe
   const holder = instanceId === null ? undefined : context.state.staticMember(instanceId)
   if (holder === undefined) return context.state.members.get(memberId) ?? newMember(memberId)
   if (holder.classic === null && holder.epoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
-    // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin, as for a dynamic
-    // member.
+    // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin,
+    // as for a dynamic member.
     if (holder.memberId === memberId) return holder
     throw instanceInUse(holder, { memberId, instanceId })
   }
@@ -143,8 +145,8 @@ function subscribed(before: Subscription, request: HeartbeatRequest): Subscripti
 }
 
 /**
- * Returns the timers to cancel: the replaced member's timers, or the classic protocol's timers if the member has switched
- * protocols.
+ * Returns the timers to cancel: the replaced member's timers, or the classic protocol's timers if the member has
+ * switched protocols.
  */
 function obsoleteTimers(
   { state, groupId }: GroupContext,

@@ -1,4 +1,7 @@
-/** A consumer group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
+/**
+ * A consumer group member as stored in the log, represented as an immutable value. This file also converts between
+ * records and values.
+ */
 import { areSame, fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import { distinctProtocols } from '../classic/classic-members.ts'
 import type { GroupRecordValue } from '../group-records.ts'
@@ -15,9 +18,9 @@ export interface Subscription {
 export const NO_SUBSCRIPTION: Subscription = { names: [], regex: '' }
 
 /**
- * The member's progress towards its target assignment. `stable`: the member has its target, or has not been notified of a new one yet.
- * `unrevoked`: it has to revoke partitions first. `unreleased`: it is at the target epoch and waits for partitions that other members still
- * own. `unknown`: a newer version wrote the state.
+ * The member's progress towards its target assignment. `stable`: the member has its target, or has not been notified of
+ * a new one yet. `unrevoked`: it has to revoke partitions first. `unreleased`: it is at the target epoch and waits for
+ * partitions that other members still own. `unknown`: a newer version wrote the state.
  */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
@@ -42,7 +45,10 @@ export interface MemberMetadata {
 /** The assignment that was sent to a member. */
 export interface CurrentAssignment {
   readonly epoch: number
-  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /**
+   * The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have
+   * been lost.
+   */
   readonly previousEpoch: number
   readonly state: MemberState
   /** The partitions that the member may consume. */
@@ -56,7 +62,10 @@ export interface Member extends MemberMetadata, CurrentAssignment {
   readonly memberId: string
 }
 
-/** The special member epochs for leaving a group: -1 to leave permanently, and -2 for a static member to leave temporarily. */
+/**
+ * The special member epochs for leaving a group: -1 to leave permanently, and -2 for a static member to leave
+ * temporarily.
+ */
 export const LEAVE_GROUP_MEMBER_EPOCH = -1
 export const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2
 
@@ -80,7 +89,9 @@ export function newMember(memberId: string): Member {
   }
 }
 
-/** Builds a subscription with sorted, distinct names, because the client may send names in any order and more than once. */
+/**
+ * Builds a subscription with sorted, distinct names, because the client may send names in any order and more than once.
+ */
 export function subscriptionOf(names: readonly string[], regex: string): Subscription {
   return { names: [...new Set(names)].sort(), regex }
 }
@@ -108,8 +119,8 @@ export function isSameMetadata(left: MemberMetadata, right: MemberMetadata): boo
 }
 
 /**
- * Whether two assignments are equal, ignoring the previous epoch. A change to that field alone needs no record, because a request with the
- * previous epoch changes no state.
+ * Whether two assignments are equal, ignoring the previous epoch. A change to that field alone needs no record, because
+ * a request with the previous epoch changes no state.
  */
 export function isSameAssignment(left: CurrentAssignment, right: CurrentAssignment): boolean {
   return (

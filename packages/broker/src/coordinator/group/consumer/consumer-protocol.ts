@@ -1,6 +1,6 @@
 /**
- * The embedded consumer protocol: the serialized subscriptions and assignments that classic members exchange. It identifies topics by name,
- * not by id. Topics that do not exist are omitted.
+ * The embedded consumer protocol: the serialized subscriptions and assignments that classic members exchange. It
+ * identifies topics by name, not by id. Topics that do not exist are omitted.
  */
 
 import type { MetadataImage, Uuid } from '@ottla/metadata'

@@ -50,7 +50,8 @@ function describedMember(state: GroupState, member: Member, image: MetadataImage
     clientHost,
     subscribedTopicNames: [...subscription.names],
     subscribedTopicRegex: subscription.regex,
-    // The assignment includes partitions pending revocation, because the member consumes them until it has revoked them.
+    // The assignment includes partitions pending revocation, because the member consumes them until it has revoked
+    // them.
     assignment: described(union(member.assigned, member.revoking), image),
     targetAssignment: described(state.targetOf(memberId), image),
     memberType: member.classic === null ? CONSUMER : CLASSIC,

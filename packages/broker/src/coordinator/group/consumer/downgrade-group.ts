@@ -1,6 +1,7 @@
 /**
- * Converts a consumer group back to a classic group (KIP-848) when the last member that uses the consumer protocol leaves and all remaining
- * members use the classic protocol. The consumer group's epoch becomes the classic group's generation, and the group rebalances.
+ * Converts a consumer group back to a classic group (KIP-848) when the last member that uses the consumer protocol
+ * leaves and all remaining members use the classic protocol. The consumer group's epoch becomes the classic group's
+ * generation, and the group rebalances.
  */
 
 import { type Step, step } from '../../runtime/state-machine.ts'
@@ -12,8 +13,8 @@ import type { Member } from './consumer-member.ts'
 import { writeAssignment } from './consumer-protocol.ts'
 
 /**
- * Converts the group to a classic group, or returns null if it must not be converted. The leaving members are still in the group when this
- * is called.
+ * Converts the group to a classic group, or returns null if it must not be converted. The leaving members are still in
+ * the group when this is called.
  */
 export function downgrade(context: GroupContext, leaving: readonly Member[], nowMs: number): Step | null {
   if (!isDue(context, leaving)) return null

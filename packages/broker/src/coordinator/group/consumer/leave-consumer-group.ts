@@ -28,7 +28,10 @@ export function leaveByHeartbeat(
   return { ...gone, responses: [...gone.responses, respond(ticket, reply)] }
 }
 
-/** Handles a static member that leaves temporarily. Its session continues, and it retains its assignment until the session expires. */
+/**
+ * Handles a static member that leaves temporarily. Its session continues, and it retains its assignment until the
+ * session expires.
+ */
 function leaveStaticMember({ state }: GroupContext, member: Member): Step {
   const draft = new GroupDraft(state)
   draft.putAssignment({ ...member, epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH, revoking: NO_PARTITIONS })
@@ -36,8 +39,8 @@ function leaveStaticMember({ state }: GroupContext, member: Member): Step {
 }
 
 /**
- * Removes all given members with a single epoch bump. If they are the last members that use the consumer protocol, the group is downgraded
- * to a classic group.
+ * Removes all given members with a single epoch bump. If they are the last members that use the consumer protocol, the
+ * group is downgraded to a classic group.
  */
 export function removeMembers(context: GroupContext, members: readonly Member[], nowMs: number): Step {
   for (const { memberId } of members) context.soft.joinsAwaited.delete(memberId)

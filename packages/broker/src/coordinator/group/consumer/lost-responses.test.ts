@@ -13,7 +13,8 @@ test('a member stays in its group no matter how many consecutive heartbeat respo
     scene.setTopics({ t: partitions })
     assert.equal(scene.send('a', retried).error, null, `With ${partitions} partitions`)
   }
-  // The first response that is delivered carries the earliest epoch that the member missed. Later responses advance from that epoch.
+  // The first response that is delivered carries the earliest epoch that the member missed. Later responses advance
+  // from that epoch.
   const response = scene.exchange('a', retried)
   assert.deepEqual([response.epoch, response.assignment], [3, { t: [0, 1, 2] }])
   const last = scene.exchange('a', { epoch: 3, owned: response.assignment })
@@ -115,7 +116,8 @@ test('a duplicate heartbeat on an older connection revokes no partitions, even w
   scene.join('b', ['t'])
   const retained = scene.read(scene.send('a', { epoch: 2, owned: everything, ...FULL }, present).reply)
   assert.equal(retained.assignment!['t']!.length, 1, 'the member is asked to revoke one partition')
-  // Deliver duplicates of two old heartbeats: one from before the member had partitions, and the member's initial heartbeat.
+  // Deliver duplicates of two old heartbeats: one from before the member had partitions, and the member's initial
+  // heartbeat.
   for (const epoch of [1, 0]) {
     scene.send('a', { epoch, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old)
     assert.deepEqual(

@@ -1,7 +1,7 @@
 /**
- * Applies the member metadata in a heartbeat or a classic JoinGroup. Writes the member's metadata, bumps the group epoch if the
- * subscription or the topics have changed, computes a new target assignment for a new epoch, and then moves the member one step towards its
- * target. All changes go into one draft, so one heartbeat is enough.
+ * Applies the member metadata in a heartbeat or a classic JoinGroup. Writes the member's metadata, bumps the group
+ * epoch if the subscription or the topics have changed, computes a new target assignment for a new epoch, and then
+ * moves the member one step towards its target. All changes go into one draft, so one heartbeat is enough.
  */
 
 import type { BackgroundWork, TimerStart } from '../../runtime/state-machine.ts'
@@ -23,9 +23,10 @@ export interface MemberUpdate {
   /** The partitions that the member reports as owned, or null if the request omits them. */
   readonly owned: TopicPartitions | null
   /**
-   * Whether the member has received its current epoch. False if the member sends its previous epoch, or if the request is a stale
-   * duplicate. The member's assignment then does not change until it sends its current epoch. As a result, the partitions that it reports
-   * are not treated as proof of a revocation, and a second lost response cannot leave it two epochs behind.
+   * Whether the member has received its current epoch. False if the member sends its previous epoch, or if the request
+   * is a stale duplicate. The member's assignment then does not change until it sends its current epoch. As a result,
+   * the partitions that it reports are not treated as proof of a revocation, and a second lost response cannot leave it
+   * two epochs behind.
    */
   readonly isUpToDate: boolean
   readonly caller: Caller
@@ -73,7 +74,9 @@ function hasAssignorChanged({ state, settings }: GroupContext, draft: GroupDraft
   )
 }
 
-/** Returns `resolved` if the topics of the new regular expression are known, and `changed` if they are not known yet. */
+/**
+ * Returns `resolved` if the topics of the new regular expression are known, and `changed` if they are not known yet.
+ */
 function updateRegex(
   { state }: GroupContext,
   draft: GroupDraft,
@@ -92,7 +95,8 @@ function bumpIfChanged({ soft, environment }: GroupContext, draft: GroupDraft, h
   if (!hasChanged && !soft.areTopicsStale) return
   const hash = metadataHashOf(draft.topicNames(), environment.image())
   if (hasChanged || hash !== draft.state.metadataHash) draft.bumpGroupEpoch(hash)
-  // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is applied.
+  // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is
+  // applied.
   else soft.areTopicsStale = false
 }
 
@@ -117,7 +121,10 @@ function reconcileMember(
   return member
 }
 
-/** Returns the rebalance timer to start or cancel. The timer restarts with each new revocation. Classic members use other timers. */
+/**
+ * Returns the rebalance timer to start or cancel. The timer restarts with each new revocation. Classic members use
+ * other timers.
+ */
 function rebalanceDeadline(
   context: GroupContext,
   updated: Member,

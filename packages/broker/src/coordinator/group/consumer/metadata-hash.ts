@@ -1,6 +1,6 @@
 /**
- * A hash of the topic metadata that an assignment depends on: which topics exist, their ids and their partition counts. A group stores the
- * hash with its epoch, so that a new coordinator can detect whether the topics have changed.
+ * A hash of the topic metadata that an assignment depends on: which topics exist, their ids and their partition counts.
+ * A group stores the hash with its epoch, so that a new coordinator can detect whether the topics have changed.
  */
 import type { MetadataImage } from '@ottla/metadata'
 

@@ -1,7 +1,8 @@
 /**
- * A randomized model test of a group that is repeatedly upgraded and downgraded. Some members use the classic protocol with a cooperative
- * or an eager assignor, and others use the consumer protocol. All send their requests in time, but some responses are lost. A partition has
- * at most one consumer, no consumer is removed, and eventually every partition is consumed.
+ * A randomized model test of a group that is repeatedly upgraded and downgraded. Some members use the classic protocol
+ * with a cooperative or an eager assignor, and others use the consumer protocol. All send their requests in time, but
+ * some responses are lost. A partition has at most one consumer, no consumer is removed, and eventually every partition
+ * is consumed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -60,7 +60,10 @@ test('a static member that rejoins with the consumer protocol during a classic r
   assert.deepEqual(scene.assigned(c, 2), { t: [1] })
 })
 
-/** Sets up two members with a cooperative assignor. Member `c` owns all partitions of `t`, and has just rejoined because `d` joined. */
+/**
+ * Sets up two members with a cooperative assignor. Member `c` owns all partitions of `t`, and has just rejoined because
+ * `d` joined.
+ */
 function sharing() {
   const { scene, memberId: c } = classicScene(6)
   const second = scene.join11('', ['t'], { apiVersion: 3 })

@@ -1,7 +1,7 @@
 /**
- * A randomized model test of a consumer group. Members join, leave and retry, and requests and responses are lost. The log rejects records,
- * stalls, and loses its uncommitted records on failover. Each partition has one owner and one consumer, members that send heartbeats stay
- * in the group, and the group eventually converges.
+ * A randomized model test of a consumer group. Members join, leave and retry, and requests and responses are lost. The
+ * log rejects records, stalls, and loses its uncommitted records on failover. Each partition has one owner and one
+ * consumer, members that send heartbeats stay in the group, and the group eventually converges.
  */
 
 import assert from 'node:assert/strict'
@@ -21,7 +21,8 @@ class Client {
   epoch = 0
   isIn = false
   /**
-   * The partitions that the consumer currently consumes. It revokes partitions one heartbeat after the coordinator requests the revocation.
+   * The partitions that the consumer currently consumes. It revokes partitions one heartbeat after the coordinator
+   * requests the revocation.
    */
   owned: Readonly<Record<string, readonly number[]>> = {}
   #names: readonly string[] = ['t']
@@ -88,7 +89,8 @@ class Client {
     this.#needsFullRequest = true
     this.#mayBeGone = true
     if (epoch === -1 && ticket.error === null) this.#forget()
-    // A joining member has no partitions. The group may have removed this member earlier, and reassigned its partitions.
+    // A joining member has no partitions. The group may have removed this member earlier, and reassigned its
+    // partitions.
     if (epoch === 0 && ticket.error === null) this.owned = {}
   }
 
@@ -97,7 +99,10 @@ class Client {
     this.#forget()
   }
 
-  /** Called before the clock advances. A member that misses its revocation deadline is removed, even if it sends heartbeats. */
+  /**
+   * Called before the clock advances. A member that misses its revocation deadline is removed, even if it sends
+   * heartbeats.
+   */
   beforeTime(ms: number): void {
     const leftMs = this.#scene.timers.get(timerKey(GROUP, this.id, 'rebalance'))
     if (leftMs !== undefined && leftMs <= ms) this.#mayBeGone = true
@@ -230,7 +235,8 @@ function checkOwners(scene: Scene): void {
 }
 
 /**
- * Checks what the consumers actually consume, not the coordinator's view. A member may not have detected yet that its session has expired.
+ * Checks what the consumers actually consume, not the coordinator's view. A member may not have detected yet that its
+ * session has expired.
  */
 function checkReaders(scene: Scene, clients: readonly Client[]): void {
   if (scene.present === undefined) return
@@ -263,8 +269,8 @@ function checkReplay(scene: Scene): void {
 }
 
 /**
- * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps: resend a lost response,
- * announce the change, revoke partitions, report the revocation, and assign the partitions.
+ * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps:
+ * resend a lost response, announce the change, revoke partitions, report the revocation, and assign the partitions.
  */
 const ROUNDS_MAX = 7
 

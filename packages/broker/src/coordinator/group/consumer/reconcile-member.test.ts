@@ -23,7 +23,10 @@ function memberOf([state, epoch, assigned, revoking = '']: Assignment, previousE
   }
 }
 
-/** The target has epoch 8. By default the member reports nothing, subscribes to t and u, and all partitions of the target are free. */
+/**
+ * The target has epoch 8. By default the member reports nothing, subscribes to t and u, and all partitions of the
+ * target are free.
+ */
 interface Input {
   readonly target: string
   readonly free?: string

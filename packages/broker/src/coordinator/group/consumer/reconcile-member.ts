@@ -1,6 +1,6 @@
 /**
- * Moves a member one step towards its target assignment. A pure function: returns the next current assignment, or the same member if it
- * cannot make progress.
+ * Moves a member one step towards its target assignment. A pure function: returns the next current assignment, or the
+ * same member if it cannot make progress.
  *
  * ```
  * retained = owned partitions that are in the target         the member keeps them in any case
@@ -110,8 +110,9 @@ function split(all: TopicPartitions, keeps: Test): { retained: TopicPartitions; 
 }
 
 /**
- * Returns the member with its next assignment. The current epoch is retained as the previous epoch, because the response with the new epoch
- * may be lost. Older epochs are not needed, because a member advances only after it has sent its current epoch.
+ * Returns the member with its next assignment. The current epoch is retained as the previous epoch, because the
+ * response with the new epoch may be lost. Older epochs are not needed, because a member advances only after it has
+ * sent its current epoch.
  */
 function moved(member: Member, next: Omit<CurrentAssignment, 'previousEpoch' | 'since'>): Member {
   const { epoch, state, assigned, revoking } = next

@@ -19,8 +19,8 @@ export function assignorNamed(name: string): Assignor | undefined {
 }
 
 /**
- * Returns the assignor that most members prefer if it is configured, and otherwise the first entry of `assignors`, which is sorted by
- * preference.
+ * Returns the assignor that most members prefer if it is configured, and otherwise the first entry of `assignors`,
+ * which is sorted by preference.
  */
 export function preferredAssignor(votes: { most(): string | null }, assignors: readonly string[]): string {
   const voted = votes.most()
@@ -30,8 +30,8 @@ export function preferredAssignor(votes: { most(): string | null }, assignors: r
 }
 
 /**
- * Computes a new target assignment, and writes the targets that have changed. The assignment epoch is written last, so its presence in the
- * log means that the target assignment is complete.
+ * Computes a new target assignment, and writes the targets that have changed. The assignment epoch is written last, so
+ * its presence in the log means that the target assignment is complete.
  */
 export function updateTarget(draft: GroupDraft, image: MetadataImage, assignors: readonly string[]): void {
   const assign = assignorNamed(preferredAssignor(draft.assignorVotes(), assignors))
@@ -48,8 +48,8 @@ function assignorInput(draft: GroupDraft, image: MetadataImage): AssignorInput {
   for (const { memberId, instanceId, subscription } of draft.members()) {
     let ids = topicIds.get(subscription)
     if (ids === undefined) {
-      // In the group state, members with equal subscriptions share one object. A member in the draft may have an equal subscription in a
-      // different object, so look up the shared instance.
+      // In the group state, members with equal subscriptions share one object. A member in the draft may have an equal
+      // subscription in a different object, so look up the shared instance.
       const shared = draft.state.interned(subscription)
       ids = topicIds.get(shared) ?? subscribedTopicIds(draft, image, shared)
       topicIds.set(shared, ids).set(subscription, ids)

@@ -1,7 +1,7 @@
 /**
- * Subscriptions by regular expression. The syntax is RE2, so matching takes linear time. Expressions are resolved in time slices, yielding
- * to the event loop in between. A topic matches if the expression matches its whole name, the topic is not internal, and the member whose
- * heartbeat triggered the resolution is authorized to describe it.
+ * Subscriptions by regular expression. The syntax is RE2, so matching takes linear time. Expressions are resolved in
+ * time slices, yielding to the event loop in between. A topic matches if the expression matches its whole name, the
+ * topic is not internal, and the member whose heartbeat triggered the resolution is authorized to describe it.
  */
 
 import { type ClientPattern, clientPattern, patternSize } from '@ottla/config'
@@ -17,8 +17,8 @@ import { metadataHashOf } from './metadata-hash.ts'
 /** The minimum interval between two resolutions of a group's regular expressions. */
 const REFRESH_MS_MIN = 10_000
 /**
- * The work limit of one time slice, measured in regular expression matching steps. Most matches need few steps and take microseconds. A
- * match with thousands of steps may take milliseconds, and uses a whole slice.
+ * The work limit of one time slice, measured in regular expression matching steps. Most matches need few steps and take
+ * microseconds. A match with thousands of steps may take milliseconds, and uses a whole slice.
  */
 const STEPS_PER_SLICE = 1000
 /** The minimum cost of a match in steps, even for a very short expression. */
@@ -46,7 +46,8 @@ export function refreshRegexes(
     {
       key: JSON.stringify(['consumer', groupId, 'regex']),
       *run() {
-        // Set the flag only when the task starts, because the task never starts if the log rejects the heartbeat's records.
+        // Set the flag only when the task starts, because the task never starts if the log rejects the heartbeat's
+        // records.
         soft.isResolving = true
         const matches = yield* matchTopics({ regexes: all, image, caller })
         return (endMs) => {
@@ -93,8 +94,8 @@ function needsNewTarget(state: GroupState, regex: string, topics: ReadonlySet<st
   const before = state.resolved.get(regex)?.topics
   if (before !== undefined) return topics.symmetricDifference(before).size > 0
   if (topics.size > 0) return true
-  // A member that has switched to this expression still has partitions matched by its old expression in its target assignment. They must be
-  // reassigned to other members.
+  // A member that has switched to this expression still has partitions matched by its old expression in its target
+  // assignment. They must be reassigned to other members.
   return state.members.values().some((member) => {
     return member.subscription.regex === regex && state.targetOf(member.memberId).size > 0
   })
@@ -123,7 +124,8 @@ function* matchTopics({ regexes, image, caller }: RegexTask): Generator<void, Ma
   const matches = new Map<string, Set<string>>()
   let steps = 0
   for (const regex of regexes) {
-    // An earlier version of the library may have accepted an expression that this version rejects. Such an expression matches nothing.
+    // An earlier version of the library may have accepted an expression that this version rejects. Such an expression
+    // matches nothing.
     const pattern = compiledOrNull(regex)
     const matched = new Set<string>()
     const { steps: ownSteps, choices } = patternSize(regex)

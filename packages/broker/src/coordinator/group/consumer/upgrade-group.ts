@@ -1,7 +1,8 @@
 /**
- * Converts a classic group of consumers to a consumer group (KIP-848) when the first member that uses the consumer protocol joins. The old
- * group's generation becomes the new group's epoch. The members and their assignments carry over unchanged, and the assignments become the
- * target. The existing members are asked to rejoin, and continue with the classic protocol (`classic-requests.ts`).
+ * Converts a classic group of consumers to a consumer group (KIP-848) when the first member that uses the consumer
+ * protocol joins. The old group's generation becomes the new group's epoch. The members and their assignments carry
+ * over unchanged, and the assignments become the target. The existing members are asked to rejoin, and continue with
+ * the classic protocol (`classic-requests.ts`).
  */
 import { ProtocolError } from '@ottla/protocol'
 import { respondWithError, step, together } from '../../runtime/state-machine.ts'
@@ -70,9 +71,9 @@ function checkedMembers({ environment, groupId }: ConsumerGroupParts, present: C
 }
 
 /**
- * `owned` contains the partitions that the member owned when it last joined. With a cooperative assignor, the member keeps consuming them
- * until a response revokes them, and that response may not have arrived yet. The member therefore owns these partitions until it
- * rejoins.
+ * `owned` contains the partitions that the member owned when it last joined. With a cooperative assignor, the member
+ * keeps consuming them until a response revokes them, and that response may not have arrived yet. The member therefore
+ * owns these partitions until it rejoins.
  */
 function convertedMember(
   { environment, groupId }: Pick<ConsumerGroupParts, 'environment' | 'groupId'>,
@@ -106,8 +107,8 @@ function convertedMember(
 }
 
 /**
- * Removes the partitions that are already assigned to a previously converted member, because the group leader's assignor may have assigned
- * a partition twice.
+ * Removes the partitions that are already assigned to a previously converted member, because the group leader's
+ * assignor may have assigned a partition twice.
  */
 function withoutDuplicatePartitions(assigned: TopicPartitions, taken: Map<string, Set<number>>): TopicPartitions {
   const own = new Map<string, Set<number>>()
@@ -122,10 +123,11 @@ function withoutDuplicatePartitions(assigned: TopicPartitions, taken: Map<string
 }
 
 /**
- * Returns the records that create the consumer group, with the classic generation as its epoch. The records contain the metadata hash of an
- * empty topic set, so the heartbeat always bumps the epoch and computes a new target, even if a static member only replaces itself. A new
- * target is needed because members may have joined or left, and partitions may have been added, since the leader computed its assignment.
- * Without a new target, unowned partitions would never be assigned.
+ * Returns the records that create the consumer group, with the classic generation as its epoch. The records contain the
+ * metadata hash of an empty topic set, so the heartbeat always bumps the epoch and computes a new target, even if a
+ * static member only replaces itself. A new target is needed because members may have joined or left, and partitions
+ * may have been added, since the leader computed its assignment. Without a new target, unowned partitions would never
+ * be assigned.
  */
 function conversion(
   groupId: string,

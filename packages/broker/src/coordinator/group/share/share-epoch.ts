@@ -1,6 +1,6 @@
 /**
- * Computes a share group's next epoch. Decides whether to bump the epoch, computes the target assignment, and finds the partitions whose
- * state the share coordinator must initialize first.
+ * Computes a share group's next epoch. Decides whether to bump the epoch, computes the target assignment, and finds the
+ * partitions whose state the share coordinator must initialize first.
  */
 import { createdRevisionOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type CoordinatorRecord, type PendingResponse, respond } from '../../runtime/state-machine.ts'
@@ -19,8 +19,8 @@ export function epochRecord(context: ShareContext, epoch: number, metadataHash: 
 }
 
 /**
- * Returns the metadata revision at which the group was created. A group written by an earlier release has no such revision, and is treated
- * as if it were created at its next epoch.
+ * Returns the metadata revision at which the group was created. A group written by an earlier release has no such
+ * revision, and is treated as if it were created at its next epoch.
  */
 function groupRevision({ state, environment }: ShareContext): number {
   return state.createdRevision < 0 ? environment.image().revision : state.createdRevision
@@ -30,7 +30,10 @@ export function targetEpochRecord(groupId: string, assignmentEpoch: number): Coo
   return groupRecord('shareGroupTargetAssignmentMetadata', { groupId }, { assignmentEpoch })
 }
 
-/** The outcome of a heartbeat: the group epoch, the target assignment, and the states that the share coordinator must initialize. */
+/**
+ * The outcome of a heartbeat: the group epoch, the target assignment, and the states that the share coordinator must
+ * initialize.
+ */
 export class NextEpoch {
   readonly records: CoordinatorRecord[] = []
   /** The callbacks that start share-partition state initialization once the records are committed. */
@@ -61,7 +64,8 @@ export class NextEpoch {
     if (isRaised) this.records.push(epochRecord(context, epoch, hash))
     if (missing.size > 0) this.#initialize(missing, epoch)
     if (epoch > state.assignmentEpoch) this.#assign(members, epoch)
-    // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is applied.
+    // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is
+    // applied.
     if (!isRaised && soft.change === null) soft.isStale = false
     this.isWaiting = missing.size > 0 || soft.change !== null
   }
@@ -130,9 +134,10 @@ function missingStates(state: ShareGroupState, names: Iterable<string>, image: M
 }
 
 /**
- * Returns the partitions that were created after the group: partitions of newer topics, and partitions added to a topic that the group
- * already consumes. They need special handling because, with the default `share.auto.offset.reset=latest`, the group would miss records
- * produced before the partition leader initializes the group's start offset.
+ * Returns the partitions that were created after the group: partitions of newer topics, and partitions added to a topic
+ * that the group already consumes. They need special handling because, with the default
+ * `share.auto.offset.reset=latest`, the group would miss records produced before the partition leader initializes the
+ * group's start offset.
  */
 function createdAfterGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
   const { stored } = context.state

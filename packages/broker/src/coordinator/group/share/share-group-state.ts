@@ -1,6 +1,6 @@
 /**
- * The persistent state of a share group. Only `apply` changes it, both in normal operation and during replay. After compaction, the records
- * of a member can appear in any order, so no record depends on another.
+ * The persistent state of a share group. Only `apply` changes it, both in normal operation and during replay. After
+ * compaction, the records of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -67,8 +67,8 @@ export class ShareGroupState {
   }
 
   /**
-   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds members without their
-   * group.
+   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds
+   * members without their group.
    */
   tombstones(): CoordinatorRecord[] {
     const { groupId } = this

@@ -49,7 +49,9 @@ class Scene {
     return ticket
   }
 
-  /** Sends a heartbeat. Returns the member epoch, and the assignment as text (such as `t01 u0`) if the response has one. */
+  /**
+   * Sends a heartbeat. Returns the member epoch, and the assignment as text (such as `t01 u0`) if the response has one.
+   */
   exchange(
     memberId: string,
     memberEpoch: number,

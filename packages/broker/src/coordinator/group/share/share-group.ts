@@ -1,7 +1,7 @@
 /**
- * A share group (KIP-932), whose members consume the same partitions cooperatively, record by record. The group tracks its members and
- * their assigned partitions. The delivery state of the records is managed by the partition leaders and persisted by the share coordinator.
- * `group-machine.ts` calls this class.
+ * A share group (KIP-932), whose members consume the same partitions cooperatively, record by record. The group tracks
+ * its members and their assigned partitions. The delivery state of the records is managed by the partition leaders and
+ * persisted by the share coordinator. `group-machine.ts` calls this class.
  */
 import type { Uuid } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
@@ -111,8 +111,8 @@ export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, To
   }
 
   /**
-   * Called when the group has been loaded. Its topics may have changed while no coordinator was watching them, and a state change may have
-   * been left incomplete.
+   * Called when the group has been loaded. Its topics may have changed while no coordinator was watching them, and a
+   * state change may have been left incomplete.
    */
   loaded(): Step {
     this.#context.soft.isStale = true

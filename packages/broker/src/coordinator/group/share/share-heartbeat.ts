@@ -1,10 +1,10 @@
 /**
- * Handles ShareGroupHeartbeat from a joining or existing member (KIP-932). When subscriptions, topics or stored states have changed, the
- * group epoch is bumped and a new target assignment is computed. A member receives its target immediately, because several members may
- * share a partition.
+ * Handles ShareGroupHeartbeat from a joining or existing member (KIP-932). When subscriptions, topics or stored states
+ * have changed, the group epoch is bumped and a new target assignment is computed. A member receives its target
+ * immediately, because several members may share a partition.
  *
- * A partition is assigned once the share coordinator has initialized its state. The first heartbeat that subscribes to a topic triggers the
- * initialization.
+ * A partition is assigned once the share coordinator has initialized its state. The first heartbeat that subscribes to
+ * a topic triggers the initialization.
  */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -41,9 +41,9 @@ export type ShareHeartbeatReply = ResponseInputOf<typeof ShareGroupHeartbeat>
 export type ShareHeartbeatCall = Call<Request, ShareHeartbeatReply>
 
 /**
- * The heartbeat interval of a member while its share-partition states are being initialized, in ms. In Kafka, the member waits for its next
- * regular heartbeat and consumes nothing until then. In a large group, this interval is raised so that it causes at most 1,000 heartbeats
- * per second.
+ * The heartbeat interval of a member while its share-partition states are being initialized, in ms. In Kafka, the
+ * member waits for its next regular heartbeat and consumes nothing until then. In a large group, this interval is
+ * raised so that it causes at most 1,000 heartbeats per second.
  */
 const WAITING_INTERVAL_MS = 100
 
@@ -59,7 +59,8 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     ...next.records,
     ...(member === reported ? [] : [assignmentRecord(groupId, member)]),
   ]
-  // Also send the assignment if the request lists the subscribed topics, because a member resends them after a lost response.
+  // Also send the assignment if the request lists the subscribed topics, because a member resends them after a lost
+  // response.
   const sendsAssignment = request.memberEpoch === 0 || request.subscribedTopicNames !== null
   const settings = environment.settings(groupId)
   const reply: ShareHeartbeatReply = {

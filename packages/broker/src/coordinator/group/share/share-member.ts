@@ -1,4 +1,7 @@
-/** A share group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
+/**
+ * A share group member as stored in the log, represented as an immutable value. This file also converts between records
+ * and values.
+ */
 
 import { fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import { areSameNames } from '../consumer/consumer-member.ts'
@@ -16,7 +19,10 @@ export interface ShareMemberMetadata {
 /** The assignment that was sent to a member. */
 export interface ShareAssignment {
   readonly epoch: number
-  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /**
+   * The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have
+   * been lost.
+   */
   readonly previousEpoch: number
   readonly assigned: TopicPartitions
 }
@@ -53,7 +59,10 @@ export function assignmentValue(member: ShareAssignment): GroupRecordValue<'shar
   return { memberEpoch, previousMemberEpoch, state: STABLE, assignedPartitions: toList(assigned) }
 }
 
-/** The only state that Kafka defines for a share group member, because such a member releases partitions as soon as it is notified. */
+/**
+ * The only state that Kafka defines for a share group member, because such a member releases partitions as soon as it
+ * is notified.
+ */
 const STABLE = 0
 
 /** Sorts the names and removes duplicates, because the client may send names in any order and more than once. */

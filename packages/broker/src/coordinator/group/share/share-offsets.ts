@@ -1,7 +1,7 @@
 /**
- * The offsets of share groups, which the share coordinator stores. This file initializes them for the groups on this broker, and lets
- * operators describe, alter and delete them. The group coordinator records each change before it starts and again after it completes, so a
- * new coordinator can determine which share-partition states may exist.
+ * The offsets of share groups, which the share coordinator stores. This file initializes them for the groups on this
+ * broker, and lets operators describe, alter and delete them. The group coordinator records each change before it
+ * starts and again after it completes, so a new coordinator can determine which share-partition states may exist.
  *
  * The changes to one group are serialized. Methods reject with a ProtocolError if the group rejects the whole change.
  */
@@ -58,8 +58,8 @@ export class ShareOffsets implements Disposable {
   }
 
   /**
-   * Initializes the partitions that a group consumes for the first time. With a start offset of -1, the partition leader chooses the offset
-   * from the group's settings.
+   * Initializes the partitions that a group consumes for the first time. With a start offset of -1, the partition
+   * leader chooses the offset from the group's settings.
    */
   initialize(initialization: Initialization): void {
     const startOf = (topicId: Uuid, index: number): number =>
@@ -88,22 +88,24 @@ export class ShareOffsets implements Disposable {
       )
       const startOf = (topicId: Uuid, index: number): number => offsets.get(topicId)!.get(index)!
       const { outcomeOf, notNoted } = await this.#initialize({ groupId, ...started }, startOf)
-      // Fail if the change was not recorded, because the group's next coordinator would reinitialize the states from the group's settings.
+      // Fail if the change was not recorded, because the group's next coordinator would reinitialize the states from
+      // the group's settings.
       if (notNoted !== null && partitions.size > 0) throw notNoted
       return outcomeOf
     })
   }
 
   /**
-   * Deletes the share-partition states for the given topics, or for all topics if `topicIds` is null. Returns the outcome for each topic
-   * that had state.
+   * Deletes the share-partition states for the given topics, or for all topics if `topicIds` is null. Returns the
+   * outcome for each topic that had state.
    */
   delete(groupId: string, topicIds: ReadonlySet<Uuid> | null): Promise<ReadonlyMap<Uuid, ErrorName>> {
     return this.#inOrder(groupId, () => this.#delete(groupId, topicIds))
   }
 
   /**
-   * Deletes a group of any type. For a share group, the share-partition states are deleted first; if that fails, the group is not deleted.
+   * Deletes a group of any type. For a share group, the share-partition states are deleted first; if that fails, the
+   * group is not deleted.
    */
   async deleteGroup(groupId: string): Promise<DeletedGroup> {
     const { groups } = this.#options
@@ -180,7 +182,9 @@ export class ShareOffsets implements Disposable {
     return outcomes
   }
 
-  /** Calls `action` for each partition. Never rejects: if `action` rejects, its error becomes that partition's outcome. */
+  /**
+   * Calls `action` for each partition. Never rejects: if `action` rejects, its error becomes that partition's outcome.
+   */
   async #each(
     topicPartitions: TopicPartitions,
     action: (topicId: Uuid, index: number) => Promise<void>,
@@ -202,8 +206,8 @@ export class ShareOffsets implements Disposable {
   }
 
   /**
-   * Records the completion of a change, and returns the error if that fails. If the group has moved to another broker, the new coordinator
-   * detects the incomplete change.
+   * Records the completion of a change, and returns the error if that fails. If the group has moved to another broker,
+   * the new coordinator detects the incomplete change.
    */
   async #end(groupId: string, operation: Operation<GroupMachine, null>): Promise<ProtocolError | null> {
     const { groups, timers, logger } = this.#options
@@ -214,11 +218,11 @@ export class ShareOffsets implements Disposable {
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error
-        // The state machine that began the change was unloaded. Do not retry, because the group's later changes are queued behind this
-        // change.
+        // The state machine that began the change was unloaded. Do not retry, because the group's later changes are
+        // queued behind this change.
         if (error.error === 'FENCED_STATE_EPOCH') return new ProtocolError('NOT_COORDINATOR')
-        // A leader that has lost its broker session also returns NOT_COORDINATOR. If that broker still leads the partition, its state
-        // machine is still waiting for this completion, so retry.
+        // A leader that has lost its broker session also returns NOT_COORDINATOR. If that broker still leads the
+        // partition, its state machine is still waiting for this completion, so retry.
         const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
         if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error
         logger.debug('Failed to record a change to the offsets of a share group; retrying', {

@@ -1,6 +1,6 @@
 /**
- * Changes to the stored share-partition states. Each change has a begin step and an end step, with the requests to the share coordinator in
- * between. While a change is in progress, heartbeats do not start another change.
+ * Changes to the stored share-partition states. Each change has a begin step and an end step, with the requests to the
+ * share coordinator in between. While a change is in progress, heartbeats do not start another change.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -21,8 +21,8 @@ export interface EndedInitialization extends Pick<Initialization, 'change'> {
 }
 
 /**
- * Begins reinitializing share-partition states at the offsets that an operator has set. Throws ProtocolError if the group rejects the
- * change.
+ * Begins reinitializing share-partition states at the offsets that an operator has set. Throws ProtocolError if the
+ * group rejects the change.
  */
 export function beginAlteration(
   context: ShareContext,
@@ -33,8 +33,8 @@ export function beginAlteration(
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
   const { initializing, younger, deleting, initialized } = state.stored
-  // For a topic that the group has not consumed yet, record all partitions, so that unaltered partitions are not later mistaken for newly
-  // added partitions.
+  // For a topic that the group has not consumed yet, record all partitions, so that unaltered partitions are not later
+  // mistaken for newly added partitions.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))
@@ -57,9 +57,9 @@ export function beginAlteration(
 }
 
 /**
- * Completes an initialization. The next heartbeat retries the partitions that failed, unless they were already initialized. If the change
- * is no longer in progress, this fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may
- * start another change.
+ * Completes an initialization. The next heartbeat retries the partitions that failed, unless they were already
+ * initialized. If the change is no longer in progress, this fails with FENCED_STATE_EPOCH, which must not be retried:
+ * nothing is stored, and the next heartbeat may start another change.
  */
 export function endInitialization(
   context: ShareContext,
@@ -79,8 +79,8 @@ export function endInitialization(
 }
 
 /**
- * Begins deleting the share-partition states for the given topics, or for all topics if `topicIds` is null. A topic whose earlier deletion
- * did not complete is deleted again. Throws ProtocolError.
+ * Begins deleting the share-partition states for the given topics, or for all topics if `topicIds` is null. A topic
+ * whose earlier deletion did not complete is deleted again. Throws ProtocolError.
  */
 export function beginDeletion(
   context: ShareContext,
@@ -128,8 +128,8 @@ function begin({ soft }: ShareContext): StateChange {
 }
 
 /**
- * Wraps the ticket so that the change is abandoned if the log rejects its begin record. Otherwise the change would stay in progress, and no
- * partition would ever be initialized again.
+ * Wraps the ticket so that the change is abandoned if the log rejects its begin record. Otherwise the change would stay
+ * in progress, and no partition would ever be initialized again.
  */
 function abandonOnRejection<Reply>({ soft }: ShareContext, change: StateChange, ticket: Ticket<Reply>): Ticket<Reply> {
   const reject = (error: ProtocolError): void => {

@@ -1,6 +1,7 @@
 /**
- * Tracks the partitions for which the share coordinator holds a share-partition state of this group. Only these partitions are assigned to
- * members. The group stores the list in a record, so that these states can later be found and deleted. All functions are pure.
+ * Tracks the partitions for which the share coordinator holds a share-partition state of this group. Only these
+ * partitions are assigned to members. The group stores the list in a record, so that these states can later be found
+ * and deleted. All functions are pure.
  */
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -9,8 +10,8 @@ import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 
 export interface StoredPartitions {
   /**
-   * Partitions of the group's topics that may not be initialized yet. A partition that is neither in this set nor initialized is newer than
-   * the group.
+   * Partitions of the group's topics that may not be initialized yet. A partition that is neither in this set nor
+   * initialized is newer than the group.
    */
   readonly initializing: TopicPartitions
   /** The partitions in `initializing` that are newer than the group. */
@@ -38,8 +39,8 @@ export function storedPartitions(value: GroupRecordValue<'shareGroupStatePartiti
 }
 
 /**
- * Builds the record of the stored partitions. Topics that no longer exist are omitted, because the share coordinator deletes their states
- * itself.
+ * Builds the record of the stored partitions. Topics that no longer exist are omitted, because the share coordinator
+ * deletes their states itself.
  */
 export function storedPartitionsRecord(
   groupId: string,

@@ -1,6 +1,6 @@
 /**
- * A topology resolved against the existing topics: which tasks exist, and what is missing before they can be assigned. It is recomputed
- * when a topic changes, and is not stored in the log.
+ * A topology resolved against the existing topics: which tasks exist, and what is missing before they can be assigned.
+ * It is recomputed when a topic changes, and is not stored in the log.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -47,7 +47,10 @@ export interface ConfiguredTopology {
 
 const LISTED_NAMES_MAX = 3
 
-/** The parts of a group's context that cache its configured topology and provide the topic metadata needed to recompute it. */
+/**
+ * The parts of a group's context that cache its configured topology and provide the topic metadata needed to recompute
+ * it.
+ */
 interface TopologyCache {
   readonly soft: { configured: ConfiguredTopology | null }
   readonly environment: { image(): MetadataImage }

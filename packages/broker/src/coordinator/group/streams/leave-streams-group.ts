@@ -1,6 +1,6 @@
 /**
- * Removes members from a streams group: when they send a permanent or temporary leave heartbeat, or when their session or rebalance
- * timeout expires.
+ * Removes members from a streams group: when they send a permanent or temporary leave heartbeat, or when their session
+ * or rebalance timeout expires.
  */
 
 import { errorCode } from '@ottla/protocol'
@@ -33,7 +33,10 @@ export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: S
   return { ...gone, responses: [respond(ticket, { reply, missingTopics: [] })] }
 }
 
-/** Handles a static member that leaves temporarily. Its session continues, and it retains its tasks until the session expires. */
+/**
+ * Handles a static member that leaves temporarily. Its session continues, and it retains its tasks until the session
+ * expires.
+ */
 function leaveStaticMember({ state }: StreamsContext, member: StreamsMember): Step {
   const draft = new StreamsGroupDraft(state)
   draft.putAssignment({ ...member, epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH, revoking: NO_TASKS })

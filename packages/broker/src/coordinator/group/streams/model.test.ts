@@ -1,7 +1,8 @@
 /**
- * A randomized model test of a streams group. Instances join, leave, crash and retry, and requests and responses are lost. The log rejects
- * records, stalls, and loses its uncommitted records on failover. Topics and settings change. A task has one active owner and at most one
- * owner per process, members that send heartbeats stay in the group, and the group eventually converges.
+ * A randomized model test of a streams group. Instances join, leave, crash and retry, and requests and responses are
+ * lost. The log rejects records, stalls, and loses its uncommitted records on failover. Topics and settings change. A
+ * task has one active owner and at most one owner per process, members that send heartbeats stay in the group, and the
+ * group eventually converges.
  */
 
 import assert from 'node:assert/strict'
@@ -105,7 +106,10 @@ class Thread {
     this.#restart()
   }
 
-  /** Called before the clock advances. A member that does not revoke its tasks in time is removed, even if it keeps sending heartbeats. */
+  /**
+   * Called before the clock advances. A member that does not revoke its tasks in time is removed, even if it keeps
+   * sending heartbeats.
+   */
   beforeTime(ms: number): void {
     const timers = this.#scene.transcript.timers
     const leftMs = timers.get(timerKey(GROUP, this.memberId, 'rebalance'))
@@ -213,8 +217,8 @@ const act: fc.Arbitrary<Act> = fc.oneof(
 )
 
 /**
- * Checks what the threads actually run, not the coordinator's view. A thread that has not yet detected its session expiry is
- * ignored.
+ * Checks what the threads actually run, not the coordinator's view. A thread that has not yet detected its session
+ * expiry is ignored.
  */
 function checkTasks(scene: StreamsScene, threads: readonly Thread[]): void {
   if (scene.present === undefined) return
@@ -244,8 +248,8 @@ function checkReplay(scene: StreamsScene): void {
 }
 
 /**
- * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps: resend a lost response,
- * announce the change, revoke tasks, report the revocation, and assign the tasks.
+ * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps:
+ * resend a lost response, announce the change, revoke tasks, report the revocation, and assign the tasks.
  */
 const ROUNDS_MAX = 8
 

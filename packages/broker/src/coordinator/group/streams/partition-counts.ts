@@ -1,12 +1,14 @@
 /**
- * Computes the partition counts of a topology's internal topics. A repartition topic has as many partitions as the largest source topic of
- * the subtopology that writes to it, unless the application sets the count. Co-partitioned topics have the same count. A state store's
- * changelog has one partition per task.
+ * Computes the partition counts of a topology's internal topics. A repartition topic has as many partitions as the
+ * largest source topic of the subtopology that writes to it, unless the application sets the count. Co-partitioned
+ * topics have the same count. A state store's changelog has one partition per task.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { type Subtopology, sourcesOf, type Topology } from './topology.ts'
 
-/** Thrown if co-partitioned topics have different partition counts, or an existing internal topic has the wrong count. */
+/**
+ * Thrown if co-partitioned topics have different partition counts, or an existing internal topic has the wrong count.
+ */
 export class WrongPartitionCount extends Error {
   override readonly name = 'WrongPartitionCount'
 }
@@ -14,8 +16,8 @@ export class WrongPartitionCount extends Error {
 type CountOf = (topic: string) => number | undefined
 
 /**
- * Returns the partition count of each internal topic. All other source topics must exist. Throws WrongPartitionCount, or ProtocolError if
- * the topology is invalid.
+ * Returns the partition count of each internal topic. All other source topics must exist. Throws WrongPartitionCount,
+ * or ProtocolError if the topology is invalid.
  */
 export function partitionCounts({ subtopologies }: Topology, existingCount: CountOf): ReadonlyMap<string, number> {
   const repartitionTopics = subtopologies.flatMap(({ repartitionSourceTopics }) => repartitionSourceTopics)
@@ -49,8 +51,9 @@ export function largest(counts: readonly number[]): number {
 }
 
 /**
- * Computes the partition counts of repartition topics. A subtopology that reads only repartition topics is deferred until the count of one
- * of those topics is known. Topics that depend on each other in a cycle are missing from the result.
+ * Computes the partition counts of repartition topics. A subtopology that reads only repartition topics is deferred
+ * until the count of one of those topics is known. Topics that depend on each other in a cycle are missing from the
+ * result.
  */
 function repartitionTopicCounts(
   subtopologies: readonly Subtopology[],
@@ -102,8 +105,8 @@ function sharedCount({ group, internal, fixed, countOf }: Copartitioned): number
 }
 
 /**
- * Returns the topic names of each co-partition group. A group lists indexes into the topic lists of its subtopology, which request
- * validation has already checked.
+ * Returns the topic names of each co-partition group. A group lists indexes into the topic lists of its subtopology,
+ * which request validation has already checked.
  */
 function copartitionGroups(each: Subtopology): string[][] {
   return each.copartitionGroups

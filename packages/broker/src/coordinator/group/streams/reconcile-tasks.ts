@@ -1,9 +1,10 @@
 /**
- * Moves a member of a streams group one step towards its target. A pure function: returns the member with its next tasks, or the same
- * member if it cannot make progress.
+ * Moves a member of a streams group one step towards its target. A pure function: returns the member with its next
+ * tasks, or the same member if it cannot make progress.
  *
- * First the member revokes the tasks that are not in its target, and stays in its epoch until it has reported the revocation (`unrevoked`).
- * Then it receives the target epoch and the tasks that are free (`stable` if all are, otherwise `unreleased`).
+ * First the member revokes the tasks that are not in its target, and stays in its epoch until it has reported the
+ * revocation (`unrevoked`). Then it receives the target epoch and the tasks that are free (`stable` if all are,
+ * otherwise `unreleased`).
  *
  * A task that only changes its role on the same member keeps its local state:
  * - active to standby: the member receives the standby task immediately, and revokes the active task.
@@ -80,8 +81,8 @@ function computeNextAssignment(member: StreamsMember, target: TaskTarget, owned:
 }
 
 /**
- * Adds the standby and warm-up tasks that await promotion. `awaited` contains the active tasks that the member will receive later; the
- * member keeps its local state for them until then.
+ * Adds the standby and warm-up tasks that await promotion. `awaited` contains the active tasks that the member will
+ * receive later; the member keeps its local state for them until then.
  */
 function withPromoted({ assigned }: StreamsMember, tasks: Tasks, awaited: TaskIds): Tasks {
   const { active, standby, warmup } = tasks

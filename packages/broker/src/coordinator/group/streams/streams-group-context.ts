@@ -39,7 +39,7 @@ export function sessionTimer(context: StreamsContext, member: StreamsMember): Ti
 }
 
 /**
- * Handles a heartbeat. The handler is passed in with the request, because most brokers have no streams group and start faster if the
- * handler is not loaded. Loading a group needs only its state and its timers.
+ * Handles a heartbeat. The handler is passed in with the request, because most brokers have no streams group and start
+ * faster if the handler is not loaded. Loading a group needs only its state and its timers.
  */
 export type HandleHeartbeat = (context: StreamsContext, call: StreamsHeartbeatCall) => Step

@@ -50,8 +50,8 @@ export class StreamsGroupDraft extends MembersDraft<StreamsMember, Tasks> {
   }
 
   /**
-   * Whether the member may be assigned the task in this role. A task has at most one active owner, and at most one owner per process in any
-   * role, because the members of a process share the task's state directory.
+   * Whether the member may be assigned the task in this role. A task has at most one active owner, and at most one
+   * owner per process in any role, because the members of a process share the task's state directory.
    */
   isFree(
     { memberId, processId }: StreamsMember,

@@ -1,6 +1,6 @@
 /**
- * The persistent state of a streams group. Only `apply` changes it, both in normal operation and during replay. After compaction, the
- * records of a member can appear in any order, so no record depends on another.
+ * The persistent state of a streams group. Only `apply` changes it, both in normal operation and during replay. After
+ * compaction, the records of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -83,12 +83,13 @@ export class StreamsGroupState {
   }
 
   /**
-   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds members without their
-   * group.
+   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds
+   * members without their group.
    */
   tombstones(): CoordinatorRecord[] {
     const { groupId } = this
-    // Include the member ids from the target assignments, because compaction may have left a target assignment without its member.
+    // Include the member ids from the target assignments, because compaction may have left a target assignment without
+    // its member.
     const memberIds = new Set([...this.members.keys(), ...this.targets.keys()])
     return [
       ...[...memberIds].flatMap((memberId) => memberTombstones({ groupId, memberId })),
@@ -98,7 +99,10 @@ export class StreamsGroupState {
     ]
   }
 
-  /** For tests and the simulator: asserts the invariants that hold between events. A log written by Kafka may violate them. */
+  /**
+   * For tests and the simulator: asserts the invariants that hold between events. A log written by Kafka may violate
+   * them.
+   */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
     const owners = new Map<string, string>()
@@ -179,7 +183,10 @@ interface TaskHolder {
   readonly role: TaskRole
 }
 
-/** The members that own each task of a group, and in which role. A member owns a task until it acknowledges the revocation. */
+/**
+ * The members that own each task of a group, and in which role. A member owns a task until it acknowledges the
+ * revocation.
+ */
 class TaskHolders {
   readonly #holders = new Map<string, Map<number, readonly TaskHolder[]>>()
 

@@ -1,6 +1,6 @@
 /**
- * A group formed by the instances of a Kafka Streams application (KIP-1071). The coordinator holds the application's topology, requests the
- * creation of its internal topics, and assigns the tasks. `group-machine.ts` calls this class.
+ * A group formed by the instances of a Kafka Streams application (KIP-1071). The coordinator holds the application's
+ * topology, requests the creation of its internal topics, and assigns the tasks. `group-machine.ts` calls this class.
  */
 
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
@@ -99,11 +99,13 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group
     return this.#state.tombstones()
   }
 
-  /** Called after log replay. Any remaining initial rebalance delay is skipped, so the next heartbeat assigns the tasks. */
+  /**
+   * Called after log replay. Any remaining initial rebalance delay is skipped, so the next heartbeat assigns the tasks.
+   */
   loaded(nowMs: number): Step {
     const { soft } = this.#context
-    // Derive the endpoint epoch from the clock, so that an epoch that a member received from a previous coordinator is not mistaken for the
-    // current one.
+    // Derive the endpoint epoch from the clock, so that an epoch that a member received from a previous coordinator is
+    // not mistaken for the current one.
     soft.endpointEpoch = Math.floor(nowMs / 1000) % 2 ** 30
     const members = [...this.#state.members.values()]
     const owing = members.filter(({ revoking, epoch }) => epoch >= 0 && taskCount(revoking) > 0)

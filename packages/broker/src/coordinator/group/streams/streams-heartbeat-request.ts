@@ -1,6 +1,6 @@
 /**
- * The types of StreamsGroupHeartbeat, and the request validation that does not depend on the group. The request handler runs these checks,
- * in the same order as Kafka.
+ * The types of StreamsGroupHeartbeat, and the request validation that does not depend on the group. The request handler
+ * runs these checks, in the same order as Kafka.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -26,8 +26,8 @@ type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]
 
 /**
- * The maximum number of topics in a topology. The log would reject the record of a larger topology. The limit also bounds the work spent on
- * such a request.
+ * The maximum number of topics in a topology. The log would reject the record of a larger topology. The limit also
+ * bounds the work spent on such a request.
  */
 const TOPICS_MAX = 10_000
 
@@ -88,7 +88,10 @@ export function ownedTasks({ memberEpoch, activeTasks, standbyTasks, warmupTasks
   }
 }
 
-/** Validates the topology. Kafka checks only the changelog topics, and fails with UNKNOWN_SERVER_ERROR on other invalid topologies. */
+/**
+ * Validates the topology. Kafka checks only the changelog topics, and fails with UNKNOWN_SERVER_ERROR on other invalid
+ * topologies.
+ */
 function topologyProblem(topology: SentTopology): ProtocolError | null {
   const { epoch, subtopologies } = topology
   if (epoch < 0) return invalid('Topology epoch must be non-negative.')

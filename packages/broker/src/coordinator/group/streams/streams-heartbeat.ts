@@ -1,6 +1,7 @@
 /**
- * Handles StreamsGroupHeartbeat from a joining or existing member (KIP-1071). When a member, the topology, its topics or the settings have
- * changed, the group epoch is bumped and a new target assignment is computed. The member then moves one step towards its target.
+ * Handles StreamsGroupHeartbeat from a joining or existing member (KIP-1071). When a member, the topology, its topics
+ * or the settings have changed, the group epoch is bumped and a new target assignment is computed. The member then
+ * moves one step towards its target.
  */
 
 import { ProtocolError } from '@ottla/protocol'
@@ -108,8 +109,8 @@ function receive(
 }
 
 /**
- * Returns the group's topology after this request. Kafka never allows the topology to change. In Ottla, an empty group accepts a new
- * topology, so an application can be changed without losing its offsets.
+ * Returns the group's topology after this request. Kafka never allows the topology to change. In Ottla, an empty group
+ * accepts a new topology, so an application can be changed without losing its offsets.
  */
 function agreedTopology({ state, groupId }: StreamsContext, { topology: sent }: StreamsRequest): Topology {
   const { topology: known, members } = state
@@ -124,8 +125,9 @@ function agreedTopology({ state, groupId }: StreamsContext, { topology: sent }: 
 }
 
 /**
- * Checks that the reported tasks belong to the topology. Kafka also rejects a partition number that is too high. Ottla does not, because
- * the member may have received that task before its topic was recreated with fewer partitions, and would then never make progress.
+ * Checks that the reported tasks belong to the topology. Kafka also rejects a partition number that is too high. Ottla
+ * does not, because the member may have received that task before its topic was recreated with fewer partitions, and
+ * would then never make progress.
  */
 function checkTasks(owned: Tasks, { subtopologies }: Topology): void {
   const ids = new Set(subtopologies.map(({ subtopologyId }) => subtopologyId))
@@ -156,13 +158,16 @@ function memberOf(context: StreamsContext, draft: StreamsGroupDraft, request: St
     return state.members.get(memberId) ?? newMember(memberId)
   }
   if (holder.epoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) return draft.replace(holder, memberId)
-  // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin, as for a dynamic
-  // member.
+  // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin, as
+  // for a dynamic member.
   if (holder.memberId === memberId) return holder
   throw instanceInUse(holder, { memberId, instanceId })
 }
 
-/** Updates the member's metadata from the request. A field that is null or -1 is unchanged. A joining member sends all fields. */
+/**
+ * Updates the member's metadata from the request. A field that is null or -1 is unchanged. A joining member sends all
+ * fields.
+ */
 function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId, clientHost }: Caller): StreamsMember {
   const { memberEpoch, instanceId, rackId, rebalanceTimeoutMs, topology, processId, userEndpoint, clientTags } = request
   return {
@@ -179,7 +184,10 @@ function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId
   }
 }
 
-/** Bumps the group epoch if needed. Only assignor inputs are compared for a static member, so a new address causes no rebalance. */
+/**
+ * Bumps the group epoch if needed. Only assignor inputs are compared for a static member, so a new address causes no
+ * rebalance.
+ */
 function bumpIfChanged(
   context: StreamsContext,
   draft: StreamsGroupDraft,
@@ -215,7 +223,10 @@ function moved(draft: StreamsGroupDraft, { reported, owned }: ReceivedHeartbeat)
   return member
 }
 
-/** Returns the timers to cancel: the replaced static member's timers, and the rebalance timer once the tasks are revoked. */
+/**
+ * Returns the timers to cancel: the replaced static member's timers, and the rebalance timer once the tasks are
+ * revoked.
+ */
 function obsoleteTimers(
   { groupId, state }: StreamsContext,
   { reported, request }: ReceivedHeartbeat,
@@ -239,8 +250,8 @@ function assignmentConfigs(settings: ReturnType<GroupEnvironment['settings']>['s
 }
 
 /**
- * Computes the target assignment of a streams group. Writes only the changed targets, and writes the epoch last, so a target assignment is
- * complete if its epoch is in the log.
+ * Computes the target assignment of a streams group. Writes only the changed targets, and writes the epoch last, so a
+ * target assignment is complete if its epoch is in the log.
  */
 function updateTarget(context: StreamsContext, draft: StreamsGroupDraft, configured: ConfiguredTopology): void {
   const { taskOffsets } = context.soft

@@ -1,4 +1,7 @@
-/** A streams group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
+/**
+ * A streams group member as stored in the log, represented as an immutable value. This file also converts between
+ * records and values.
+ */
 import {
   type AssignmentEpochs,
   assignmentEpoch,
@@ -24,7 +27,9 @@ export interface StreamsMemberMetadata {
   readonly rebalanceTimeoutMs: number
   /** The epoch of the topology that the member runs. */
   readonly topologyEpoch: number
-  /** The id of the member's process. Members of one process share a state directory, so they must not own the same task. */
+  /**
+   * The id of the member's process. Members of one process share a state directory, so they must not own the same task.
+   */
   readonly processId: string
   readonly userEndpoint: UserEndpoint | null
   /** The client tags, sorted by key. */
@@ -32,15 +37,19 @@ export interface StreamsMemberMetadata {
 }
 
 /**
- * `stable`: the member has its target, or has not been notified of a new one yet. `unrevoked`: it has to revoke tasks first. `unreleased`:
- * it is at the target epoch and waits for tasks that other members still own. `unknown`: a newer version wrote the state.
+ * `stable`: the member has its target, or has not been notified of a new one yet. `unrevoked`: it has to revoke tasks
+ * first. `unreleased`: it is at the target epoch and waits for tasks that other members still own. `unknown`: a newer
+ * version wrote the state.
  */
 export type StreamsMemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
 /** The tasks that were sent to a member. */
 export interface CurrentTasks {
   readonly epoch: number
-  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /**
+   * The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have
+   * been lost.
+   */
   readonly previousEpoch: number
   readonly state: StreamsMemberState
   readonly assigned: Tasks

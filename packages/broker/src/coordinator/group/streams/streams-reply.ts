@@ -1,6 +1,6 @@
 /**
- * The StreamsGroupHeartbeat response: the member's tasks, the statuses that explain why tasks are not assigned, and the query endpoints of
- * other instances.
+ * The StreamsGroupHeartbeat response: the member's tasks, the statuses that explain why tasks are not assigned, and the
+ * query endpoints of other instances.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -14,8 +14,8 @@ import { areSameTasks, type TaskIds, type Tasks, taskLists, unionOf } from './ta
 import type { Topology } from './topology.ts'
 
 /**
- * The heartbeat interval for a member that is waiting for its tasks, in ms. In a large group, this interval is raised so that it causes at
- * most 1,000 heartbeats per second.
+ * The heartbeat interval for a member that is waiting for its tasks, in ms. In a large group, this interval is raised
+ * so that it causes at most 1,000 heartbeats per second.
  */
 const WAITING_INTERVAL_MS = 500
 /** The first version that supports the status code for missing client tags. */
@@ -32,8 +32,8 @@ export interface ReceivedHeartbeat {
   /** The tasks that the member reports as owned, or null if the request omits them. */
   readonly owned: Tasks | null
   /**
-   * False if the member sends its previous epoch, or if the request is a stale duplicate. In that case the member has not yet received the
-   * response with its current epoch, and its tasks do not change until it sends that epoch.
+   * False if the member sends its previous epoch, or if the request is a stale duplicate. In that case the member has
+   * not yet received the response with its current epoch, and its tasks do not change until it sends that epoch.
    */
   readonly isUpToDate: boolean
 }
@@ -54,8 +54,8 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, input
     configured.problem?.statusCode === STATUS.missingInternalTopics
   const waitingMs = Math.min(usualMs, Math.max(WAITING_INTERVAL_MS, context.state.members.size))
   const haveTasksChanged = !areSameTasks(member.assigned, before.assigned)
-  // Resend the assignment if the member reports different tasks, because the response that revoked them may have been lost. Kafka sends a
-  // change only once, and then removes the member for not acknowledging the change.
+  // Resend the assignment if the member reports different tasks, because the response that revoked them may have been
+  // lost. Kafka sends a change only once, and then removes the member for not acknowledging the change.
   const hasOthers = owned !== null && !areSameTasks(owned, member.assigned)
   const sendsTasks = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
   return {
@@ -116,8 +116,8 @@ type Endpoints = NonNullable<StreamsHeartbeatReply['partitionsByUserEndpoint']>
 type Partitions = Endpoints[number]['activePartitions']
 
 /**
- * Lists the partitions whose state each instance hosts, so that the application can route an interactive query for a key to the right
- * instance. Members without an endpoint serve no queries.
+ * Lists the partitions whose state each instance hosts, so that the application can route an interactive query for a
+ * key to the right instance. Members without an endpoint serve no queries.
  */
 function partitionsByEndpoint(
   members: Iterable<StreamsMember>,
@@ -135,7 +135,10 @@ function partitionsByEndpoint(
   )
 }
 
-/** Returns the topic partitions of the tasks. A topic of a subtopology may have fewer partitions than the subtopology has tasks. */
+/**
+ * Returns the topic partitions of the tasks. A topic of a subtopology may have fewer partitions than the subtopology
+ * has tasks.
+ */
 function partitionsOf(
   tasks: TaskIds,
   { subtopologies }: ConfiguredTopology,

@@ -1,6 +1,6 @@
 /**
- * The offsets of each member's local task state, and the end offsets of the tasks' changelogs. Members report both periodically. They are
- * not stored in the log: after a failover, the next reports restore them.
+ * The offsets of each member's local task state, and the end offsets of the tasks' changelogs. Members report both
+ * periodically. They are not stored in the log: after a failover, the next reports restore them.
  */
 
 import { ProtocolError, type RequestOf } from '@ottla/protocol'
@@ -19,8 +19,8 @@ export const NO_OFFSETS: TaskOffsets = { offsets: new Map(), endOffsets: new Map
 type Reported = Pick<RequestOf<typeof StreamsGroupHeartbeat>, 'taskOffsets' | 'taskEndOffsets'>
 
 /**
- * Updates a member's task offsets from its heartbeat; a null list means no change. Entries for nonexistent tasks are dropped, so a member
- * has at most as many entries as there are tasks.
+ * Updates a member's task offsets from its heartbeat; a null list means no change. Entries for nonexistent tasks are
+ * dropped, so a member has at most as many entries as there are tasks.
  */
 export function updatedOffsets(
   before: TaskOffsets,
@@ -60,7 +60,8 @@ export function offsetsList(all: OffsetsByTask): { subtopologyId: string; partit
 const FORGOTTEN_MAX = 100
 
 /**
- * Drops the task offsets of clients that are not members. The log may have rejected a client's join after the client reported its offsets.
+ * Drops the task offsets of clients that are not members. The log may have rejected a client's join after the client
+ * reported its offsets.
  */
 export function forgetOthers(all: Map<string, TaskOffsets>, members: ReadonlyMap<string, unknown>): void {
   if (all.size <= members.size + FORGOTTEN_MAX) return

@@ -1,15 +1,19 @@
 /**
- * The tasks of a Kafka Streams application: pure functions, and conversions to and from the lists in records and responses. A task is one
- * partition of the topics that a subtopology reads. A member owns a task in one of three roles.
+ * The tasks of a Kafka Streams application: pure functions, and conversions to and from the lists in records and
+ * responses. A task is one partition of the topics that a subtopology reads. A member owns a task in one of three
+ * roles.
  */
 import { areSame, countOf, union } from '../assignors/topic-partitions.ts'
 
-/** Task ids by subtopology. Immutable; subtopologies without tasks are omitted. The functions for topic partitions also work on tasks. */
+/**
+ * Task ids by subtopology. Immutable; subtopologies without tasks are omitted. The functions for topic partitions also
+ * work on tasks.
+ */
 export type TaskIds = ReadonlyMap<string, ReadonlySet<number>>
 
 /**
- * An `active` task processes records, and has exactly one owner. A `standby` task maintains a replica of the task's state. A `warmup` task
- * restores the state in order to become active later.
+ * An `active` task processes records, and has exactly one owner. A `standby` task maintains a replica of the task's
+ * state. A `warmup` task restores the state in order to become active later.
  */
 export interface Tasks {
   readonly active: TaskIds

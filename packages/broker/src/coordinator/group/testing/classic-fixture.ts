@@ -1,6 +1,6 @@
 /**
- * Drives a group state machine with one classic group as the runtime does, and builds requests with default fields. The fixture
- * checks the group's invariants after each event; see `check`.
+ * Drives a group state machine with one classic group as the runtime does, and builds requests with default fields. The
+ * fixture checks the group's invariants after each event; see `check`.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorName } from '@ottla/protocol'
@@ -113,7 +113,9 @@ export class ClassicFixture {
     this.check()
   }
 
-  /** Sends JoinGroup for a new member. Returns its member id, and the ticket that completes when the join phase ends. */
+  /**
+   * Sends JoinGroup for a new member. Returns its member id, and the ticket that completes when the join phase ends.
+   */
   enter(parts: JoinParts = {}): { memberId: string; joined: TestTicket<JoinReply> } {
     if (parts.instanceId !== undefined) {
       const joined = this.join(parts)
@@ -169,8 +171,8 @@ export class ClassicFixture {
   }
 
   /**
-   * Checks that every ticket is either completed or pending for exactly one member. A ticket that is completed twice already fails the test
-   * when it is completed.
+   * Checks that every ticket is either completed or pending for exactly one member. A ticket that is completed twice
+   * already fails the test when it is completed.
    */
   check(): void {
     const waiting: unknown[] = []

@@ -1,7 +1,7 @@
 /**
- * For tests: runs a group machine as the runtime does, over a log that may be only partly committed. Each response is sent when the state
- * that it reflects is committed. At that moment, the response is compared with a second machine that has applied only the committed
- * records.
+ * For tests: runs a group machine as the runtime does, over a log that may be only partly committed. Each response is
+ * sent when the state that it reflects is committed. At that moment, the response is compared with a second machine
+ * that has applied only the committed records.
  */
 import type { Random } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -88,8 +88,8 @@ export class CommittedLog {
   }
 
   /**
-   * Elects another broker as coordinator. It has all committed records and possibly some uncommitted ones, and has not learned the high
-   * watermark yet.
+   * Elects another broker as coordinator. It has all committed records and possibly some uncommitted ones, and has not
+   * learned the high watermark yet.
    */
   failOver(): void {
     for (const response of this.machine.unloaded().responses) response.give()

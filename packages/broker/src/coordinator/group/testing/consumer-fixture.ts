@@ -87,7 +87,9 @@ export class Scene {
     return this.exchange(memberId, joining(topics, more))
   }
 
-  /** Runs the action, and returns the written records as text: each record's type and the relevant fields of its value. */
+  /**
+   * Runs the action, and returns the written records as text: each record's type and the relevant fields of its value.
+   */
   records(act: () => void): string[] {
     const from = this.transcript.log.length
     act()

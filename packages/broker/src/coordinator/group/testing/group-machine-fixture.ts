@@ -129,8 +129,8 @@ export class GroupMachineFixture {
   }
 
   /**
-   * Fetches the offsets of the given partitions, or of all partitions. Returns `topic-partition=offset` strings, with errors in place of
-   * offsets.
+   * Fetches the offsets of the given partitions, or of all partitions. Returns `topic-partition=offset` strings, with
+   * errors in place of offsets.
    */
   fetch(options: { group?: string; partitions?: readonly number[]; topicId?: string; requireStable?: boolean } = {}) {
     const { group = 'g', partitions, topicId = ZERO_UUID, requireStable = false } = options

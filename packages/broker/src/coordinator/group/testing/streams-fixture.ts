@@ -102,7 +102,9 @@ export class StreamsScene {
   }
 }
 
-/** A topology that reads `in`, repartitions through `hop`, and counts the records in a store with the changelog `log`. */
+/**
+ * A topology that reads `in`, repartitions through `hop`, and counts the records in a store with the changelog `log`.
+ */
 export const COUNTING: SentTopology = {
   epoch: 0,
   subtopologies: [

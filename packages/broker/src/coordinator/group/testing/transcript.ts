@@ -1,7 +1,7 @@
 /**
- * For tests: drives a state machine, or a part of one, as the runtime does. It appends and applies the records of each step, sends the
- * responses, runs the timers on a fake clock, and replays the log into a new state machine. All output of the state machine is recorded, so
- * that tests can assert on it.
+ * For tests: drives a state machine, or a part of one, as the runtime does. It appends and applies the records of each
+ * step, sends the responses, runs the timers on a fake clock, and replays the log into a new state machine. All output
+ * of the state machine is recorded, so that tests can assert on it.
  */
 
 import assert from 'node:assert/strict'
@@ -79,7 +79,9 @@ export class Transcript<S extends Subject> {
   readonly #untold = new Map<string, TimerStart>()
   readonly #work = new Map<string, BackgroundWork>()
   #rejectNext: ErrorName | null = null
-  /** The steps appended since `holdCommits`, each with its log position. Null while records are committed immediately. */
+  /**
+   * The steps appended since `holdCommits`, each with its log position. Null while records are committed immediately.
+   */
   #uncommitted: { readonly from: number; readonly responses: readonly PendingResponse[] }[] | null = null
 
   constructor(make: () => S) {
@@ -136,7 +138,8 @@ export class Transcript<S extends Subject> {
   }
 
   /**
-   * Appends a record that the state machine did not write itself, such as a transactional record or a record from an earlier coordinator.
+   * Appends a record that the state machine did not write itself, such as a transactional record or a record from an
+   * earlier coordinator.
    */
   append(record: CoordinatorRecord, transaction = NO_TRANSACTION): void {
     const origin = { timestampMs: this.nowMs, ...transaction, ...COMMITTED }
@@ -200,8 +203,8 @@ export class Transcript<S extends Subject> {
   }
 
   /**
-   * Simulates a failover: a fresh subject replays the log, and timers and work are discarded. Only the first `surviving` uncommitted
-   * steps are replayed. The caller runs the subject's `loaded`.
+   * Simulates a failover: a fresh subject replays the log, and timers and work are discarded. Only the first
+   * `surviving` uncommitted steps are replayed. The caller runs the subject's `loaded`.
    */
   restart(surviving = Number.MAX_SAFE_INTEGER): S {
     const steps = this.#uncommitted ?? []

@@ -1,4 +1,6 @@
-/** For tests: a share coordinator's state machine, driven as the runtime drives it, and requests with default fields. */
+/**
+ * For tests: a share coordinator's state machine, driven as the runtime drives it, and requests with default fields.
+ */
 import type { Probes } from '@ottla/base/probes'
 import type { ProtocolError } from '@ottla/protocol'
 import type { CoordinatorRecord, Step, Ticket } from '../../runtime/state-machine.ts'

@@ -16,7 +16,10 @@ import { type OauthBearerOptions, oauthBearer } from './oauthbearer.ts'
 import { groupsIn } from './token-groups.ts'
 
 export interface OauthSources {
-  /** Returns the value of a setting for this mechanism on this listener, or null if there is neither a value nor a default. */
+  /**
+   * Returns the value of a setting for this mechanism on this listener, or null if there is neither a value nor a
+   * default.
+   */
   readonly setting: (name: string) => string | null
   /** The Java class that validates tokens, if a handler class is configured for this mechanism. */
   readonly handlerClass: string | null
@@ -35,7 +38,10 @@ export class OauthSettingsError extends Error {
 
 export const HANDLER_CLASS = 'sasl.server.callback.handler.class'
 const URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
-/** The Java classes whose behaviour this module implements. If none of them is configured, Kafka accepts unsigned tokens. */
+/**
+ * The Java classes whose behaviour this module implements. If none of them is configured, Kafka accepts unsigned
+ * tokens.
+ */
 const CLASSES: readonly string[] = ['OAuthBearerValidatorCallbackHandler', 'DefaultJwtValidator', 'BrokerJwtValidator']
 
 /** Throws OauthSettingsError if a setting is invalid. */

@@ -1,9 +1,9 @@
 /**
- * Parses and verifies JSON Web Tokens (RFC 7519) with JSON Web Keys (RFC 7517), using `node:crypto`. Only public-key signatures are
- * accepted, never `none` or a shared secret. The key, not the token, determines the allowed algorithms.
+ * Parses and verifies JSON Web Tokens (RFC 7519) with JSON Web Keys (RFC 7517), using `node:crypto`. Only public-key
+ * signatures are accepted, never `none` or a shared secret. The key, not the token, determines the allowed algorithms.
  *
- * The `jose` library is not used, because it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies
- * only asynchronously, whereas each step of a SASL exchange is synchronous.
+ * The `jose` library is not used, because it rejects Ed448 keys, its claim rules differ from Kafka's
+ * (`token-rules.ts`), and it verifies only asynchronously, whereas each step of a SASL exchange is synchronous.
  */
 import { constants, createPublicKey, type JsonWebKeyInput, type KeyObject, verify } from 'node:crypto'
 import { isObject } from '@ottla/base'
@@ -23,7 +23,9 @@ export interface VerifyingKey {
   readonly key: KeyObject
 }
 
-/** Thrown if a token is rejected. The message is logged, and the client receives only a generic invalid-token status. */
+/**
+ * Thrown if a token is rejected. The message is logged, and the client receives only a generic invalid-token status.
+ */
 export class TokenError extends Error {
   override readonly name = 'TokenError'
 }
@@ -87,7 +89,10 @@ export function isSignedBy(
   return verify(hash, signedBytes, { key, ...form }, signature)
 }
 
-/** Returns the keys of the set that can verify signatures. Other keys are ignored, as RFC 7517 specifies. Throws KeySetError. */
+/**
+ * Returns the keys of the set that can verify signatures. Other keys are ignored, as RFC 7517 specifies. Throws
+ * KeySetError.
+ */
 export function readKeySet(text: string): readonly VerifyingKey[] {
   let keys: unknown
   try {

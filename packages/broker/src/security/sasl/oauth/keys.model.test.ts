@@ -1,4 +1,7 @@
-/** An identity provider adds and revokes keys, is slow and fails, while clients present tokens of current, revoked and invented keys. */
+/**
+ * An identity provider adds and revokes keys, is slow and fails, while clients present tokens of current, revoked and
+ * invented keys.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'

@@ -1,6 +1,6 @@
 /**
- * The two sources of an identity provider's keys. A file is reloaded after it changes. A JWKS endpoint is refreshed periodically, and when
- * a token refers to an unknown key.
+ * The two sources of an identity provider's keys. A file is reloaded after it changes. A JWKS endpoint is refreshed
+ * periodically, and when a token refers to an unknown key.
  */
 
 import { BoundedMap, deferred } from '@ottla/base'
@@ -11,7 +11,10 @@ import { type Clock, exponentialBackoffMs, pause, type Timer, type Timers } from
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {
-  /** Returns all keys that may have signed a token with this key ID, or a promise if it must load them. That rejects with KeysPendingError. */
+  /**
+   * Returns all keys that may have signed a token with this key ID, or a promise if it must load them. That rejects
+   * with KeysPendingError.
+   */
   keysNamed(id: string | null): readonly VerifyingKey[] | Promise<readonly VerifyingKey[]>
 }
 
@@ -98,7 +101,10 @@ export interface KeyEndpointOptions {
 
 /** The minimum time between the starts of two refreshes, because any client can send arbitrary key IDs. */
 export const REFRESH_GAP_MS = 1_000
-/** How long a key ID that a refresh has not found causes no other, so that a client with an old token does not load the provider. */
+/**
+ * How long a key ID that a refresh has not found causes no other, so that a client with an old token does not load the
+ * provider.
+ */
 export const ABSENT_KEY_MS = 10_000
 /** How long an authentication waits for a refresh. It is below the timeouts with which clients connect. */
 export const REFRESH_WAIT_MS_MAX = 4_000
@@ -121,7 +127,9 @@ export class KeyEndpoint implements ProviderKeys {
   #isFailing = false
   #timer: Timer | null = null
 
-  /** Starts loading the keys. The broker starts without them, because the identity provider may depend on the broker. */
+  /**
+   * Starts loading the keys. The broker starts without them, because the identity provider may depend on the broker.
+   */
   constructor(options: KeyEndpointOptions) {
     this.#options = options
     void this.#refresh()
@@ -138,7 +146,8 @@ export class KeyEndpoint implements ProviderKeys {
     const timedOut = deferred<boolean>()
     const timer = timers.after(REFRESH_WAIT_MS_MAX, () => timedOut.resolve(false))
     try {
-      // The provider may have created the key during a running refresh. Only a later one proves that the key does not exist.
+      // The provider may have created the key during a running refresh. Only a later one proves that the key does not
+      // exist.
       for (let left = this.#isRefreshing ? 2 : 1; left > 0; left--) {
         this.#refreshSoon()
         const hasEnded =
@@ -190,7 +199,10 @@ export class KeyEndpoint implements ProviderKeys {
     this.#timer = timers.after(nextMs, () => void this.#refresh())
   }
 
-  /** Retries until the keys are loaded or the timeout expires. Resolves with null on success, and otherwise with the last error. */
+  /**
+   * Retries until the keys are loaded or the timeout expires. Resolves with null on success, and otherwise with the
+   * last error.
+   */
   async #load(): Promise<Error | null> {
     const { load, clock, timers, retryBackoffMs, retryMsMax } = this.#options
     const { signal } = this.#disposing

@@ -25,8 +25,8 @@ const PAIR = /^([A-Za-z]+)=([\x21-\x7e \t\r\n]+)$/
 const AUTHORIZATION = /^(\w+) +([-_~+/.a-zA-Z0-9]+=*)$/
 const INVALID_TOKEN = '{"status":"invalid_token"}'
 /**
- * The maximum number of key-value pairs, counting the token and all extensions. An unauthenticated client could otherwise send hundreds of
- * thousands of pairs, and parsing them would block other clients.
+ * The maximum number of key-value pairs, counting the token and all extensions. An unauthenticated client could
+ * otherwise send hundreds of thousands of pairs, and parsing them would block other clients.
  */
 export const PAIRS_MAX = 100
 

@@ -1,6 +1,6 @@
 /**
- * Validates the token claims that are required for authentication. The rules are those of Kafka and its JWT library, which have neither
- * required claims nor a console.
+ * Validates the token claims that are required for authentication. The rules are those of Kafka and its JWT library,
+ * which have neither required claims nor a console.
  */
 import { type RequiredClaims, unmetClaim } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
@@ -75,9 +75,9 @@ function checkAudience(aud: unknown, { audiences: expected, allowsAnyAudience }:
 }
 
 /**
- * An ID token for the console must have been issued to the console (OpenID Connect Core, 3.1.3.7). Its audience proves nothing, because
- * Google lets any service account choose one. Access tokens have the `azp` of their caller, and so have the tokens with several audiences
- * that Dex issues to a trusted peer. A required `azp` replaces this rule.
+ * An ID token for the console must have been issued to the console (OpenID Connect Core, 3.1.3.7). Its audience proves
+ * nothing, because Google lets any service account choose one. Access tokens have the `azp` of their caller, and so
+ * have the tokens with several audiences that Dex issues to a trusted peer. A required `azp` replaces this rule.
  */
 function checkAuthorizedParty(claims: Claims, { consoleId, required, scopeClaim }: TokenRules): void {
   const azp = claims['azp'] ?? consoleId
