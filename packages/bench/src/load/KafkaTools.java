@@ -27,6 +27,7 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.RetriableCommitFailedException;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -183,7 +184,10 @@ class OpenMessaging {
         int at = claimed.getAndAdd(records.count());
         for (var record : records) latencies[at++] = System.nanoTime() - ByteBuffer.wrap(record.value()).getLong();
         received.addAndGet(records.count());
-        consumer.commitAsync(records.nextOffsets(), (unused, error) -> { if (!isClosing) note(error); });
+        // A saturated broker completes fewer commits than the consumer sends, so some time out. The next one replaces them.
+        consumer.commitAsync(records.nextOffsets(), (unused, error) -> {
+          if (!isClosing && !(error instanceof RetriableCommitFailedException)) note(error);
+        });
       }
     }
   }
@@ -195,7 +199,8 @@ class OpenMessaging {
   /** Throws the failure of any client. */
   private void waitUntil(BooleanSupplier condition) throws Exception {
     while (!condition.getAsBoolean()) {
-      if (failure != null) throw failure;
+      // Kafka's errors have no stack trace, without which the source launcher cannot print them.
+      if (failure != null) throw new IllegalStateException("A client failed: " + failure);
       for (var task : tasks) if (task.isDone()) task.get();
       Thread.sleep(10);
     }
