@@ -57,7 +57,7 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly autoCommit?: { readonly everyMs: number } | false
   /**
    * Called before any records from the newly assigned partitions are delivered. If it seeks in a lost partition whose earlier handler is
-   * still running, `onLost` and `onAssigned` are called once more when that handler has ended.
+   * still running, `onLost` and `onAssigned` may be called once more when that handler has ended.
    */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /** Called after the last records from the revoked partitions have been delivered. Their offsets can still be committed. */

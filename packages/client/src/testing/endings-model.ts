@@ -159,14 +159,11 @@ export class EndingsModel {
     const kafka = open({
       ports: { network: network.join(host), clock: time, timers: time, random: seededRandom(host) },
     })
-    const onAssigned = (some: readonly GroupPartition[]): Promise<void> | undefined => {
+    const onAssigned = async (some: readonly GroupPartition[]): Promise<void> => {
       if (WITHOUT_REBALANCE.includes(ending) && this.#recordsOf(some).length > 0)
         this.#wrong.push('onAssigned is called again')
       this.#note(this.#recordsOf(some), { isAnnounced: true })
-      return commits === 'stored' ? seekToStored(some) : undefined
-    }
-    const seekToStored = async (some: readonly GroupPartition[]): Promise<void> => {
-      for (const one of some) {
+      for (const one of commits === 'stored' ? some : []) {
         let offset = 0
         while (this.#everHandled.has(`${one.partition}:${offset}`))
           this.#known[one.partition]!.get(offset++)!.cause = null

@@ -245,9 +245,9 @@ export class Deliveries {
     if (error !== null) this.#options.onError(error)
   }
 
-  /** Resolves when these deliveries have ended. */
-  async ended(some: readonly Delivery[]): Promise<void> {
-    while (some.some(({ hasEnded }) => !hasEnded)) await this.#deliveryEnded.wait()
+  /** Resolves when the delivery has ended. */
+  async ended(delivery: Delivery): Promise<void> {
+    while (!delivery.hasEnded) await this.#deliveryEnded.wait()
   }
 
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */

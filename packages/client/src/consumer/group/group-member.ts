@@ -84,8 +84,8 @@ export class GroupMember implements CallHost {
   #hasReportedError = false
   /** Whether a handler has committed its own record outside a transaction. */
   #commitsInHandlers = false
-  /** Whether `onAssigned` has sought, or has returned a promise, as does a lookup that finds no stored offset yet. */
-  #mayStoreOffsets = false
+  /** Whether `onAssigned` has ever called `seek`. */
+  #seeksWhenAssigned = false
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, atStart, blockingRecords }: GroupMemberOptions) {
@@ -314,38 +314,31 @@ export class GroupMember implements CallHost {
     const added = this.partitions.add(partitions)
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
-    const assigned = this.#callOnAssigned(added)
+    const assigned = this.#callbacks.call(this.#options.onAssigned, () => partitions)
     if (lost.length > 0) {
       const positioned = assigned.then(() => this.#seekAfterLostWork(added, lost))
       for (const owned of added) owned.blockUntil(positioned)
     }
     await assigned
+    this.#seeksWhenAssigned ||=
+      this.#options.onAssigned !== undefined && added.some(({ latestSeek }) => latestSeek !== null)
     void this.partitions.begin(added)
-  }
-
-  async #callOnAssigned(added: readonly OwnedPartition[]): Promise<void> {
-    const { onAssigned } = this.#options
-    if (onAssigned === undefined) return
-    const callback: Callback = (partitions) => {
-      const result = onAssigned(partitions)
-      this.#mayStoreOffsets ||=
-        typeof result?.then === 'function' || added.some(({ latestSeek }) => latestSeek !== null)
-      return result
-    }
-    await this.#callbacks.call(callback, () => added)
   }
 
   /**
    * Lost work may store its offset after `onAssigned` has read it, and the callback cannot wait for that work, which may await `ready`. So
    * `onLost` and `onAssigned` are called again when it has ended. No record of the assignment is delivered before that, so they have no
-   * output to discard and no progress to undo.
+   * output to discard and no progress to undo. A seek that the application has made meanwhile takes precedence.
    */
   async #seekAfterLostWork(added: readonly OwnedPartition[], lost: readonly Delivery[]): Promise<void> {
     const sought = added.filter(({ hasRepeatableSeek }) => hasRepeatableSeek)
-    const awaited = lost.filter(({ owned }) => sought.some((one) => one === this.partitions.get(owned)))
-    if (awaited.length === 0) return
-    await this.deliveries.ended(awaited)
-    const readable = sought.filter(({ progress }) => progress.isReadable)
+    const late = lost.find(({ owned }) => sought.some((one) => one === this.partitions.get(owned)))
+    if (late === undefined) return
+    // Only a reader without concurrency waits for that work anyway. In any other, a hung handler would block healthy partitions.
+    if (this.deliveries.reader.concurrency > 1) return this.partitions.warnOfRepeat(late.owned)
+    const seeks = new Set(sought.map(({ latestSeek }) => latestSeek))
+    await this.deliveries.ended(late)
+    const readable = sought.filter(({ progress, latestSeek }) => progress.isReadable && seeks.has(latestSeek))
     const stillOwned = (): OwnedPartition[] => readable.filter((owned) => this.partitions.has(owned))
     void this.#callbacks.call(this.#options.onLost, stillOwned)
     await this.#callbacks.call(this.#options.onAssigned, stillOwned)
@@ -362,7 +355,7 @@ export class GroupMember implements CallHost {
 
   /** Whether the application may track its progress outside the client: in stored offsets, or in output that it commits later. */
   get #ownsPosition(): boolean {
-    return this.#mayStoreOffsets || (this.#options.autoCommit === false && !this.#commitsInHandlers)
+    return this.#seeksWhenAssigned || (this.#options.autoCommit === false && !this.#commitsInHandlers)
   }
 
   async #revoke(going: readonly OwnedPartition[]): Promise<void> {

@@ -176,8 +176,8 @@ export class OwnedPartitions {
   warnOfRepeat(owned: OwnedPartition): void {
     this.#warnOfAborted(
       owned,
-      `may have stored results, but its records from offset ${owned.progress.doneOffset} are delivered again without a call of ` +
-        'onAssigned. If you store offsets with your results, skip the records below the stored offset',
+      `may have stored results, but its records from offset ${owned.progress.doneOffset} can be delivered again. ` +
+        'If you store offsets with your results, skip the records below the stored offset',
     )
   }
 
