@@ -109,6 +109,8 @@ for (const size of [1, 3]) {
 interface Outage {
   readonly way: 'a loop' | 'a handler' | 'concurrent handlers'
   readonly isLost: boolean
+  /** How long the work goes on after the outage. */
+  readonly workMs?: number
   readonly options: (consumer: () => GroupConsumer) => Partial<GroupConsumerOptions>
   readonly apply: (record: ConsumerRecord, consumer: GroupConsumer) => unknown
 }
@@ -116,7 +118,7 @@ interface Outage {
 /** Consumes two partitions of three records. The work on one record outlasts an outage, and any new assignment. */
 async function throughOutage(
   { open, time, network }: Application,
-  { way, isLost, options, apply }: Outage,
+  { way, isLost, workMs = 20_000, options, apply }: Outage,
 ): Promise<void> {
   const kafka = open()
   await (await kafka.admin()).createTopics([{ name: 't', partitions: 2 }])
@@ -129,18 +131,23 @@ async function throughOutage(
     ...options(() => consumer),
   })
   let hasFailed = false
+  let hasLeft = false
   const handle = async (record: ConsumerRecord): Promise<void> => {
     if (record.offset === 1 && !hasFailed) {
       hasFailed = true
       network.cutOneWay('broker', 'process-0')
       await time.sleep(isLost ? 60_000 : 45_000)
       network.heal('broker', 'process-0')
-      await time.sleep(20_000)
+      await time.sleep(workMs)
+      if (hasLeft) return
       await consumer.ready()
     }
     await apply(record, consumer)
   }
-  void time.sleep(120_000).then(() => consumer.leave())
+  void time.sleep(120_000).then(async () => {
+    hasLeft = true
+    await consumer.leave()
+  })
   if (way === 'a loop') for await (const record of consumer.records()) await handle(record)
   else await consumer.forEach(handle, { concurrency: way === 'a handler' ? 1 : 2 })
 }
@@ -209,7 +216,6 @@ test('lost work that hangs does not block concurrent handlers', (t) =>
   runApplication(async (application) => {
     const { mock } = t.mock.method(process, 'emitWarning', () => {})
     const applied: number[][] = [[], []]
-    let hasHung = false
     await throughOutage(application, {
       way: 'concurrent handlers',
       isLost: true,
@@ -218,11 +224,8 @@ test('lost work that hangs does not block concurrent handlers', (t) =>
           for (const one of some) await consumer().seek(applied[one.partition]!.length, [one])
         },
       }),
-      async apply({ partition, offset }) {
-        if (hasHung || partition !== 0 || offset !== 1) return applied[partition]!.push(offset)
-        hasHung = true
-        return await application.time.sleep(60_000)
-      },
+      workMs: 100_000,
+      apply: ({ partition, offset }) => applied[partition]!.push(offset),
     })
     assert.deepEqual(applied.map(String), ['0,1,2', '0,1,2'])
     assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of "t-0" .* offset 1 /)
