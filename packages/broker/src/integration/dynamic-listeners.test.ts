@@ -170,6 +170,8 @@ test('replaces the CA and all certificates under load, and keeps them after a re
       sent.push(String(sent.length))
       await producer.send('load', { value: sent.at(-1)!, partition: sent.length % 3 })
     }
+    // The producer must connect to each leader while the brokers still trust its certificate.
+    while (sent.length < topic.partitions) await send()
     const inline = {
       [KEY_STORE]: '',
       'listener.name.ssl.ssl.keystore.key': newKey.key,
