@@ -134,7 +134,7 @@ test('a merge that loses rows is not committed', async () => {
   assert.deepEqual([(await lake.keys('orders/data')).length, await lake.rows()], [10, range(0, 10)])
 })
 
-test('a query of a table that was idle for days survives the next commit and its upkeep', async () => {
+test('a query of a table that was idle for days survives the next commit and its maintenance', async () => {
   const { lake, table } = await filled(3)
   lake.nowMs += 2 * DAY_MS
   const queried = currentSnapshot(await lake.metadata())!
