@@ -1,7 +1,7 @@
 /** Tests that the sweep of cleaning.ts follows every snapshot to its files, and takes no failed read for a missing file. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ObjectStoreError } from '@ottla/base/objects'
+import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { DAY_MS } from '@ottla/base/time'
 import { filled, type Lake, mergeFiles, range } from '../testing/lake.ts'
 import { PENDING_COMMITS_MAX } from './file-names.ts'
@@ -63,7 +63,7 @@ test('the files that no snapshot retains are deleted, even if another engine has
 test('writers share one sweep for each interval, by the wall clock', async (t) => {
   const { lake } = await filled(2)
   t.mock.method(lake.clock, 'monotonicMs', () => 0)
-  const { mock } = t.mock.method(lake.store, 'removeUploads')
+  const { mock } = t.mock.method(lake.store as ObjectStore, 'removeUploads')
   const sweptMs = lake.nowMs + 2 * DAY_MS
   for (const [laterMs, expired] of [
     [0, 1],
