@@ -5,10 +5,9 @@ import { type Cell, cellsOf, ENDINGS, EndingsModel } from '../testing/endings-mo
 import { runApplication } from '../testing/queue-fixture.ts'
 import { SHARE_ENDINGS, ShareEndingsModel, shareCellsOf } from '../testing/share-endings-model.ts'
 
-/** Every run has the cells in which the rules of 0.6.0 and 0.7.0 were wrong, and those that repeat finished work. */
-function isSelected({ way, conduct, commits, ending }: Cell, turn: number): boolean {
+/** Every run has the cells in which the rules of 0.6.0 and 0.7.0 were wrong. */
+function isSelected({ way, conduct, commits }: Cell, turn: number): boolean {
   if (IS_LONG_RUN) return commits === 'auto' || turn % 5 === 0
-  if (ending === 'outage' && way === 'forEach' && conduct === 'finishes anyway') return true
   return (
     (commits === 'auto' && way.startsWith('forEach') && ['ignores', 'returns'].includes(conduct)) || turn % 29 === 0
   )

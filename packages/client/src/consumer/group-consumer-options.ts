@@ -56,8 +56,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly autoCommit?: { readonly everyMs: number } | false
   /**
-   * Called before any records from the newly assigned partitions are delivered. If it seeks in a lost partition whose earlier handler is
-   * still running, `onLost` and `onAssigned` may be called once more when that handler has ended.
+   * Called before any records from the newly assigned partitions are delivered. May also be called, after `onRevoked`, before the member repeats
+   * abandoned work in a partition that it keeps.
    */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /** Called after the last records from the revoked partitions have been delivered. Their offsets can still be committed. */

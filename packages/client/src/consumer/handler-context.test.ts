@@ -138,6 +138,34 @@ test('a handler that outlasts drainTimeoutMs is aborted, and its partition is st
   assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'leave m'])
 })
 
+for (const afterMs of [0, 3000]) {
+  test(`the group can revoke a partition during the ${afterMs === 0 ? 'first' : 'second'} callback that announces a repeat`, async () => {
+    const it = await nextFixture()
+    const calls: string[] = []
+    const slow = (what: string) => async (some: readonly { partition: number }[]) => {
+      calls.push(`${what} ${some.map(({ partition }) => partition)}`)
+      if (some.length === 1) await it.time.sleep(3000)
+    }
+    const consumer = await it.join({ onAssigned: slow('assigned'), onRevoked: slow('revoked') })
+    const stop = new AbortController()
+    const stopped = consumer.forEach(async (_, { signal }) => await it.time.sleep(60_000, { signal }).catch(() => {}), {
+      signal: stop.signal,
+    })
+    void stopped.catch(() => consumer.forEach(() => {}))
+    await it.time.run(100)
+    stop.abort()
+    await it.time.run(100 + afterMs)
+    it.assignedOnce([1, 2], 1)
+    await it.time.run(12_000)
+    assert.deepEqual(calls, ['assigned 0,1,2', 'revoked 0', 'assigned 0', 'revoked 0'])
+    assert.deepEqual(
+      consumer.assignment.map(({ partition }) => partition),
+      [1, 2],
+    )
+    await settled(it.time, consumer.leave(), 1000)
+  })
+}
+
 for (const from of ['context', 'consumer'] as const) {
   test(`with concurrency, sendOffsets(${from}) sends only the offset of the handler's partition`, async () => {
     const { consumer, producer, time, id } = await transactional()

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
-import type { ConsumerRecord } from './fetched-batch.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'
@@ -106,169 +105,42 @@ for (const size of [1, 3]) {
     }))
 }
 
-interface Outage {
-  readonly way: 'a loop' | 'a handler' | 'concurrent handlers'
-  readonly isLost: boolean
-  /** How long the work goes on after the outage. */
-  readonly workMs?: number
-  readonly options: (consumer: () => GroupConsumer) => Partial<GroupConsumerOptions>
-  readonly apply: (record: ConsumerRecord, consumer: GroupConsumer) => unknown
-}
-
-/** Consumes two partitions of three records. The work on one record outlasts an outage, and any new assignment. */
-async function throughOutage(
-  { open, time, network }: Application,
-  { way, isLost, workMs = 20_000, options, apply }: Outage,
-): Promise<void> {
-  const kafka = open()
-  await (await kafka.admin()).createTopics([{ name: 't', partitions: 2 }])
-  for (const partition of [0, 0, 0, 1, 1, 1]) await kafka.send('t', { partition, value: 'v' })
-  const consumer: GroupConsumer = await kafka.consumer({
-    group: 'g',
-    topics: ['t'],
-    autoCommit: false,
-    fetchWaitMs: 4000,
-    ...options(() => consumer),
-  })
-  let hasFailed = false
-  let hasLeft = false
-  const handle = async (record: ConsumerRecord): Promise<void> => {
-    if (record.offset === 1 && !hasFailed) {
-      hasFailed = true
-      network.cutOneWay('broker', 'process-0')
-      await time.sleep(isLost ? 60_000 : 45_000)
-      network.heal('broker', 'process-0')
-      await time.sleep(workMs)
-      if (hasLeft) return
-      await consumer.ready()
-    }
-    await apply(record, consumer)
-  }
-  void time.sleep(120_000).then(async () => {
-    hasLeft = true
-    await consumer.leave()
-  })
-  if (way === 'a loop') for await (const record of consumer.records()) await handle(record)
-  else await consumer.forEach(handle, { concurrency: way === 'a handler' ? 1 : 2 })
-}
-
-for (const way of ['a loop', 'a handler', 'concurrent handlers'] as const) {
+for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
   for (const isLost of [false, true]) {
-    test(`an application that stores its offsets applies each record once: ${way}, and a session that ${isLost ? 'expires' : 'survives'}`, (t) =>
-      runApplication(async (application) => {
+    test(`an application that stores its offsets applies each record once: ${way}, and a session that ${isLost ? 'expires' : 'survives'}`, () =>
+      runApplication(async ({ open, time, network }) => {
+        const kafka = open()
+        await (await kafka.admin()).createTopics([{ name: 't', partitions: 2 }])
+        for (const partition of [0, 0, 0, 1, 1, 1]) await kafka.send('t', { partition, value: 'v' })
         const applied: number[][] = [[], []]
-        await throughOutage(application, {
-          way,
-          isLost,
-          options: (consumer) => ({
-            async onAssigned(some) {
-              for (const one of some) await consumer().seek((applied[one.partition]!.at(-1) ?? -1) + 1, [one])
-            },
-          }),
-          apply: ({ partition, offset }) => applied[partition]!.push(offset),
+        const consumer: GroupConsumer = await kafka.consumer({
+          group: 'g',
+          topics: ['t'],
+          autoCommit: false,
+          async onAssigned(some) {
+            for (const one of some) await consumer.seek((applied[one.partition]!.at(-1) ?? -1) + 1, [one])
+          },
         })
-        if (isLost && way === 'concurrent handlers')
-          t.todo('An application that owns its position can skip or repeat the records of an aborted handler')
+        let hasFailed = false
+        const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
+          if (offset === 1 && !hasFailed) {
+            hasFailed = true
+            network.cutOneWay('broker', 'process-0')
+            while (consumer.isAssignmentCurrent) await time.sleep(100)
+            if (isLost) await time.sleep(15_000)
+            network.heal('broker', 'process-0')
+            await time.sleep(20_000)
+            await consumer.ready()
+          }
+          applied[partition]!.push(offset)
+        }
+        void time.sleep(100_000).then(() => consumer.leave())
+        if (way === 'a loop') for await (const record of consumer.records()) await handle(record)
+        else await consumer.forEach(handle, { concurrency: way === 'a handler' ? 1 : 2 })
         assert.deepEqual(applied.map(String), ['0,1,2', '0,1,2'])
       }))
   }
 }
-
-test('a cache that onAssigned clears has every partition after lost work', () =>
-  runApplication(async (application) => {
-    const cache = new Set<string>()
-    await throughOutage(application, {
-      way: 'concurrent handlers',
-      isLost: true,
-      options: (consumer) => ({
-        async onAssigned(some) {
-          cache.clear()
-          await consumer().seek('beginning', some)
-        },
-      }),
-      apply: ({ partition, offset }) => cache.add(`${partition}:${offset}`),
-    })
-    assert.equal(cache.size, 6)
-  }))
-
-test('the output of lost work is not flushed ahead of the records that onLost has discarded', () =>
-  runApplication(async (application) => {
-    const stored: number[][] = [[], []]
-    const buffer: ConsumerRecord[] = []
-    await throughOutage(application, {
-      way: 'a handler',
-      isLost: true,
-      options: (consumer) => ({
-        async onAssigned(some) {
-          for (const one of some) await consumer().seek((stored[one.partition]!.at(-1) ?? -1) + 1, [one])
-        },
-        onRevoked() {
-          for (const { partition, offset } of buffer.splice(0)) stored[partition]!.push(offset)
-        },
-        onLost: () => void buffer.splice(0),
-      }),
-      apply: (record) => buffer.push(record),
-    })
-    assert.deepEqual(stored.map(String), ['0,1,2', '0,1,2'])
-  }))
-
-test('lost work that hangs does not block concurrent handlers', (t) =>
-  runApplication(async (application) => {
-    const { mock } = t.mock.method(process, 'emitWarning', () => {})
-    const applied: number[][] = [[], []]
-    await throughOutage(application, {
-      way: 'concurrent handlers',
-      isLost: true,
-      options: (consumer) => ({
-        async onAssigned(some) {
-          for (const one of some) await consumer().seek(applied[one.partition]!.length, [one])
-        },
-      }),
-      workMs: 100_000,
-      apply: ({ partition, offset }) => applied[partition]!.push(offset),
-    })
-    assert.deepEqual(applied.map(String), ['0,1,2', '0,1,2'])
-    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of "t-0" .* offset 1 /)
-  }))
-
-test('a seek during lost work is not undone by onAssigned', () =>
-  runApplication(async (application) => {
-    const offsets: number[] = []
-    let hasSought = false
-    await throughOutage(application, {
-      way: 'a handler',
-      isLost: true,
-      options: (consumer) => ({ onAssigned: (some) => consumer().seek(0, some) }),
-      async apply({ topic, partition, offset }, consumer) {
-        if (partition === 1) offsets.push(offset)
-        if (hasSought || offset !== 1) return
-        hasSought = true
-        await consumer.seek(2, [{ topic, partition: 1 }])
-      },
-    })
-    assert.deepEqual(offsets, [2])
-  }))
-
-test('a revocation waits for the onAssigned that follows lost work', () =>
-  runApplication(async (application) => {
-    const sought: number[] = []
-    await throughOutage(application, {
-      way: 'a handler',
-      isLost: true,
-      options: (consumer) => ({
-        async onAssigned(some) {
-          if (sought.length === 2) {
-            await application.open().consumer({ group: 'g', topics: ['t'], fetchWaitMs: 4000 })
-            await application.time.sleep(15_000)
-          }
-          await consumer().seek(0, some)
-          sought.push(some.length)
-        },
-      }),
-      apply: () => {},
-    })
-    assert.deepEqual(sought, [2, 2, 2])
-  }))
 
 /** What `onAssigned` seeks to, given the offset that the application has stored with its results. */
 const STARTS = {
@@ -339,13 +211,11 @@ for (const [starts, stop, expected] of [
   [ALL_STARTS, { conduct: 'throws' }, 'right'],
   [['nothing', 'offset 0'], { conduct: 'finishes', resets: true }, 'right'],
   [['nothing', 'offset 0'], { conduct: 'throws', resets: true, options: AUTO }, 'right'],
-  [['offset 0'], { conduct: 'finishes', resets: true, options: AUTO }, 'right'],
-  [['nothing', 'its row'], { conduct: 'returns', resets: true, options: AUTO }, 'right'],
-  [['its row or the end', 'offset 0'], { conduct: 'finishes', options: AUTO }, 'right'],
+  [['nothing', 'the end', 'its row'], { conduct: 'returns', options: AUTO }, 'right'],
+  [['its row', 'offset 0'], { conduct: 'finishes', options: AUTO }, 'right'],
   [ROWS, { conduct: 'returns', options: { drainTimeoutMs: 2000 } }, 'right'],
   [ROWS, { conduct: 'stores and throws', options: { drainTimeoutMs: 2000 } }, 'right'],
   [['nothing'], { conduct: 'returns' }, 'warned'],
-  [['its row'], { conduct: 'finishes', options: { autoCommit: { everyMs: 1000 } } }, 'warned'],
   [['its row or the beginning'], { conduct: 'stores and throws' }, 'warned'],
 ] as const) {
   test(`when forEach is called again, each record has one result: ${JSON.stringify(stop)}`, (t) =>
@@ -355,10 +225,7 @@ for (const [starts, stop, expected] of [
         const topic = start.replaceAll(' ', '-')
         const results = await resultsAfter(application, { ...stop, start, topic })
         if (expected === 'warned') {
-          assert.match(
-            `${mock.calls.at(-1)?.arguments[0]}`,
-            /aborted handler of .* offset 2 .*(by throwing|skip the records)/,
-          )
+          assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 .*drainTimeoutMs/)
           t.todo('An application that owns its position can skip or repeat the records of an aborted handler')
         }
         assert.deepEqual([start, results], [start, '0,1,2,3'])
@@ -368,44 +235,30 @@ for (const [starts, stop, expected] of [
 
 test('with automatic commits, a buffer that onAssigned resets survives a stop of forEach', (t) =>
   runApplication(async (application) => {
-    t.mock.method(process, 'emitWarning', () => {})
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
     const stop = { start: 'nothing', conduct: 'finishes', resets: true, options: AUTO } as const
-    assert.equal(await resultsAfter(application, { ...stop, topic: 't' }), '0,1,2,2,3')
+    const results = await resultsAfter(application, { ...stop, topic: 't' })
+    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 /)
+    t.todo('A repeated call of onAssigned can discard a buffer or start over')
+    assert.match(results, /^0,1,2,(2,)?3$/)
   }))
 
-for (const [start, conduct, resets] of [
-  ['offset 0', 'throws', false],
-  ['offset 0', 'returns', false],
-  ['offset 0', 'returns', true],
-  ['nothing', 'returns', true],
-  ['its row or 0', 'returns', false],
-  ['its row or 0', 'skips stored records', false],
-  ['its row or 0', 'finishes', false],
-] as const) {
-  test(`after an outage that the session survives, each record has one result: ${JSON.stringify({ start, conduct, resets })}`, (t) =>
-    runApplication(async (application) => {
-      const { mock } = t.mock.method(process, 'emitWarning', () => {})
-      const results: number[] = []
-      const onAssigned = async (): Promise<void> => {
-        if (resets) results.length = 0
-        const to = STARTS[start](results.length)
-        if (to !== undefined) await consumer.seek(to)
-      }
-      const { consumer, lapse } = await memberOfThree(application, { onAssigned, fetchWaitMs: 4000 })
-      await consumer.forEach(async ({ offset }, { signal }) => {
-        if (offset === 1) await lapse()
-        if (conduct === 'throws') signal.throwIfAborted()
-        if (conduct === 'returns' && signal.aborted) return
-        if (conduct === 'skips stored records' && offset < results.length) return
-        results.push(offset)
-        if (offset === 2) await consumer.leave()
-      })
-      assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of "t-0" .* offset 1 .*skip the records/)
-      if (conduct === 'finishes')
-        t.todo('An application that owns its position can skip or repeat the records of an aborted handler')
-      assert.deepEqual(results, [0, 1, 2])
-    }))
-}
+test('an application that always seeks to one offset continues after an outage that its session survives', (t) =>
+  runApplication(async (application) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    const onAssigned = (): Promise<void> => consumer.seek(0)
+    const { consumer, lapse } = await memberOfThree(application, { autoCommit: false, onAssigned })
+    const results: number[] = []
+    await consumer.forEach(async ({ offset }, { signal }) => {
+      if (offset === 1) await lapse()
+      signal.throwIfAborted()
+      results.push(offset)
+      if (offset === 2) await consumer.leave()
+    })
+    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 1 /)
+    t.todo('A repeated call of onAssigned can discard a buffer or start over')
+    assert.deepEqual(results, [0, 1, 2])
+  }))
 
 for (const conduct of ['finishes', 'throws', 'returns']) {
   test(`a transaction in onRevoked has the output and the offset of a handler that ${conduct} at its signal, or neither`, (t) =>

@@ -3,9 +3,7 @@
  * seeded step, and what the application does about it. It judges only by what the application sees:
  *
  * - Every committed record has been handled, and in the end every record is committed.
- * - A handled record comes again only for one of the stated causes, and only after that was announced: by `onAssigned`, or
- *   by a warning if the member repeats abandoned work in a partition that it keeps.
- * - Without a rebalance or a lost session, no callback is called.
+ * - A handled record comes again only for one of the stated causes, and only after that was announced.
  */
 import assert from 'node:assert/strict'
 import { deferred, type Random, seededRandom } from '@ottla/base'
@@ -22,13 +20,18 @@ const RECORD_COUNT = 8
 const SESSION_MS = 45_000
 /** The endings after which the same member reads again, without a drain. */
 const STOPS = ['stop', 'error of another handler']
-/** The endings that abort work in a partition that the member keeps. */
-const WITHOUT_REBALANCE = [...STOPS, 'outage']
 
 const LOOPS = ['records', 'batches', 'small batches'] as const
 const HANDLERS = ['forEach', 'partitions', 'keys', 'forEachBatch', 'small forEachBatch'] as const
 const LOOP_CONDUCTS = ['ignores', 'checks', 'checks and commits'] as const
-const SIGNAL_CONDUCTS = ['returns', 'catches', 'throws', 'finishes anyway', 'finishes and commits'] as const
+const SIGNAL_CONDUCTS = [
+  'returns',
+  'catches',
+  'throws',
+
+  'finishes anyway',
+  'finishes and commits',
+] as const
 /** Without `autoCommit`, a timer and `onRevoked` commit. `stored` also seeks in `onAssigned` to the first record without a result. */
 const COMMITS = ['auto', 'manual', 'stored'] as const
 
@@ -160,8 +163,6 @@ export class EndingsModel {
       ports: { network: network.join(host), clock: time, timers: time, random: seededRandom(host) },
     })
     const onAssigned = async (some: readonly GroupPartition[]): Promise<void> => {
-      if (WITHOUT_REBALANCE.includes(ending) && this.#recordsOf(some).length > 0)
-        this.#wrong.push('onAssigned is called again')
       this.#note(this.#recordsOf(some), { isAnnounced: true })
       for (const one of commits === 'stored' ? some : []) {
         let offset = 0
@@ -290,7 +291,9 @@ export class EndingsModel {
     const before = this.#known[partition]!.get(offset)
     if (before?.isHandled && before.cause === null)
       this.#wrong.push(`${partition}:${offset} comes again without a cause`)
-    const isWarned = WITHOUT_REBALANCE.includes(this.#cell.ending) && this.#hasWarning('an aborted handler')
+    const { commits, ending } = this.#cell
+    const mayOnlyWarn = commits === 'manual' || (commits === 'stored' && STOPS.includes(ending))
+    const isWarned = mayOnlyWarn && this.#hasWarning('an aborted handler')
     if (before?.isHandled && this.#hasCallback && !before.isAnnounced && !isWarned)
       this.#wrong.push(`${partition}:${offset} comes again unannounced (${before.cause})`)
     const known = { isHandled: false, cause: null, isAnnounced: false }

@@ -97,8 +97,8 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'goes-back-unannounced',
     focus: ENDINGS,
-    what: 'A member repeats abandoned work without a warning',
-    edits: [{ file: `${GROUP}/deliveries.ts`, from: 'owned.hasAbortedWork = true', to: '' }],
+    what: 'A member repeats abandoned work without calling onAssigned',
+    edits: [{ file: `${GROUP}/deliveries.ts`, from: "owned.goingBack = hasExpired ? 'expired' : 'returned'", to: '' }],
   },
   {
     name: 'share-return-always-accepts',

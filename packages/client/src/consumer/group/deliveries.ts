@@ -60,8 +60,8 @@ export interface DeliveriesOptions {
   readonly blockingRecords: BlockingRecords
   /** Called with an error that is fatal to the member. */
   readonly onError: (error: Error) => void
-  /** Called before the partition's aborted work is delivered again. */
-  readonly beforeRepeat: (owned: OwnedPartition) => void
+  /** Announces that the member goes back in the partition. Returns null if the delivery may continue without that. */
+  readonly announce: (owned: OwnedPartition) => Promise<void> | null
 }
 
 export class Deliveries {
@@ -100,7 +100,7 @@ export class Deliveries {
       drainTimeoutMs,
       isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
       onAbandoned: ({ owned, lease, hasExpired }, offset) => {
-        owned.hasAbortedWork = true
+        owned.goingBack = hasExpired ? 'expired' : 'returned'
         if (hasExpired) partitions.withAbandonedWork = owned
         else if (!this.#reader.isKeyed) owned.progress.markReturned(lease, offset)
       },
@@ -245,11 +245,6 @@ export class Deliveries {
     if (error !== null) this.#options.onError(error)
   }
 
-  /** Resolves when the delivery has ended. */
-  async ended(delivery: Delivery): Promise<void> {
-    while (!delivery.hasEnded) await this.#deliveryEnded.wait()
-  }
-
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */
   #begin(batch: FetchedBatch, { recordsMax, isWithinVisit = false }: Merging): Delivery | null {
     const owned = this.#partitions.get(batch)
@@ -275,9 +270,10 @@ export class Deliveries {
 
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
-    if (owned.blockedBy !== null) return owned.blockedBy
-    if (owned.hasAbortedWork) this.#options.beforeRepeat(owned)
-    owned.hasAbortedWork = false
+    if (owned.lostWork?.hasEnded === false) return this.#deliveryEnded.wait()
+    const announcing = owned.goingBack !== null || owned.lostWork !== null ? this.#options.announce(owned) : null
+    if (announcing !== null) return announcing
+    owned.goingBack = null
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null

@@ -35,6 +35,7 @@ import { isTransientError, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
+import type { PartitionProgress } from './partition-progress.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
@@ -76,6 +77,8 @@ export class GroupMember implements CallHost {
   readonly #ending = new AbortController()
   readonly #running: Promise<void>
   readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
+  /** The calls of `#reassign` that are in progress. */
+  readonly #reassigning = new Set<Promise<void>>()
   #leaving: Promise<void> | null = null
   /** Resolves when the leaving member has finished its commits. No callback precedes that step. */
   readonly #committed = deferred<void>()
@@ -84,8 +87,6 @@ export class GroupMember implements CallHost {
   #hasReportedError = false
   /** Whether a handler has committed its own record outside a transaction. */
   #commitsInHandlers = false
-  /** Whether `onAssigned` has ever called `seek`. */
-  #seeksWhenAssigned = false
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, atStart, blockingRecords }: GroupMemberOptions) {
@@ -125,7 +126,7 @@ export class GroupMember implements CallHost {
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
-      beforeRepeat: (owned) => this.#beforeRepeat(owned),
+      announce: (owned) => this.#beforeRepeat(owned),
     })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
@@ -299,7 +300,10 @@ export class GroupMember implements CallHost {
 
   #host(): MembershipHost {
     return {
-      revoke: async (partitions) => await this.#revoke(this.partitions.find(partitions)),
+      revoke: async (partitions) => {
+        while (this.#reassigning.size > 0) await Promise.all(this.#reassigning)
+        this.partitions.remove(await this.#revoke(this.partitions.find(partitions)))
+      },
       lose: async () => await this.#lose(),
       assign: async (partitions) => await this.#assign(partitions),
       fail: (error) => {
@@ -309,61 +313,68 @@ export class GroupMember implements CallHost {
     }
   }
 
-  async #assign(partitions: readonly GroupPartition[]): Promise<void> {
+  /** `kept` is the state of a partition that the member assigns to itself again. */
+  async #assign(partitions: readonly GroupPartition[], kept?: PartitionProgress): Promise<void> {
     if (this.#leaving !== null) return
-    const added = this.partitions.add(partitions)
+    const added = this.partitions.add(partitions, kept?.isPaused)
     this.#emit('assigned', partitions)
     const { lost } = this.deliveries
-    const assigned = this.#callbacks.call(this.#options.onAssigned, () => partitions)
-    if (lost.length > 0) {
-      const positioned = assigned.then(() => this.#seekAfterLostWork(added, lost))
-      for (const owned of added) owned.blockUntil(positioned)
+    await this.#callbacks.call(this.#options.onAssigned, () => partitions)
+    for (const owned of added) {
+      owned.assignedAt = owned.latestSeek?.to ?? null
+      // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
+      const offset = owned.hasOwnPosition ? null : kept?.restartOffset
+      if (offset != null) void this.partitions.seek([owned], offset)
     }
-    await assigned
-    this.#seeksWhenAssigned ||=
-      this.#options.onAssigned !== undefined && added.some(({ latestSeek }) => latestSeek !== null)
+    // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
+    for (const delivery of lost) {
+      const owned = this.partitions.get(delivery.owned)
+      if (owned?.hasOwnPosition === true && added.includes(owned)) owned.lostWork = delivery
+    }
     void this.partitions.begin(added)
   }
 
   /**
-   * Lost work may store its offset after `onAssigned` has read it, and the callback cannot wait for that work, which may await `ready`. So
-   * `onLost` and `onAssigned` are called again when it has ended. No record of the assignment is delivered before that, so they have no
-   * output to discard and no progress to undo. A seek that the application has made meanwhile takes precedence.
+   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after the handlers that
+   * have returned, because it may hold their output, and its `onAssigned` may start over. That callback may also discard the output of every
+   * uncommitted record, so it is called only if it chooses the position itself, or if there are no such records.
    */
-  async #seekAfterLostWork(added: readonly OwnedPartition[], lost: readonly Delivery[]): Promise<void> {
-    const sought = added.filter(({ hasRepeatableSeek }) => hasRepeatableSeek)
-    const late = lost.find(({ owned }) => sought.some((one) => one === this.partitions.get(owned)))
-    if (late === undefined) return
-    // Only a reader without concurrency waits for that work anyway. In any other, a hung handler would block healthy partitions.
-    if (this.deliveries.reader.concurrency > 1) return this.partitions.warnOfRepeat(late.owned)
-    const seeks = new Set(sought.map(({ latestSeek }) => latestSeek))
-    await this.deliveries.ended(late)
-    const readable = sought.filter(({ progress, latestSeek }) => progress.isReadable && seeks.has(latestSeek))
-    const stillOwned = (): OwnedPartition[] => readable.filter((owned) => this.partitions.has(owned))
-    void this.#callbacks.call(this.#options.onLost, stillOwned)
-    await this.#callbacks.call(this.#options.onAssigned, stillOwned)
+  #beforeRepeat(owned: OwnedPartition): Promise<void> | null {
+    const { autoCommit, onAssigned } = this.#options
+    const { assignedAt, goingBack, progress } = owned
+    if (owned.lostWork !== null) return this.#reassign(owned)
+    const ownsPosition = owned.hasOwnPosition || (autoCommit === false && !this.#commitsInHandlers)
+    if ((ownsPosition && this.partitions.confirmReturned(owned)) || onAssigned === undefined) return null
+    this.partitions.warnOfAborted(
+      owned,
+      `may have stored results, but offset ${progress.doneOffset} can be delivered again`,
+    )
+    const isCommitted = autoCommit !== false || !progress.hasUncommittedRecords
+    const canReassign =
+      assignedAt === null ? isCommitted && goingBack !== 'thrown' : owned.hasOwnPosition && goingBack === 'expired'
+    return canReassign ? this.#reassign(owned) : null
   }
 
   /**
-   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after a handler that has
-   * returned, because it may hold that handler's output.
+   * Announces that the member goes back in a partition that it keeps, so that an application that stores its own offsets can seek. The
+   * application sees what it would see in an eager rebalance, and the group sees nothing.
    */
-  #beforeRepeat(owned: OwnedPartition): void {
-    if (this.#ownsPosition && this.partitions.confirmReturned(owned)) return
-    if (this.#options.onAssigned !== undefined) this.partitions.warnOfRepeat(owned)
+  async #reassign(owned: OwnedPartition): Promise<void> {
+    const reassigning = this.#revoke([owned]).then(async () => {
+      if (!this.partitions.has(owned)) return
+      this.partitions.remove([owned])
+      await this.#assign([owned], owned.progress)
+    })
+    this.#reassigning.add(reassigning)
+    await reassigning.finally(() => this.#reassigning.delete(reassigning))
   }
 
-  /** Whether the application may track its progress outside the client: in stored offsets, or in output that it commits later. */
-  get #ownsPosition(): boolean {
-    return this.#seeksWhenAssigned || (this.#options.autoCommit === false && !this.#commitsInHandlers)
-  }
-
-  async #revoke(going: readonly OwnedPartition[]): Promise<void> {
+  /** Returns the partitions that were not lost meanwhile. The caller removes them. */
+  async #revoke(going: readonly OwnedPartition[]): Promise<OwnedPartition[]> {
     this.partitions.stop(going)
-    // An `onAssigned` that follows lost work may still seek in these partitions.
-    await Promise.all([this.#callbacks.finished, ...going.map((owned) => owned.released())])
+    await Promise.all(going.map((owned) => owned.released()))
     const left = going.filter(({ progress }) => !progress.isLost)
-    if (left.length === 0) return
+    if (left.length === 0) return left
     this.#emit('revoked', left)
     if (this.#options.autoCommit !== false) await this.#commitOrReport(left)
     this.partitions.handOver(left)
@@ -373,7 +384,7 @@ export class GroupMember implements CallHost {
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // Hand over the partitions again, because `onRevoked` may have aborted a transaction and left their offsets uncommitted.
     this.partitions.handOver(left.filter((owned) => this.partitions.has(owned)))
-    this.partitions.remove(left)
+    return left
   }
 
   async #lose(): Promise<void> {
@@ -531,11 +542,6 @@ class RebalanceCallbacks {
   /** Whether the caller runs within one of the callbacks. */
   get isInside(): boolean {
     return this.#scope.isInside
-  }
-
-  /** Resolves when the callbacks that were requested so far have finished. */
-  get finished(): Promise<void> {
-    return this.#last
   }
 
   /**

@@ -25,9 +25,12 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: { readonly to: SeekTarget } | null = null
-  /** Whether the next delivery begins with the records of aborted work. */
-  hasAbortedWork = false
-  #blockedBy: Promise<void> | null = null
+  /** The target to which `onAssigned` has sought. */
+  assignedAt: SeekTarget | null = null
+  /** Why the next delivery repeats aborted work: the session's lease has expired, or a handler has returned or thrown at a stop. */
+  goingBack: 'expired' | 'returned' | 'thrown' | null = null
+  /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */
+  lostWork: { readonly hasEnded: boolean } | null = null
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
   /** The id of the topic to which the progress refers. */
@@ -53,21 +56,9 @@ export class OwnedPartition implements GroupPartition {
     return this.#progress
   }
 
-  /** Whether the latest seek can be made again later without skipping records, unlike a seek to the end or to a time. */
-  get hasRepeatableSeek(): boolean {
-    const to = this.latestSeek?.to
-    return typeof to === 'number' || to === 'beginning'
-  }
-
-  /** What the first delivery must wait for, or null. */
-  get blockedBy(): Promise<void> | null {
-    return this.#blockedBy
-  }
-
-  blockUntil(done: Promise<void>): void {
-    this.#blockedBy = done.then(() => {
-      this.#blockedBy = null
-    })
+  /** Whether `onAssigned` has chosen a position that does not depend on when it is called. */
+  get hasOwnPosition(): boolean {
+    return typeof this.assignedAt === 'number' || this.assignedAt === 'beginning'
   }
 
   /** Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position to the fetcher. */
@@ -124,7 +115,7 @@ export class OwnedPartition implements GroupPartition {
     if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
-    this.hasAbortedWork = false
+    this.goingBack = null
     this.#delivery?.abort('the application has called seek')
     this.#endBackoff()
     this.#fetcher.moveTo(this.position, offset)

@@ -98,9 +98,9 @@ export class OwnedPartitions {
   }
 
   /** Adds newly assigned partitions. They are not read until `begin` is called. */
-  add(topicPartitions: readonly GroupPartition[]): OwnedPartition[] {
+  add(topicPartitions: readonly GroupPartition[], isPaused = this.isPaused): OwnedPartition[] {
     const added = topicPartitions.map((topicPartition) => new OwnedPartition(topicPartition, this.#options.fetcher))
-    if (this.isPaused) for (const owned of added) owned.pause()
+    if (isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
@@ -164,29 +164,22 @@ export class OwnedPartitions {
   confirmReturned(owned: OwnedPartition): boolean {
     const from = owned.progress.doneOffset
     if (!owned.progress.confirmReturned()) return false
-    owned.hasAbortedWork = false
-    this.#warnOfAborted(
+    owned.goingBack = null
+    this.warnOfAborted(
       owned,
-      `has returned, so its records from offset ${from} count as processed even if it stopped early. ` +
-        'Stop early by throwing, or set drainTimeoutMs above your slowest handler',
+      `has returned, so its records from offset ${from} count as processed even if it stopped early`,
     )
     return true
   }
 
-  warnOfRepeat(owned: OwnedPartition): void {
-    this.#warnOfAborted(
-      owned,
-      `may have stored results, but its records from offset ${owned.progress.doneOffset} can be delivered again. ` +
-        'If you store offsets with your results, skip the records below the stored offset',
-    )
-  }
-
-  #warnOfAborted({ topic, partition }: GroupPartition, outcome: string): void {
+  warnOfAborted({ topic, partition }: GroupPartition, outcome: string): void {
     const { client, coordinator } = this.#options
     client.events.warnOfGroup('OTTLA_ABORTED_HANDLER', {
       group: coordinator.key,
       nowMs: client.ports.clock.monotonicMs(),
-      message: () => `an aborted handler of "${topic}-${partition}" ${outcome}`,
+      message: () =>
+        `an aborted handler of "${topic}-${partition}" ${outcome}. Set drainTimeoutMs above your slowest handler, ` +
+        'or stop early by throwing before the handler stores anything',
     })
   }
 

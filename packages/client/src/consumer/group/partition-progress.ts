@@ -98,6 +98,11 @@ export class PartitionProgress {
     return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
+  /** The offset of the first uncommitted record since the last seek, or null while the outcome of a commit is unknown. */
+  get restartOffset(): number | null {
+    return this.group.isInDoubt || this.group.transactionCount > 0 ? null : this.#cleanOffset
+  }
+
   /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */
   get isBehindTransaction(): boolean {
     return this.#doneOffset !== null && this.group.isBelowTransaction(this.#doneOffset)

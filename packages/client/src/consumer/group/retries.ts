@@ -95,7 +95,8 @@ export class Retries {
     const { attempts = 1, deadLetters } = this.#options
     if (call.wasAborted) {
       // A handler that throws expects its record again, but it may have stored the offset before.
-      if (delivery.lease.state !== 'void') delivery.owned.hasAbortedWork = true
+      const { owned, hasExpired, lease } = delivery
+      if (lease.state !== 'void') owned.goingBack = hasExpired ? 'expired' : (owned.goingBack ?? 'thrown')
       return true
     }
     delivery.hasFailed = true
