@@ -5,7 +5,6 @@ import { MissedRows } from '../operators/missed-rows.ts'
 import type { Scope } from '../operators/operator.ts'
 import { ReplacedRows } from '../operators/replaced-rows.ts'
 import type { MissCounter } from '../operators/table-joins.ts'
-import { TableLookup } from '../operators/tables.ts'
 import type { TableJoin } from './graph.ts'
 import type { TableFlow } from './plan-tables.ts'
 import { extractsTime, inputsBefore, sharesSource, triggersOf } from './plan-waits.ts'
@@ -29,8 +28,7 @@ function rowCounter(scope: Scope, { sides, table }: Join): MissCounter {
   if (loadsFirst !== undefined || isOrdered) return () => {}
   const topics = inputs.map(({ reads }) => reads)
   const isOwnTable = sharesSource(graph, sides)
-  const lookup = new TableLookup(scope, table)
-  const missed = isOwnTable ? null : new MissedRows(scope, { name, table: lookup, topics, type: 'unread-row' })
+  const missed = isOwnTable ? null : new MissedRows(scope, { name, table, topics, type: 'unread-row' })
   const replacedRows = getOrInsert(
     scope.replacedRows,
     store,
@@ -55,8 +53,7 @@ function versionCounter(scope: Scope, { sides, table }: Join): MissCounter {
   const noteJoined = countingLateRows(scope, { name, store })
   // The versions of such a table begin when it was written, which can be long after the events.
   const lacksTime = extractsTime(graph, sides.stream) && !extractsTime(graph, sides.table)
-  const lookup = new TableLookup(scope, table)
-  const missed = lacksTime ? new MissedRows(scope, { name, table: lookup, topics, type: 'past-history' }) : null
+  const missed = lacksTime ? new MissedRows(scope, { name, table, topics, type: 'past-history' }) : null
   return (item, hasRow, stored) => {
     noteJoined(item)
     if (hasRow) return

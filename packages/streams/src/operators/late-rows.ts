@@ -16,15 +16,19 @@ export function countingLateRows(
   { name, store }: { name: string; store: string },
 ): (item: Pick<Item, 'key' | 'timestampMs'>) => void {
   const joinedMs = new BoundedMap<string, number>(JOINED_KEYS_MAX)
-  const watcher = relay(NOWHERE, ({ key, timestampMs }) => {
+  watch(scope, store, ({ key, timestampMs }) => {
     if (timestampMs <= (joinedMs.get(keyId(key)) ?? -1))
       scope.context.report({ type: 'late-row', source: name, count: 1 })
   })
-  getOrInsert(scope.tableWatchers, store, () => []).push(watcher)
   return ({ key, timestampMs }) => {
     const id = keyId(key)
     if (timestampMs > (joinedMs.get(id) ?? -1)) joinedMs.set(id, timestampMs)
   }
+}
+
+/** Calls `onChange` after the table in `store` has applied a change. */
+export function watch(scope: Scope, store: string, onChange: (change: Item) => void): void {
+  getOrInsert(scope.tableWatchers, store, () => []).push(relay(NOWHERE, onChange))
 }
 
 /** Shows the input of a table to its joins, which were created before it. */

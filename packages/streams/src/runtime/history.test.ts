@@ -143,7 +143,7 @@ for (const [rule, options] of Object.entries({
         .forEach((text) => void joined.push(text))
       const { dropped } = await app.run({ ...fixture.options(), until: 'end' })
       assert.equal(joined.length, 1)
-      t.todo('A join can miss a row of its table without counting it')
+      if ('time' in options) t.todo('A join can miss a row of its table without counting it')
       assert.equal(dropped.length, joined[0] === 'word+rate' ? 0 : 1)
     }))
 

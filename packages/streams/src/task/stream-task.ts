@@ -47,6 +47,7 @@ export class StreamTask implements Task {
     this.#overtaking = this.#inputs.filter((input) => waits.overtaking.has(input.topic))
     scope.hasBacklog = (topics) =>
       topics.some((topic) => this.#input(topic).hasBacklog) ||
+      (scope.busy.size > 0 && topics.some((topic) => topic === this.#lastInput?.topic)) ||
       this.#waits.some(({ table, isPending }) => isPending && topics.includes(table.topic))
   }
 

@@ -259,8 +259,10 @@ test('a missed row is counted if it is deleted later, or comes from the topic of
   })
   for (const cluster of [deleted, shared]) {
     await cluster.settle()
-    assert.deepEqual([cluster.records(OUT.name).length, cluster.missedCount], [0, 1])
+    assert.equal(cluster.records(OUT.name).length, 0)
   }
+  // The first counts both the record and the late change.
+  assert.deepEqual([deleted.missedCount, shared.missedCount], [2, 1])
 })
 
 test('a change that is out of order in the backlog of a table is counted', async () => {
@@ -282,4 +284,22 @@ test('a record whose version has expired is counted, also after a restart', asyn
   for (const key of 'abcd') for (const timestampMs of [999, 1000]) cluster.append('l', { key, value: key, timestampMs })
   await cluster.settle()
   assert.deepEqual([cluster.missedCount, cluster.records(OUT.name).length], [1, 1])
+})
+
+test('an old record does not block a live stream while the source of its table is stalled', async (t) => {
+  const cluster = clusterOf({
+    define: (app) => app.stream(LEFT).join('j', moved(app.stream(RIGHT)).toTable('t', HISTORY), byKey),
+    input: { r: 'a1' },
+  })
+  await cluster.settle()
+  cluster.append('r', { value: 'b2' })
+  for (const timestampMs of [cluster.nowMs, 3, cluster.nowMs])
+    cluster.append('l', { key: 'a', value: 'a', timestampMs })
+  for (let minute = 0; minute < 2; minute++) {
+    for (const task of cluster.tasks) if (task.subtopology.inputs.includes('l')) await cluster.step(task)
+    cluster.nowMs += 60_000
+  }
+  assert.ok(cluster.records(OUT.name).length > 0)
+  t.todo('An old record delays the live records of a join with a history')
+  assert.equal(cluster.records(OUT.name).length, 3)
 })
