@@ -1,6 +1,7 @@
 /**
- * Runs each kind of join and window over seeded files, live, as a backfill and interrupted. The results must equal DuckDB's, except for
- * what the job has counted as dropped. To search further, set STREAMS_SEEDS to a range such as 2-50.
+ * Runs each kind of join and window over seeded files, live, as a backfill and interrupted. The results must equal
+ * DuckDB's, except for what the job has counted as dropped. To search further, set STREAMS_SEEDS to a range such as
+ * 2-50.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** When leaderships return to a broker, its followers and all clients of these partitions connect to it at the same time. */
+/**
+ * When leaderships return to a broker, its followers and all clients of these partitions connect to it at the same
+ * time.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Broker } from '@ottla/broker'

@@ -1,6 +1,7 @@
 /**
- * The boundary between the operators and their caller, which is the runtime or the test driver. A compiled topology describes topics and
- * stores, and creates tasks. A task does no I/O: it receives records, and uses the interfaces that its context provides.
+ * The boundary between the operators and their caller, which is the runtime or the test driver. A compiled topology
+ * describes topics and stores, and creates tasks. A task does no I/O: it receives records, and uses the interfaces that
+ * its context provides.
  */
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -20,8 +21,8 @@ export interface Topology {
   /** The topics from whose records each repartition topic is computed directly. */
   readonly repartitionInputs: ReadonlyMap<string, readonly string[]>
   /**
-   * One entry for each operator that has an effect: the topic that it writes, the changelog of its state, or "(handler)" for a handler
-   * with side effects. An entry can occur several times.
+   * One entry for each operator that has an effect: the topic that it writes, the changelog of its state, or
+   * "(handler)" for a handler with side effects. An entry can occur several times.
    */
   readonly effects: readonly string[]
   readonly stores: readonly StoreDefinition[]
@@ -34,8 +35,9 @@ export interface Topology {
   /** The source topics that may gain partitions, and whose event time closes windows after a repartition. */
   readonly growingTopics: readonly string[]
   /**
-   * Returns the partition count of each source, repartition and changelog topic, given those of the source topics. Throws if topics that
-   * must be co-partitioned have different counts. `existing` may also have internal topics, which keep their count where they can.
+   * Returns the partition count of each source, repartition and changelog topic, given those of the source topics.
+   * Throws if topics that must be co-partitioned have different counts. `existing` may also have internal topics, which
+   * keep their count where they can.
    */
   partitionCounts(existing: ReadonlyMap<string, number>): Map<string, number>
 }
@@ -61,11 +63,14 @@ export interface RepartitionReader {
 }
 
 /**
- * Operators that are connected without a topic between them. There is one task for each partition of the input that has the most
- * partitions.
+ * Operators that are connected without a topic between them. There is one task for each partition of the input that has
+ * the most partitions.
  */
 export interface Subtopology {
-  /** The name of the first input topic. It can change with the topology, so it must not be used to name anything persistent. */
+  /**
+   * The name of the first input topic. It can change with the topology, so it must not be used to name anything
+   * persistent.
+   */
   readonly id: string
   /** Source and repartition topics, sorted. Each topic is the input of one sub-topology. */
   readonly inputs: readonly string[]
@@ -82,7 +87,10 @@ export interface Subtopology {
 export interface StoreDefinition {
   /** The name that the application assigned. It is unique, and valid in the names of topics and files. */
   readonly name: string
-  /** A compacted topic with one partition for each task. Operators delete expired entries, so it needs no retention by time. */
+  /**
+   * A compacted topic with one partition for each task. Operators delete expired entries, so it needs no retention by
+   * time.
+   */
   readonly changelogTopic: string
   readonly descriptor: StateDescriptor
   readonly codec: StoreCodec
@@ -90,23 +98,35 @@ export interface StoreDefinition {
   readonly keyFormat?: { readonly topic: string; encode(key: unknown): RecordBytes | Promise<RecordBytes> }
   /** Returns the record key that an entry belongs to, for error messages. */
   recordKeyOf(key: StoreKey): unknown
-  /** Serves a request that came through `StateAccess.read`. Does not modify the store. Throws if the state cannot be queried. */
+  /**
+   * Serves a request that came through `StateAccess.read`. Does not modify the store. Throws if the state cannot be
+   * queried.
+   */
   serve(store: ReadonlyStore, request: string): string
 }
 
 export interface GlobalTableDefinition extends Pick<StoreDefinition, 'name' | 'codec' | 'serve'> {
   readonly topic: string
-  /** Decodes the records of one partition, and then applies them in one step. Rejects if one cannot be decoded and may not be skipped. */
+  /**
+   * Decodes the records of one partition, and then applies them in one step. Rejects if one cannot be decoded and may
+   * not be skipped.
+   */
   apply(records: readonly ConsumerRecord[], target: { store: Store; report(event: TaskEvent): void }): Promise<void>
 }
 
-/** Stored state can be used only by an operator whose descriptor is equal in all fields. The fields are short texts for error messages. */
+/**
+ * Stored state can be used only by an operator whose descriptor is equal in all fields. The fields are short texts for
+ * error messages.
+ */
 export interface StateDescriptor {
   readonly kind: string
   /** Empty if the state has no window. */
   readonly window: string
   readonly format: string
-  /** How keys are mapped to partitions. Absent if the store has only watermarks. A change of this field can be confirmed. */
+  /**
+   * How keys are mapped to partitions. Absent if the store has only watermarks. A change of this field can be
+   * confirmed.
+   */
   readonly partitioning?: string
 }
 
@@ -115,11 +135,17 @@ export interface StoreCodec {
   encode(value: unknown): RecordBytes
   /** Decodes a value. The result must not share memory with `bytes`. */
   decode(bytes: Buffer): unknown
-  /** Returns an equal value that shares no memory with input records, so that its size can be estimated from its encoding. */
+  /**
+   * Returns an equal value that shares no memory with input records, so that its size can be estimated from its
+   * encoding.
+   */
   detach?(value: unknown, encoded: RecordBytes): unknown
 }
 
-/** A non-empty string of the characters U+0000 to U+00FF, each of which stands for one byte (`latin1`). Keys are ordered by `<`. */
+/**
+ * A non-empty string of the characters U+0000 to U+00FF, each of which stands for one byte (`latin1`). Keys are ordered
+ * by `<`.
+ */
 export type StoreKey = string
 
 export interface StoreRange {
@@ -140,8 +166,8 @@ export interface ReadonlyStore {
 }
 
 /**
- * One partition of a store. It may keep references to values, and defer encoding them until the commit. An operator may modify a value
- * that it has read, but must then put it again.
+ * One partition of a store. It may keep references to values, and defer encoding them until the commit. An operator may
+ * modify a value that it has read, but must then put it again.
  */
 export interface Store extends ReadonlyStore {
   /** The value is neither undefined nor null. */
@@ -149,7 +175,9 @@ export interface Store extends ReadonlyStore {
   delete(key: StoreKey): void
   /** Encodes the writes since the last call, for a checkpoint. They remain uncommitted. */
   takeChanges(): Change[]
-  /** Present if the writes of a rejected record can be undone. A cache of the store's contents must then be discarded. */
+  /**
+   * Present if the writes of a rejected record can be undone. A cache of the store's contents must then be discarded.
+   */
   onUndo?(forget: () => void): void
 }
 
@@ -171,7 +199,10 @@ export interface TaskContext {
   readonly globalStores: ReadonlyMap<string, ReadonlyStore>
   /** The committed positions, by input topic. */
   readonly positions: ReadonlyMap<string, InputPosition>
-  /** Aborts when the task is closed or its transaction is aborted. The task then stops using this context, and is discarded. */
+  /**
+   * Aborts when the task is closed or its transaction is aborted. The task then stops using this context, and is
+   * discarded.
+   */
   readonly signal: AbortSignal
   /** Measures the timeouts of handlers. */
   readonly timers: Pick<Timers, 'sleep'>
@@ -181,11 +212,16 @@ export interface TaskContext {
   readonly hasArbitraryClock?: boolean
   /** Whether the run ends with its input. */
   readonly isBounded: boolean
-  /** In a bounded run that leaves its windows open, the wall-clock time by which all of its input had been written. Otherwise null. */
+  /**
+   * In a bounded run that leaves its windows open, the wall-clock time by which all of its input had been written.
+   * Otherwise null.
+   */
   readonly stopsAtMs: number | null
   /** The wall-clock time up to which `partitionCounts` is known to hold for `Topology.growingTopics`. */
   partitionsConfirmedMs(): number
-  /** Finds where the task's partition of an input has all records, or their results, that the source topics have now. */
+  /**
+   * Finds where the task's partition of an input has all records, or their results, that the source topics have now.
+   */
   backlogEndOf(topic: string): BacklogEnd
   /** Returns the reason why the producer or the broker would reject a record, or null if none is known. */
   refusalOf?(topic: string, record: ProducerRecord): string | null
@@ -206,22 +242,31 @@ export interface BacklogEnd {
 export interface InputPosition {
   /** The offset of the next record to process. */
   readonly offset: number
-  /** The partition's event time and waits (task/input.ts), in under 4,000 characters. Metadata that a task did not write is ignored. */
+  /**
+   * The partition's event time and waits (task/input.ts), in under 4,000 characters. Metadata that a task did not write
+   * is ignored.
+   */
   readonly metadata: string
 }
 
 /**
- * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, `stalled`
- * repeatedly while an operator waits for a quiet input, and the other events every time.
+ * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per
+ * input, `stalled` repeatedly while an operator waits for a quiet input, and the other events every time.
  */
 export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
-/** Why a join with a table may have missed a row: it was in the backlog, it had expired, it arrived after the record, or it was replaced. */
+/**
+ * Why a join with a table may have missed a row: it was in the backlog, it had expired, it arrived after the record, or
+ * it was replaced.
+ */
 export type MissType = 'unread-row' | 'past-history' | 'late-row' | 'replaced-row'
 
-/** `no-later-records` is reported repeatedly while an operator waits for any record, and `awaits-table` once for a long wait. */
+/**
+ * `no-later-records` is reported repeatedly while an operator waits for any record, and `awaits-table` once for a long
+ * wait.
+ */
 export type TaskReport =
   | TaskEvent
   | { readonly type: 'no-later-records'; readonly source: string }
@@ -235,21 +280,26 @@ export interface InputProgress {
   /** The offset up to which the partition is known to have records. Default: `nextOffset`. */
   readonly endOffset?: number
   /**
-   * - `lagging`: more records exist, or may exist. The task waits for them, to merge its inputs by time. An input starts in this state.
+   * - `lagging`: more records exist, or may exist. The task waits for them, to merge its inputs by time. An input
+   *   starts in this state.
    * - `caught-up`: the position is the last stable offset. The input becomes idle if it stays there.
-   * - `ended`: a bounded run has read all of a source topic. Repartition topics use end markers instead, and are never reported as ended.
+   * - `ended`: a bounded run has read all of a source topic. Repartition topics use end markers instead, and are never
+   *   reported as ended.
    */
   readonly state: 'lagging' | 'caught-up' | 'ended'
   /**
-   * The wall-clock time up to which `caught-up` is known to hold. An idle input's event time advances only up to this time. Default: any
-   * time.
+   * The wall-clock time up to which `caught-up` is known to hold. An idle input's event time advances only up to this
+   * time. Default: any time.
    */
   readonly confirmedMs?: number
   /** Whether the partition has records that are blocked by an open transaction. Default: false. */
   readonly isBlocked?: boolean
 }
 
-/** The work of a task between two barriers. It includes every effect of the input before `positions`, and none of the input after them. */
+/**
+ * The work of a task between two barriers. It includes every effect of the input before `positions`, and none of the
+ * input after them.
+ */
 export interface Checkpoint {
   /** Inputs whose position is not known yet are absent. */
   readonly positions: ReadonlyMap<string, InputPosition>
@@ -293,18 +343,21 @@ export interface UnsentEvents {
 }
 
 /**
- * Processes one partition of each input. It uses its stores within `process` and `beginCheckpoint`, and at any time while asynchronous
- * handlers are in flight. After an error it must be discarded.
+ * Processes one partition of each input. It uses its stores within `process` and `beginCheckpoint`, and at any time
+ * while asynchronous handlers are in flight. After an error it must be discarded.
  */
 export interface Task {
   /** Queues committed records, in offset order. `records` may be empty. The task retains the array and the bytes. */
   add(topic: string, records: readonly ConsumerRecord[], progress: InputProgress): void
-  /** The number of queued records of an input. The caller pauses an input that has many, and must keep fetching the others. */
+  /**
+   * The number of queued records of an input. The caller pauses an input that has many, and must keep fetching the
+   * others.
+   */
   queuedCount(topic: string): number
   /**
-   * Processes up to `recordsMax` queued records, and returns their number. Zero means that the task waits for `add`, `wake` or the clock.
-   * It must also be called a few times a second without new records, to detect idle inputs. Rethrows the errors of handlers.
-   * It stops early if `admitsRecord` returns false.
+   * Processes up to `recordsMax` queued records, and returns their number. Zero means that the task waits for `add`,
+   * `wake` or the clock. It must also be called a few times a second without new records, to detect idle inputs.
+   * Rethrows the errors of handlers. It stops early if `admitsRecord` returns false.
    */
   process(options: {
     readonly nowMs: number
@@ -312,19 +365,24 @@ export interface Task {
     readonly admitsRecord?: () => boolean
   }): number
   /**
-   * Sends a barrier through the operators. The checkpoint is complete when the calls before the barrier have finished, which is at once if
-   * there are none. Unless `isFinal` is set, the task ignores the request while earlier barriers are held up.
+   * Sends a barrier through the operators. The checkpoint is complete when the calls before the barrier have finished,
+   * which is at once if there are none. Unless `isFinal` is set, the task ignores the request while earlier barriers
+   * are held up.
    */
   beginCheckpoint(options: { readonly isFinal: boolean }): void
-  /** Returns the checkpoints that have completed since the last call, combined into one. Rethrows the errors of handlers. */
+  /**
+   * Returns the checkpoints that have completed since the last call, combined into one. Rethrows the errors of
+   * handlers.
+   */
   takeCheckpoint(): Checkpoint | null
   /** The number of checkpoints that have begun and not been taken, and how many of them are complete. */
   readonly checkpointCounts: { readonly begun: number; readonly complete: number }
   /** The estimated size of the output that a checkpoint could commit now. */
   readonly outputBytes: number
   /**
-   * Whether all inputs have ended, and the checkpoints that were taken include all of their effects. A bounded run is complete when this
-   * holds for all tasks, and their repartition topics are read to end offsets that were requested after the last commit that sent anything.
+   * Whether all inputs have ended, and the checkpoints that were taken include all of their effects. A bounded run is
+   * complete when this holds for all tasks, and their repartition topics are read to end offsets that were requested
+   * after the last commit that sent anything.
    */
   readonly isFinished: boolean
   /** Reports the results that a complete periodic run has left waiting. */
@@ -337,7 +395,10 @@ export interface Task {
   readonly watermarkMs: number
 }
 
-/** Routes queries to `StoreDefinition.serve` on the instance that hosts the partition. Requests and responses are opaque text. */
+/**
+ * Routes queries to `StoreDefinition.serve` on the instance that hosts the partition. Requests and responses are opaque
+ * text.
+ */
 export interface StateAccess {
   partitionCount(store: string): number
   read(store: string, options: { readonly partition: number; readonly request: string }): Promise<string>

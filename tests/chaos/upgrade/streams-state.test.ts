@@ -73,7 +73,8 @@ test('open windows, stored records and offsets pass between 0.3.0 and this versi
   const admin = await current.kafka.admin()
   await admin.createTopics([...INPUTS.map((name) => ({ name, partitions: SHOPS.length })), { name: 'results' }])
 
-  // Each turn has seven minutes of orders, and the refunds of the turn before. So it leaves a window open, and orders unmatched.
+  // Each turn has seven minutes of orders, and the refunds of the turn before. So it leaves a window open, and orders
+  // unmatched.
   let turn = 0
   const send = async (topic: string, ofTurn: number): Promise<void> => {
     for (let minute = 7 * ofTurn; minute < 7 * ofTurn + 7; minute++)

@@ -10,7 +10,9 @@ const STORED = Object.entries({ 'bootstrap.servers': SECOND, topics: 'a', 'sasl.
   ([name, value]) => ({ name, value, synonyms: [] }),
 )
 
-/** Pretends that the link `old` exists, and that it lacks the topic `a`. Returns the changes that are then requested. */
+/**
+ * Pretends that the link `old` exists, and that it lacks the topic `a`. Returns the changes that are then requested.
+ */
 function withOldLink({ faults }: TwoBrokers): string[] {
   const changes: string[] = []
   const differences = [{ name: 'topic:a', status: 'different', reason: 'Missing', remedy: 'Copy it', lag: 0 }]

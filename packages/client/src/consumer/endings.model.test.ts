@@ -1,4 +1,7 @@
-/** Runs both models of endings. The seed selects the cells, so new seeds cover the whole table. The cells of an ending share a broker. */
+/**
+ * Runs both models of endings. The seed selects the cells, so new seeds cover the whole table. The cells of an ending
+ * share a broker.
+ */
 import { test } from 'node:test'
 import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { type Cell, cellsOf, ENDINGS, EndingsModel } from '../testing/endings-model.ts'

@@ -8,76 +8,99 @@ import type { GroupPartition, Subscription } from './group/membership.ts'
 
 export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'> {
   readonly group: string
-  /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. Set either `topics` or `pattern`. */
+  /**
+   * The topics to subscribe to. A topic that does not exist yet is consumed once it is created. Set either `topics` or
+   * `pattern`.
+   */
   readonly topics?: readonly string[]
   /** A regular expression that must match the whole topic name. Internal topics are excluded. */
   readonly pattern?: string
-  /** Lets the broker create missing `topics` when the consumer subscribes, if the broker's settings allow that. Default: false. */
+  /**
+   * Lets the broker create missing `topics` when the consumer subscribes, if the broker's settings allow that. Default:
+   * false.
+   */
   readonly autoCreateTopics?: boolean
   /** `consumer` is the protocol of KIP-848. `auto`, the default, uses it if the broker supports it. */
   readonly protocol?: 'consumer' | 'classic' | 'auto'
   /**
-   * The assignors for the classic protocol, in order of preference. Default: `cooperative-sticky`. `RoundRobinAssigner` is kafkajs's name
-   * for `roundrobin`, and lets the member join a group of kafkajs consumers.
+   * The assignors for the classic protocol, in order of preference. Default: `cooperative-sticky`. `RoundRobinAssigner`
+   * is kafkajs's name for `roundrobin`, and lets the member join a group of kafkajs consumers.
    */
   readonly assignors?: readonly AssignorName[]
   /** The server-side assignor for the consumer protocol: `uniform` or `range`. By default, the broker chooses. */
   readonly serverAssignor?: string
-  /** Makes this a static member (KIP-345), which may be offline for up to the session timeout without causing a rebalance. */
+  /**
+   * Makes this a static member (KIP-345), which may be offline for up to the session timeout without causing a
+   * rebalance.
+   */
   readonly groupInstanceId?: string
   /**
-   * The session timeout for the classic protocol, in ms. The group removes a member that sends no heartbeat for this long. Default: 45,000.
+   * The session timeout for the classic protocol, in ms. The group removes a member that sends no heartbeat for this
+   * long. Default: 45,000.
    */
   readonly sessionTimeoutMs?: number
   /** The heartbeat interval for the classic protocol, in ms. Default: a third of the session timeout, at most 3,000. */
   readonly heartbeatIntervalMs?: number
   /**
-   * How long the group waits until the member has released its partitions, in ms. Default: processingTimeoutMs. In a classic group, the
-   * default is at least two heartbeat intervals, and a value below the session timeout also limits how long a member without heartbeats
-   * delivers records.
+   * How long the group waits until the member has released its partitions, in ms. Default: processingTimeoutMs. In a
+   * classic group, the default is at least two heartbeat intervals, and a value below the session timeout also limits
+   * how long a member without heartbeats delivers records.
    */
   readonly rebalanceTimeoutMs?: number
-  /** The maximum time that the application may take for a record or batch, in ms, measured per partition. Default: 300,000. */
+  /**
+   * The maximum time that the application may take for a record or batch, in ms, measured per partition. Default:
+   * 300,000.
+   */
   readonly processingTimeoutMs?: number
   /**
-   * How long running handlers may continue before their signals abort, in ms, when their partition is revoked or the consumer stops. A
-   * rollout repeats no record whose handler finishes in this time. Default: 0.
+   * How long running handlers may continue before their signals abort, in ms, when their partition is revoked or the
+   * consumer stops. A rollout repeats no record whose handler finishes in this time. Default: 0.
    */
   readonly drainTimeoutMs?: number
-  /** The maximum number of records in a batch of `forEachBatch` or `batches`, like Kafka's `max.poll.records`. Default: no limit. */
+  /**
+   * The maximum number of records in a batch of `forEachBatch` or `batches`, like Kafka's `max.poll.records`. Default:
+   * no limit.
+   */
   readonly batchRecordsMax?: number
   /**
-   * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in Kafka, meaning the end
-   * offset at the time of `join`. Partitions that are added later are read from their beginning.
+   * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in
+   * Kafka, meaning the end offset at the time of `join`. Partitions that are added later are read from their beginning.
    */
   readonly from?: 'beginning' | 'end' | 'error'
   /**
-   * How often the offsets of processed records are committed. Default: every 5,000 ms. With false, offsets are committed only by `commit`.
+   * How often the offsets of processed records are committed. Default: every 5,000 ms. With false, offsets are
+   * committed only by `commit`.
    */
   readonly autoCommit?: { readonly everyMs: number } | false
   /**
-   * Called before any records from the newly assigned partitions are delivered. May also be called, after `onRevoked`, before the member repeats
-   * abandoned work in a partition that it keeps.
+   * Called before any records from the newly assigned partitions are delivered. May also be called, after `onRevoked`,
+   * before the member repeats abandoned work in a partition that it keeps.
    */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>
-  /** Called after the last records from the revoked partitions have been delivered. Their offsets can still be committed. */
+  /**
+   * Called after the last records from the revoked partitions have been delivered. Their offsets can still be
+   * committed.
+   */
   readonly onRevoked?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /**
-   * Called instead of `onRevoked` when other members may already own these partitions, or may receive records that the application is still
-   * processing. This happens when the session or `processingTimeoutMs` expires. All records since the last commit are then redelivered,
-   * even if the member gets the partitions back.
+   * Called instead of `onRevoked` when other members may already own these partitions, or may receive records that the
+   * application is still processing. This happens when the session or `processingTimeoutMs` expires. All records since
+   * the last commit are then redelivered, even if the member gets the partitions back.
    */
   readonly onLost?: (partitions: readonly GroupPartition[]) => void | Promise<void>
 }
 
-/** An offset, a named position, or a timestamp. A timestamp selects the first record at or after it, or the end if there is none. */
+/**
+ * An offset, a named position, or a timestamp. A timestamp selects the first record at or after it, or the end if there
+ * is none.
+ */
 export type SeekTarget = number | 'beginning' | 'end' | { readonly timestampMs: number }
 
 /** Records with the same key are handled in order, and records with different keys concurrently. Only for `forEach`. */
 export interface KeyedConcurrency {
   /**
-   * The maximum number of records in progress per partition, including those that wait for an earlier record with the same key. Records
-   * without a key are unordered.
+   * The maximum number of records in progress per partition, including those that wait for an earlier record with the
+   * same key. Records without a key are unordered.
    */
   readonly keys: number
   /** How many partitions are processed at the same time. Default: 1. */
@@ -86,24 +109,29 @@ export interface KeyedConcurrency {
 
 /** The options of `forEach` and `forEachBatch`. */
 export interface ForEachOptions {
-  /** Aborting this signal rejects the call with the signal's reason, once the records or batches in progress are processed. */
+  /**
+   * Aborting this signal rejects the call with the signal's reason, once the records or batches in progress are
+   * processed.
+   */
   readonly signal?: AbortSignal
   /**
-   * How many partitions are processed concurrently, each in order. Default: 1. A value above the number of assigned partitions has no
-   * further effect. With `keys`, records of one partition are also handled concurrently.
+   * How many partitions are processed concurrently, each in order. Default: 1. A value above the number of assigned
+   * partitions has no further effect. With `keys`, records of one partition are also handled concurrently.
    */
   readonly concurrency?: number | KeyedConcurrency
   /**
-   * The maximum number of attempts for a record or batch. Default: 1. After the last attempt, the call rejects, or the record goes to
-   * `deadLetters`. Attempts are counted separately for each call.
+   * The maximum number of attempts for a record or batch. Default: 1. After the last attempt, the call rejects, or the
+   * record goes to `deadLetters`. Attempts are counted separately for each call.
    */
   readonly attempts?: number
   /**
-   * The initial and maximum retry backoff, in ms. It doubles with each attempt. Default: 1,000 to 60,000. The backoff blocks records of the
-   * same partition only.
+   * The initial and maximum retry backoff, in ms. It doubles with each attempt. Default: 1,000 to 60,000. The backoff
+   * blocks records of the same partition only.
    */
   readonly backoff?: Backoff
-  /** The destination for records whose last attempt has failed. A record that was sent there is treated as processed. */
+  /**
+   * The destination for records whose last attempt has failed. A record that was sent there is treated as processed.
+   */
   readonly deadLetters?: DeadLetterOptions
 }
 
@@ -111,7 +139,10 @@ export function subscriptionOf({ topics = [], pattern }: GroupConsumerOptions): 
   return pattern === undefined ? { topics } : { pattern }
 }
 
-/** Returns the offset reset policy, `end` by default. Accepts `earliest` and `latest` as aliases, because other clients use them. */
+/**
+ * Returns the offset reset policy, `end` by default. Accepts `earliest` and `latest` as aliases, because other clients
+ * use them.
+ */
 export function resetPolicyOf({ from }: GroupConsumerOptions): NonNullable<GroupConsumerOptions['from']> {
   if ((from as unknown) === 'earliest') return 'beginning'
   return from == null || (from as unknown) === 'latest' ? 'end' : from

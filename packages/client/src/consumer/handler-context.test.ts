@@ -1,4 +1,7 @@
-/** Tests the context of a handler call, and which offsets `consumer.commit()` and `sendOffsets(consumer)` derive from their caller. */
+/**
+ * Tests the context of a handler call, and which offsets `consumer.commit()` and `sendOffsets(consumer)` derive from
+ * their caller.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'

@@ -30,7 +30,10 @@ export function referencedSubject(subject: string, referrer: string): string {
   return contextPrefixOf(subject) === '' ? contextPrefixOf(referrer) + subject : subject
 }
 
-/** Like `fetchFirstMatch`, but rejects if another schema context could be meant, because the record might be decoded to wrong values. */
+/**
+ * Like `fetchFirstMatch`, but rejects if another schema context could be meant, because the record might be decoded to
+ * wrong values.
+ */
 export async function fetchSchema(
   registry: RegistryRequester,
   schema: string,
@@ -44,10 +47,10 @@ export async function fetchSchema(
 }
 
 /**
- * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the subject.
- * If the registry rejects the request, it is retried without the subject, because the schema may belong to another subject, or be readable
- * only through another subject. The retry uses the default context, so it is skipped if the subject names a context, or if the error shows
- * that the schema exists.
+ * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the
+ * request names the subject. If the registry rejects the request, it is retried without the subject, because the schema
+ * may belong to another subject, or be readable only through another subject. The retry uses the default context, so it
+ * is skipped if the subject names a context, or if the error shows that the schema exists.
  */
 export async function fetchFirstMatch(
   registry: RegistryRequester,
@@ -57,13 +60,15 @@ export async function fetchFirstMatch(
   const path = `/schemas/${schema}`
   const response = registry.requestObject({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
     if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
-    // Authentication does not depend on the subject, and with a renewed token the retry could return the schema of another context.
+    // Authentication does not depend on the subject, and with a renewed token the retry could return the schema of
+    // another context.
     if (error.status === 401) throw error
     if (contextPrefixOf(subject) !== '' || error.errorCode === SCHEMA_FORBIDDEN) throw error
     return registry.requestObject({ path })
   })
   return await response.catch((cause) => {
-    // Old registries have no route for GUIDs, but all have one for ids. If it is missing, the URL is wrong, and the record may be valid.
+    // Old registries have no route for GUIDs, but all have one for ids. If it is missing, the URL is wrong, and the
+    // record may be valid.
     if (!(cause instanceof SchemaRegistryError) || cause.errorCode !== ROUTE_NOT_FOUND || !schema.startsWith('ids/'))
       throw cause
     const { message, status, errorCode } = cause

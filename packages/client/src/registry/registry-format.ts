@@ -1,6 +1,6 @@
 /**
- * The format of keys or values whose schemas are in a registry: resolves the writer schema once per subject, and looks up the schema of
- * each record that is read.
+ * The format of keys or values whose schemas are in a registry: resolves the writer schema once per subject, and looks
+ * up the schema of each record that is read.
  */
 
 import { BoundedMap, errorMessageOf, isBytes } from '@ottla/base'
@@ -53,17 +53,20 @@ export interface SubjectOf {
 
 export interface RegistryFormatOptions {
   /**
-   * The subject name strategy: `topic-value` or `topic-key`, the record name, or both (`topic-RECORD`). A function may return any name.
-   * The subject also selects the schema context for reading. Default: `topic`.
+   * The subject name strategy: `topic-value` or `topic-key`, the record name, or both (`topic-RECORD`). A function may
+   * return any name. The subject also selects the schema context for reading. Default: `topic`.
    */
   readonly subject?: 'topic' | 'record' | 'topic-record' | ((of: SubjectOf) => string)
-  /** Registers the given schema when the first record is sent. With `false`, the schema must already be registered. Default: true. */
+  /**
+   * Registers the given schema when the first record is sent. With `false`, the schema must already be registered.
+   * Default: true.
+   */
   readonly register?: boolean
   /** References to the schemas whose types the given schema uses. */
   readonly references?: readonly SchemaReference[]
   /**
-   * Where an outgoing record carries its schema id. With `headers`, the schema's GUID is in `__value_schema_id` or `__key_schema_id`. Both
-   * locations are supported when reading. Default: `value`.
+   * Where an outgoing record carries its schema id. With `headers`, the schema's GUID is in `__value_schema_id` or
+   * `__key_schema_id`. Both locations are supported when reading. Default: `value`.
    */
   readonly idIn?: 'value' | 'headers'
 }
@@ -145,8 +148,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   /**
-   * Returns the application's schema. A schema given by id is resolved per subject. A schema given as text is shared by all subjects of a
-   * context, which determines the schemas that it references.
+   * Returns the application's schema. A schema given by id is resolved per subject. A schema given as text is shared by
+   * all subjects of a context, which determines the schemas that it references.
    */
   #ownOf(lookup: Omit<SubjectOf, 'recordName'>, use: Use): Promise<OwnSchema> {
     const { schema, options } = this.#parts
@@ -185,8 +188,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const response = await this.#responseById(path, this.#lookupSubject({ topic, part }, own), 'read').catch(
       (error: unknown) => {
         if (!(error instanceof SchemaRegistryError) || error.code !== 'unknown') throw error
-        // The error is attributed to the record. If it were classified as a registry error, the record would never be sent to the dead-letter
-        // topic.
+        // The error is attributed to the record. If it were classified as a registry error, the record would never be
+        // sent to the dead-letter topic.
         const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
         throw Object.assign(unknown, { blame: 'record' })
       },
@@ -231,9 +234,9 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   /**
-   * Fetches the registered schema, which consumers decode with. Returns null on status 403 or 404, which other registries return if the
-   * producer may only register schemas, or if a replica lags. Throws instead if the application's references resolve to different subjects
-   * in the context of `subject`.
+   * Fetches the registered schema, which consumers decode with. Returns null on status 403 or 404, which other
+   * registries return if the producer may only register schemas, or if a replica lags. Throws instead if the
+   * application's references resolve to different subjects in the context of `subject`.
    */
   async #stored(id: number, subject: string): Promise<RegisteredSchema | null> {
     try {
@@ -248,8 +251,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   /**
-   * Registering an existing schema returns its id, so the request can be retried after a lost response. A lookup may find the subject in
-   * another context.
+   * Registering an existing schema returns its id, so the request can be retried after a lost response. A lookup may
+   * find the subject in another context.
    */
   async #registered(
     subject: string,
@@ -259,7 +262,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const { registry, type, options } = this.#parts
     const { references = [] } = options
     const path = `/subjects/${subjectSegment(subject)}${register ? '/versions' : ''}`
-    // Old registries support only Avro and recognize neither of these fields, so the fields are omitted when they have their defaults.
+    // Old registries support only Avro and recognize neither of these fields, so the fields are omitted when they have
+    // their defaults.
     const kind = type === 'AVRO' ? {} : { schemaType: type }
     const body = { schema, ...kind, ...(references.length === 0 ? {} : { references }) }
     const what = register ? `Cannot register the schema for "${subject}"` : `Cannot find the schema in "${subject}"`
@@ -268,7 +272,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return { id: id as number, guid: guid as string | null, subject: referencedSubject(subject, `${found ?? ''}`) }
   }
 
-  /** Whether the subject is known not to have the schema. A producer may be allowed to register schemas, but not to look them up. */
+  /**
+   * Whether the subject is known not to have the schema. A producer may be allowed to register schemas, but not to look
+   * them up.
+   */
   async #lacks(subject: string, schema: string): Promise<boolean> {
     try {
       await this.#registered(subject, schema, false)
@@ -300,7 +307,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return schema
   }
 
-  /** Returns the subject that selects the context of an id. It is that of the topic if the strategy needs an unknown record name. */
+  /**
+   * Returns the subject that selects the context of an id. It is that of the topic if the strategy needs an unknown
+   * record name.
+   */
   #lookupSubject({ topic, part }: Omit<SubjectOf, 'recordName'>, own: OwnSchema | null): string {
     if ((this.#parts.options.subject ?? 'topic') === 'topic') return `${topic}-${part}`
     try {
@@ -365,21 +375,27 @@ function copyOf(value: unknown, copies: Map<object, object>, depth: number): unk
   return copy
 }
 
-/** Copies a Date. An instance of a subclass, or a Date with its own `toJSON`, may be encoded differently from a plain Date. */
+/**
+ * Copies a Date. An instance of a subclass, or a Date with its own `toJSON`, may be encoded differently from a plain
+ * Date.
+ */
 function copyOfDate(date: object, timeMs: number): object {
   const copy = dateOf(timeMs)
   return Object.getPrototypeOf(date) === Object.getPrototypeOf(copy) && !Object.hasOwn(date, 'toJSON') ? copy : date
 }
 
 /**
- * Whether the value has a `toJSON` that a copy would lose. A copy has only the items of an array, or the enumerable properties of another
- * object.
+ * Whether the value has a `toJSON` that a copy would lose. A copy has only the items of an array, or the enumerable
+ * properties of another object.
  */
 function hasHiddenToJson(value: object): boolean {
   return 'toJSON' in value && (Array.isArray(value) || !Object.keys(value).includes('toJSON'))
 }
 
-/** Whether the instance may depend on private state that a copy would lack, as built-in classes, getters, `toJSON` and `then` can. */
+/**
+ * Whether the instance may depend on private state that a copy would lack, as built-in classes, getters, `toJSON` and
+ * `then` can.
+ */
 function mayHideContent(instance: object): boolean {
   if (tagOf(instance) !== 'Object' || 'toJSON' in instance || 'then' in instance) return true
   if (Object.getOwnPropertyNames(instance).length !== Object.keys(instance).length) return true
@@ -405,8 +421,8 @@ interface LoadingCacheOptions<T> {
 }
 
 /**
- * A bounded cache. Concurrent lookups of one key share a request. A stale value is still served while it is refreshed, so callers do not
- * wait for an unavailable registry.
+ * A bounded cache. Concurrent lookups of one key share a request. A stale value is still served while it is refreshed,
+ * so callers do not wait for an unavailable registry.
  */
 class LoadingCache<T> {
   readonly #options: LoadingCacheOptions<T>

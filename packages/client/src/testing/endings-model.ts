@@ -1,6 +1,6 @@
 /**
- * A model of a group's tables in docs/reference/consumer-cases.md: a way of consuming and of committing, an ending that begins during a
- * seeded step, and what the application does about it. It judges only by what the application sees:
+ * A model of a group's tables in docs/reference/consumer-cases.md: a way of consuming and of committing, an ending that
+ * begins during a seeded step, and what the application does about it. It judges only by what the application sees:
  *
  * - Every committed record has been handled, and in the end every record is committed.
  * - A handled record comes again only for one of the stated causes, and only after that was announced.
@@ -32,7 +32,10 @@ const SIGNAL_CONDUCTS = [
   'finishes anyway',
   'finishes and commits',
 ] as const
-/** Without `autoCommit`, a timer and `onRevoked` commit. `stored` also seeks in `onAssigned` to the first record without a result. */
+/**
+ * Without `autoCommit`, a timer and `onRevoked` commit. `stored` also seeks in `onAssigned` to the first record without
+ * a result.
+ */
 const COMMITS = ['auto', 'manual', 'stored'] as const
 
 /** How long the step that begins each ending goes on, in ms. */
@@ -202,7 +205,10 @@ export class EndingsModel {
     })()
   }
 
-  /** Returns explicit offsets for a loop, because a plain commit would include the records that its body is still handling. */
+  /**
+   * Returns explicit offsets for a loop, because a plain commit would include the records that its body is still
+   * handling.
+   */
   #processed({ assignment }: GroupConsumer, some: readonly GroupPartition[]): NewOffset[] | undefined {
     if (!LOOPS.some((way) => way === this.#cell.way)) return undefined
     const going = assignment.filter(({ partition }) => some.some((one) => one.partition === partition))

@@ -26,7 +26,10 @@ for (const [subject, resource] of [
 
 const REFERENCES = ['a-key', 'hidden-value'].map((subject) => ({ name: subject, subject, version: 1 }))
 
-/** Calls a route as a user of an external registry. Returns its audit events, its requests to the registry, and the status of its error. */
+/**
+ * Calls a route as a user of an external registry. Returns its audit events, its requests to the registry, and the
+ * status of its error.
+ */
 async function call(
   { client }: TwoBrokers,
   line: string,

@@ -1,4 +1,7 @@
-/** Tests what third parties with signed tokens send: CloudEvents in each content mode, their handshake, and idempotency keys. */
+/**
+ * Tests what third parties with signed tokens send: CloudEvents in each content mode, their handshake, and idempotency
+ * keys.
+ */
 import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { test } from 'node:test'

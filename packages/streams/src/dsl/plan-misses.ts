@@ -1,4 +1,7 @@
-/** Decides what a join of a stream with a table counts, so that no record silently lacks the row of its time. See `MissType`. */
+/**
+ * Decides what a join of a stream with a table counts, so that no record silently lacks the row of its time. See
+ * `MissType`.
+ */
 import { getOrInsert } from '@ottla/base'
 import { countingLateRows } from '../operators/late-rows.ts'
 import { MissedRows } from '../operators/missed-rows.ts'

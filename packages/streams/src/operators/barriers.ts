@@ -1,11 +1,11 @@
 /**
- * Cuts the work of a task into checkpoints without waiting for asynchronous calls, with aligned barriers as in Flink. A barrier starts at
- * the inputs and follows the records through the operators. When it passes an operator, the operator's state changes are added to the
- * epoch that the barrier ends, and its later output goes to the next epoch.
+ * Cuts the work of a task into checkpoints without waiting for asynchronous calls, with aligned barriers as in Flink. A
+ * barrier starts at the inputs and follows the records through the operators. When it passes an operator, the
+ * operator's state changes are added to the epoch that the barrier ends, and its later output goes to the next epoch.
  *
- * Invariant: an operator receives a barrier after all records that derive from earlier input, and before any record that derives from later
- * input. A complete epoch therefore has all effects of a prefix of the input, and no others. For an unordered call, the effect may be that its
- * record is stored (unordered-calls.ts).
+ * Invariant: an operator receives a barrier after all records that derive from earlier input, and before any record
+ * that derives from later input. A complete epoch therefore has all effects of a prefix of the input, and no others.
+ * For an unordered call, the effect may be that its record is stored (unordered-calls.ts).
  */
 import { assert, getOrInsert } from '@ottla/base'
 import type { ProducerRecord } from '@ottla/client/producer'
@@ -96,7 +96,9 @@ export class Stage {
   readonly flushes: (() => void)[] = []
   /** Each function delivers the barrier to one input of a downstream operator. */
   readonly children: (() => void)[] = []
-  /** An operator with asynchronous calls replaces this, to hold a barrier until the calls before it have been delivered. */
+  /**
+   * An operator with asynchronous calls replaces this, to hold a barrier until the calls before it have been delivered.
+   */
   hold = (pass: () => void): void => pass()
   readonly #scope: StageHost
   readonly #store: StoreDefinition | undefined
@@ -112,7 +114,10 @@ export class Stage {
   /** Called for an operator without gates when its barrier arrives. */
   readonly arrive = (): void => this.hold(() => this.#pass())
 
-  /** Returns an input that takes nothing more after a barrier, until the barrier has arrived at all such inputs and has passed. */
+  /**
+   * Returns an input that takes nothing more after a barrier, until the barrier has arrived at all such inputs and has
+   * passed.
+   */
   gate(receiver: Receiver): Gate {
     const gate = new Gate(this.#scope, receiver, () => {
       if (++this.#arrivedCount === this.#gates.length) this.arrive()

@@ -15,7 +15,10 @@ export interface Origin {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Set for a result, a timer or state, which has no record of its own. The position is then that of the task's last record. */
+  /**
+   * Set for a result, a timer or state, which has no record of its own. The position is then that of the task's last
+   * record.
+   */
   readonly isDerived?: true
 }
 
@@ -24,7 +27,10 @@ export class ProcessingError extends Error {
   /** The input topic of the task, which is a repartition topic after a change of the key. */
   readonly topic: string
   readonly partition: number
-  /** The offset of the record. For a timer, a window's result or state, it is the offset of the last record that the task had read. */
+  /**
+   * The offset of the record. For a timer, a window's result or state, it is the offset of the last record that the
+   * task had read.
+   */
   readonly offset: number
   /** The key at the operator that failed. */
   readonly key: unknown
@@ -50,7 +56,9 @@ export class ProcessingError extends Error {
 
 recognizeAcrossCopies({ ProcessingError })
 
-/** Marks an error that valid records cause. Its remedy replaces the advice to consume `failed()`, which would lose them. */
+/**
+ * Marks an error that valid records cause. Its remedy replaces the advice to consume `failed()`, which would lose them.
+ */
 export function withRemedy(error: Error, remedy: string): Error {
   return Object.defineProperty(error, REMEDY, { value: remedy })
 }

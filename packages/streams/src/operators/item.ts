@@ -7,16 +7,23 @@ export interface StreamRecord<K> {
   readonly key: K
   /** The event time, in ms since the Unix epoch. */
   readonly timestampMs: number
-  /** The headers of the input record. The results of aggregations, timers and joins of two streams or tables have none. */
+  /**
+   * The headers of the input record. The results of aggregations, timers and joins of two streams or tables have none.
+   */
   readonly headers: readonly RecordHeader[]
-  /** Aborts when the task is closed, for example at a rebalance, or at the handler's `timeout`. Pass it to calls that can be cancelled. */
+  /**
+   * Aborts when the task is closed, for example at a rebalance, or at the handler's `timeout`. Pass it to calls that
+   * can be cancelled.
+   */
   readonly signal: AbortSignal
 }
 
 /** An immutable record that is passed between operators. In a table's changelog, a null value is a tombstone. */
 export interface Item extends StreamRecord<unknown> {
   readonly value: unknown
-  /** The watermark of the record's source partition when the record was read. It determines whether the record is late. */
+  /**
+   * The watermark of the record's source partition when the record was read. It determines whether the record is late.
+   */
   readonly watermarkMs: number
   readonly origin: Origin
 }
@@ -24,9 +31,9 @@ export interface Item extends StreamRecord<unknown> {
 export interface Receiver {
   push(item: Item): void
   /**
-   * Propagates the watermark. Infinity marks the end of a bounded run. An idle input reports the wall-clock time up to which it is
-   * confirmed to be idle, and an active input reports null. The event time can decrease when an idle input becomes active, so an operator
-   * that acts on time keeps its own maximum.
+   * Propagates the watermark. Infinity marks the end of a bounded run. An idle input reports the wall-clock time up to
+   * which it is confirmed to be idle, and an active input reports null. The event time can decrease when an idle input
+   * becomes active, so an operator that acts on time keeps its own maximum.
    */
   advance(watermarkMs: number, idleAsOfMs: number | null): void
 }

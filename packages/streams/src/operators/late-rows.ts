@@ -1,6 +1,6 @@
 /**
- * Counts the changes that reach a table after a join has looked up their key for a record that is not earlier. That record may have got an
- * outdated row. The lookups are only in memory, so a restart forgets them.
+ * Counts the changes that reach a table after a join has looked up their key for a record that is not earlier. That
+ * record may have got an outdated row. The lookups are only in memory, so a restart forgets them.
  */
 import { BoundedMap, getOrInsert } from '@ottla/base'
 import { keyId } from '../encoding/keys.ts'

@@ -69,7 +69,10 @@ export interface TimeOptions {
   readonly quietMs: number
   /** Whether the wall clock advances the event time of an idle input. */
   readonly usesClock: boolean
-  /** An event time is far in the future if it is more than this ahead of both the wall clock and its partition's watermark. */
+  /**
+   * An event time is far in the future if it is more than this ahead of both the wall clock and its partition's
+   * watermark.
+   */
   readonly futureMsMax: number
 }
 
@@ -126,8 +129,8 @@ export class Scope {
   /** The same for the first call. */
   startedMs = Infinity
   /**
-   * If the clock advances event time, an estimate of when the newest processed record was written. It also advances with the wall clock
-   * while an input is idle.
+   * If the clock advances event time, an estimate of when the newest processed record was written. It also advances
+   * with the wall clock while an input is idle.
    */
   sourceMs = -Infinity
   /** Whether an input of the task is a repartition topic. */
@@ -154,8 +157,9 @@ export class Scope {
   }
 
   /**
-   * The time up to which idle inputs must be confirmed before a merge passes them. If the clock advances event time, a task that reads only
-   * source topics trusts their timestamps, so that within a backlog its timers fire in order with the old records.
+   * The time up to which idle inputs must be confirmed before a merge passes them. If the clock advances event time, a
+   * task that reads only source topics trusts their timestamps, so that within a backlog its timers fire in order with
+   * the old records.
    */
   get mergeReadMs(): number {
     return this.time.usesClock && !this.readsRepartition ? Math.min(this.sourceMs, this.readMs) : this.readMs
@@ -168,7 +172,10 @@ export class Scope {
     return { topic: origin.topic, partition: origin.partition, offset: origin.offset, isDerived: true }
   }
 
-  /** The time that a record has for the state of its key. A timestamp far in the future would expire that state, and then stay in it. */
+  /**
+   * The time that a record has for the state of its key. A timestamp far in the future would expire that state, and
+   * then stay in it.
+   */
   trustedTimeOf({ timestampMs, watermarkMs }: Item): number {
     const isFuture = timestampMs > Math.max(this.nowMs, watermarkMs) + this.time.futureMsMax
     return isFuture ? Math.max(watermarkMs, 0) : timestampMs

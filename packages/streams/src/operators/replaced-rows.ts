@@ -1,6 +1,6 @@
 /**
- * Lets a join recognize that a table without a history has replaced or deleted the row of a record's time. The first value of a key also
- * applies to earlier records, because a table is often loaded after the events that it describes.
+ * Lets a join recognize that a table without a history has replaced or deleted the row of a record's time. The first
+ * value of a key also applies to earlier records, because a table is often loaded after the events that it describes.
  *
  * Each row stores from when it applies. The deleted keys are only in memory, and the store has one entry for them all:
  *
@@ -8,8 +8,8 @@
  *     "v" key id    DatedRow. Earlier releases ignore its optional fields
  *     "d"           the highest event time of a deletion
  *
- * Invariant: `isReplaced` holds for each such record. It holds for another only if that precedes a deletion whose key is forgotten, or if
- * the changes of its key were reordered.
+ * Invariant: `isReplaced` holds for each such record. It holds for another only if that precedes a deletion whose key
+ * is forgotten, or if the changes of its key were reordered.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { BoundedMap } from '@ottla/base'
@@ -21,7 +21,10 @@ import type { Item } from './item.ts'
 export const DELETED_KEYS_MAX = 100_000
 const DELETED_KEY = 'd'
 
-/** `fromMs` is 0 by default, and Infinity if the row has overwritten a later one. `highestMs` is the time of the key's latest change. */
+/**
+ * `fromMs` is 0 by default, and Infinity if the row has overwritten a later one. `highestMs` is the time of the key's
+ * latest change.
+ */
 type DatedRow = readonly [value: unknown, timestampMs: number, fromMs?: number, highestMs?: number]
 type Keyed = Pick<Item, 'key' | 'timestampMs'>
 

@@ -1,5 +1,6 @@
 /**
- * The operators that maintain tables: the latest value of each key, versioned tables (KIP-889), aggregations, and regrouping.
+ * The operators that maintain tables: the latest value of each key, versioned tables (KIP-889), aggregations, and
+ * regrouping.
  *
  *     key                     value
  *     "v" key id              Row
@@ -20,13 +21,16 @@ import type { Fold } from './windowed.ts'
 export const ROWS = 'v'
 const HISTORY = 'h'
 const EXPIRED_KEY = 'e'
-/** What remains of a number after a group's last row is subtracted is a rounding error if it is below this share of the number. */
+/**
+ * What remains of a number after a group's last row is subtracted is a rounding error if it is below this share of the
+ * number.
+ */
 const ROUNDING_SHARE_MAX = 1e-6
 
 /**
- * In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a tombstone. The
- * aggregation of a table also counts the rows of a group. That count is only a hint, because earlier releases do not maintain it.
- * In other tables, replaced-rows.ts uses that place.
+ * In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a
+ * tombstone. The aggregation of a table also counts the rows of a group. That count is only a hint, because earlier
+ * releases do not maintain it. In other tables, replaced-rows.ts uses that place.
  */
 export type Row = [value: unknown, timestampMs: number, memberCount?: number]
 
@@ -57,7 +61,10 @@ export class TableLookup {
     return row === undefined ? [null, -Infinity] : [this.#view(row[0], key), row[1]]
   }
 
-  /** The value of the record's time if the table is versioned, and otherwise the latest value. `row` is the stored row of its key. */
+  /**
+   * The value of the record's time if the table is versioned, and otherwise the latest value. `row` is the stored row
+   * of its key.
+   */
   valueFor({ key, timestampMs }: Item, row: Row | undefined): unknown {
     // The table's own event time may be behind that of the stream.
     if (row === undefined || timestampMs >= row[1] + this.#ttlMs) return null
@@ -86,7 +93,10 @@ export function materializing(scope: Scope, { name, next }: { name: string; next
   })
 }
 
-/** A change that an operator derives from `item`. It keeps the watermark, so it is late downstream only if `item` would be. */
+/**
+ * A change that an operator derives from `item`. It keeps the watermark, so it is late downstream only if `item` would
+ * be.
+ */
 export function derived({ key, watermarkMs, signal, origin }: Item, value: unknown, timestampMs: number): Item {
   return { key, value, timestampMs, watermarkMs, headers: NO_HEADERS, signal, origin }
 }
@@ -129,7 +139,8 @@ export class VersionedTable extends TimedOperator implements Receiver, Versions 
   }
 
   protected expire(): boolean {
-    // While a backlog is processed, a stream can lag the table by any amount, and still needs the versions at its own event time.
+    // While a backlog is processed, a stream can lag the table by any amount, and still needs the versions at its own
+    // event time.
     const streams = this.scope.joinedTimes.get(this.name) ?? []
     const own = { watermarkMs: this.watermarkMs, idleAsOfMs: null }
     let timeMs = this.#retainedTime.of([own, ...streams], this.scope.readMs).watermarkMs
@@ -160,7 +171,10 @@ export class VersionedTable extends TimedOperator implements Receiver, Versions 
 /** The values to remove from and add to a group when a row of a table changes. */
 export type Regrouped = [removed: unknown, added: unknown]
 
-/** Aggregates the records of a stream, or the `Regrouped` changes of a table. A result gets the highest input timestamp so far. */
+/**
+ * Aggregates the records of a stream, or the `Regrouped` changes of a table. A result gets the highest input timestamp
+ * so far.
+ */
 export function aggregating(
   scope: Scope,
   { name, fold, isOfTable, next }: { name: string; fold: Fold; isOfTable: boolean; next: Receiver },

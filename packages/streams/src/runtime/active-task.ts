@@ -1,6 +1,6 @@
 /**
- * One active task of an instance: it restores its stores, feeds its inputs to the operators, and collects what the next commit must
- * contain. A rollback closes it, and opens a new one.
+ * One active task of an instance: it restores its stores, feeds its inputs to the operators, and collects what the next
+ * commit must contain. A rollback closes it, and opens a new one.
  */
 import { listOffsets } from '@ottla/client'
 import type { ConsumerRecord, fetchOnce, NewOffset } from '@ottla/client/consumer'
@@ -58,8 +58,8 @@ export interface TaskCommit extends Pick<Checkpoint, 'outputs' | 'channels' | 'l
   readonly isEmpty: boolean
   readonly changes: readonly { readonly topic: string; readonly store: CachedStore; readonly records: Change[] }[]
   /**
-   * The offsets of all inputs of the task, even if none has advanced, because the offset commit fences a zombie's outputs and state
-   * changes.
+   * The offsets of all inputs of the task, even if none has advanced, because the offset commit fences a zombie's
+   * outputs and state changes.
    */
   readonly offsets: readonly NewOffset[]
 }
@@ -126,7 +126,9 @@ export class ActiveTask {
     })
   }
 
-  /** The event time by which a bounded run paces the task. Null if it has no backlog, or waits for asynchronous calls. */
+  /**
+   * The event time by which a bounded run paces the task. Null if it has no backlog, or waits for asynchronous calls.
+   */
   get paceMs(): number | null {
     const task = this.#task!
     return this.spec.subtopology.isPaced && task.hasBacklog && !task.isBusy ? task.watermarkMs : null
@@ -154,8 +156,8 @@ export class ActiveTask {
   }
 
   /**
-   * Fetches the offsets before restoring the stores. The offset fetch waits for every transaction that can still commit for this task, so
-   * the changelog end offsets then include all committed changes.
+   * Fetches the offsets before restoring the stores. The offset fetch waits for every transaction that can still commit
+   * for this task, so the changelog end offsets then include all committed changes.
    */
   async open(): Promise<void> {
     const { signal } = this
@@ -301,8 +303,9 @@ export class ActiveTask {
   }
 
   /**
-   * Rejects unless another instance has committed a later offset. A later offset means that this instance has lost the task, and the
-   * records were deleted after they were processed. The input then stalls until the instance rejoins and closes the task.
+   * Rejects unless another instance has committed a later offset. A later offset means that this instance has lost the
+   * task, and the records were deleted after they were processed. The input then stalls until the instance rejoins and
+   * closes the task.
    */
   async #checkLoss(input: Input, cause: ProtocolError): Promise<void> {
     const { signal } = this

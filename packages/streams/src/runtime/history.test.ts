@@ -73,7 +73,9 @@ test('a slow source of a history delays only the records that are not live, and 
     )
   }))
 
-/** The source of a history takes three seconds for each rate. A rate, an old word and a live word are written together. */
+/**
+ * The source of a history takes three seconds for each rate. A rate, an old word and a live word are written together.
+ */
 const SLOW_SOURCE = {
   'waits for an unprocessed rate, which is its row': {
     rateCount: 1,

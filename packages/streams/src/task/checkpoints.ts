@@ -20,7 +20,10 @@ export interface Stages {
 export class Checkpoints {
   readonly #scope: Scope
   readonly #stages: Stages
-  /** The epochs whose barrier has started, oldest first. Barriers do not overtake each other, so the complete ones come first. */
+  /**
+   * The epochs whose barrier has started, oldest first. Barriers do not overtake each other, so the complete ones come
+   * first.
+   */
   readonly #begun: Epoch[] = []
 
   constructor(scope: Scope, stages: Stages) {

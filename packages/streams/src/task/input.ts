@@ -1,6 +1,6 @@
 /**
- * The base of a task's inputs: the queue of fetched records, and the position. The metadata of the offset has these fields, each of them
- * optional, separated by spaces. A reader ignores the fields that it does not know.
+ * The base of a task's inputs: the queue of fetched records, and the position. The metadata of the offset has these
+ * fields, each of them optional, separated by spaces. A reader ignores the fields that it does not know.
  *
  *     "ottla-time:" ms    the watermark, which the console reads. Always the first field
  *     "quiet:" ms         the wall-clock time from which a source partition's wait counts
@@ -14,8 +14,8 @@ import type { Scope } from '../operators/operator.ts'
 import type { InputPosition, InputProgress } from '../topology.ts'
 
 /**
- * After a start or an outage, an input is not idle for this long, or for its wait if that is shorter. The brokers may have been unavailable
- * to its producers too, which then need time to reconnect.
+ * After a start or an outage, an input is not idle for this long, or for its wait if that is shorter. The brokers may
+ * have been unavailable to its producers too, which then need time to reconnect.
  */
 const RECONNECT_MS = 30_000
 

@@ -1,12 +1,13 @@
 /**
- * The records of a repartition topic. An *event* is one record of the application, and a *channel* is the sequence of events that one task
- * sends to the topic. A channel's *watermark* is the event time that it has reached.
+ * The records of a repartition topic. An *event* is one record of the application, and a *channel* is the sequence of
+ * events that one task sends to the topic. A channel's *watermark* is the event time that it has reached.
  *
- * A record of the topic has no key. Its value is a `Pack`, encoded by `encodeValue`: a batch of events, a channel's watermark before the
- * events, its watermark and status after them, and the same for other channels of the instance.
+ * A record of the topic has no key. Its value is a `Pack`, encoded by `encodeValue`: a batch of events, a channel's
+ * watermark before the events, its watermark and status after them, and the same for other channels of the instance.
  *
- * At a commit, an instance merges the unsent events of its tasks, and attaches the watermarks to them. A partition without events gets one
- * record with watermarks each second, so their cost grows with the number of instances and not with the number of tasks.
+ * At a commit, an instance merges the unsent events of its tasks, and attaches the watermarks to them. A partition
+ * without events gets one record with watermarks each second, so their cost grows with the number of instances and not
+ * with the number of tasks.
  *
  * Invariant: a partition receives a channel's watermark only after all earlier events of that channel.
  */
@@ -16,14 +17,17 @@ import type { RecordHeader } from '@ottla/protocol/records'
 import type { ChannelStatus, ChannelUpdate, UnsentEvents } from '../topology.ts'
 
 const PACK_VERSION = 1
-/** The version of a pack with `failures`. Release 0.3.0 stops at it, whereas it would skip the failures of a version that it knows. */
+/**
+ * The version of a pack with `failures`. Release 0.3.0 stops at it, whereas it would skip the failures of a version
+ * that it knows.
+ */
 const FAILURE_PACK_VERSION = 2
 /** The maximum length of a pack's events, in characters. A larger event is sent in a record of its own. */
 export const PACK_LENGTH_MAX = 16 * 1024
 /**
- * A finished reader discards the end markers of its channels, so that they cannot end a later run. The reader needs the markers again if it
- * or one of its writers restarts within the same run. So an ended channel resends its marker at this interval, at the same wall-clock times
- * in all tasks.
+ * A finished reader discards the end markers of its channels, so that they cannot end a later run. The reader needs the
+ * markers again if it or one of its writers restarts within the same run. So an ended channel resends its marker at
+ * this interval, at the same wall-clock times in all tasks.
  */
 export const END_RESEND_MS = 5000
 /** The minimum interval between the records to a partition that have only watermarks. */
@@ -32,8 +36,8 @@ const HEARTBEAT_MS = 1000
 const BASE_STEP_MS = 1_000_000
 
 /**
- * The timestamp is relative to the pack's `baseMs`, and the watermark is relative to the timestamp, because small integers are cheap to
- * serialize.
+ * The timestamp is relative to the pack's `baseMs`, and the watermark is relative to the timestamp, because small
+ * integers are cheap to serialize.
  */
 export type Event = [
   sinceBaseMs: number,
@@ -70,7 +74,8 @@ export function packOf(
   others: readonly Header[] = [],
 ): string {
   const rest = others.length === 0 ? '' : `,[${others.map((other) => `[${reportOf(other)}]`).join()}]`
-  // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until the commit.
+  // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until
+  // the commit.
   return `[${PACK_VERSION},${reportOf(header)},${JSON.stringify(beforeMs)},[${texts.join()}],${baseMs}${rest}]`
 }
 

@@ -1,12 +1,14 @@
 /**
- * The writer and the reader of a repartition topic. Each upstream task is a channel into each partition, with its own event time.
+ * The writer and the reader of a repartition topic. Each upstream task is a channel into each partition, with its own
+ * event time.
  *
- * packs.ts has the format of the records. The reader stores its `Channels` in the store of the operator that it feeds, under "i" and the
- * topic.
+ * packs.ts has the format of the records. The reader stores its `Channels` in the store of the operator that it feeds,
+ * under "i" and the topic.
  *
- * Invariant: an event carries its source partition's watermark, which determines whether it is late. Windows close at the minimum watermark
- * of the channels, which is never higher. Repartitioning therefore never makes a record late, regardless of how the channels interleave. An
- * idle channel keeps sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
+ * Invariant: an event carries its source partition's watermark, which determines whether it is late. Windows close at
+ * the minimum watermark of the channels, which is never higher. Repartitioning therefore never makes a record late,
+ * regardless of how the channels interleave. An idle channel keeps sending heartbeats, and holds back the minimum when
+ * they stop (combined-time.ts).
  */
 import { decodeValue, encodeValue } from '../encoding/values.ts'
 import { type Failed, Failure, failureOf, orFailure } from '../operators/attempts.ts'
@@ -34,12 +36,15 @@ interface Channels {
   watermarkMs: number
   /** The highest timestamp of the packs so far, which is the wall-clock time at which their writer sent them. */
   sentMs: number
-  /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
+  /**
+   * Whether the last bounded run was processed completely. The channels are then stored as active, for the next run.
+   */
   isFinished: boolean
   readonly channels: { watermarkMs: number; status: ChannelStatus }[]
   /**
-   * If the clock advances event time, idle channels still hold back the watermark until this time. After a start, or when one of several
-   * idle channels becomes active, the other channels may have records that their tasks have not committed yet.
+   * If the clock advances event time, idle channels still hold back the watermark until this time. After a start, or
+   * when one of several idle channels becomes active, the other channels may have records that their tasks have not
+   * committed yet.
    */
   trustsIdleFromMs: number
 }
@@ -50,7 +55,10 @@ type StoredChannels = Omit<Channels, 'trustsIdleFromMs'> & { trustsIdleFromMs?: 
 export interface WriterOptions {
   readonly topic: string
   readonly keyFormat: KeyFormat
-  /** Whether watermarks are sent. If no downstream operator uses event time, only the start and the end of a channel are reported. */
+  /**
+   * Whether watermarks are sent. If no downstream operator uses event time, only the start and the end of a channel are
+   * reported.
+   */
   readonly sendsTime: boolean
   readonly packsEvents: boolean
   /** Whether a record that cannot be sent is replaced by a failure, which the reader passes to `failed()`. */
@@ -117,7 +125,8 @@ class PackWriter {
       this.#scope.checkSendable(this.#options.topic, { value: alone })
     }
     const earlier = this.#unsent[partition]!
-    // The last event of an epoch always stays unsent, so that its record can carry the watermarks of all tasks of the instance.
+    // The last event of an epoch always stays unsent, so that its record can carry the watermarks of all tasks of the
+    // instance.
     if (earlier !== null && (!this.#options.packsEvents || earlier.length + text.length > PACK_LENGTH_MAX)) {
       this.#flush(partition, {
         ...this.#header,
@@ -291,7 +300,10 @@ export class RepartitionInput extends Input {
     this.#advance()
   }
 
-  /** `isFinished` refers to the whole task. Until the task has finished, the end markers of its channels must survive a restart. */
+  /**
+   * `isFinished` refers to the whole task. Until the task has finished, the end markers of its channels must survive a
+   * restart.
+   */
   save(epoch: Epoch, isFinished: boolean): void {
     const state = this.#state
     const finishes = isFinished && !state.isFinished && this.#haveAllEnded
@@ -319,8 +331,8 @@ export class RepartitionInput extends Input {
       watermarkMs: status === 'ended' ? Infinity : watermarkMs,
       idleAsOfMs: typeof status === 'number' && trustsIdle ? status : null,
     }))
-    // Use the writers' send time, so that the watermark also advances while a backlog is processed. Cap it at the local time, in case a
-    // writer's clock is ahead.
+    // Use the writers' send time, so that the watermark also advances while a backlog is processed. Cap it at the local
+    // time, in case a writer's clock is ahead.
     let { watermarkMs, idleAsOfMs } = this.#combinedTime.of(times, Math.min(sentMs, readMs))
     if (this.#mayGainChannels && watermarkMs !== Infinity) {
       // A partition that was just added is like an input that is idle until the partition count was last confirmed.

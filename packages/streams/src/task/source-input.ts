@@ -1,9 +1,10 @@
 /**
- * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
- * highest event time so far, and is restored from the metadata of the offset.
+ * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's
+ * watermark is the highest event time so far, and is restored from the metadata of the offset.
  *
- * Invariant: no operator passes a partition before it has been quiet for its whole wait, so until then its records in order are not late.
- * The start of the wait is committed with the offset, so the wait spans restarts, rebalances and periodic runs.
+ * Invariant: no operator passes a partition before it has been quiet for its whole wait, so until then its records in
+ * order are not late. The start of the wait is committed with the offset, so the wait spans restarts, rebalances and
+ * periodic runs.
  */
 import { isBytes } from '@ottla/base'
 import { formatIsoTime, msOfDate } from '@ottla/base/time'
@@ -21,10 +22,15 @@ import { checkKeyBytes, isAsyncKeyFormat, shown, type TopicKeyFormat } from './k
 
 const METADATA = /^ottla-time:(\d+)(?: |$)/
 const QUIET_SINCE = /(?:^| )quiet:(\d+)(?: |$)/
-/** The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
+/**
+ * The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be
+ * committed.
+ */
 const CLOCK_STEP_MS = 1000
 const DECODINGS_IN_FLIGHT_MAX = 256
-/** The partitioning of join keys is verified for this many initial records, and then sampled once per this many records. */
+/**
+ * The partitioning of join keys is verified for this many initial records, and then sampled once per this many records.
+ */
 const CHECKED_RECORDS = 1000
 
 /** An input record whose key, value or event time could not be read. */
@@ -60,13 +66,15 @@ export class SourceInput extends Input {
   #timeMs = -Infinity
   #idleAsOfMs: number | null = null
   /**
-   * Set when a record with an event time is processed, and cleared by the next `tick`. Other records cannot advance the watermark, so they
-   * must not keep the input from becoming idle.
+   * Set when a record with an event time is processed, and cleared by the next `tick`. Other records cannot advance the
+   * watermark, so they must not keep the input from becoming idle.
    */
   #hadData = true
   /** The wall-clock time before which the input is not idle, because of a start or an outage. */
   #reconnectedMs = Infinity
-  /** The wall-clock time at which the input becomes idle, or up to which elapsed time has been added to the watermark. */
+  /**
+   * The wall-clock time at which the input becomes idle, or up to which elapsed time has been added to the watermark.
+   */
   #clockFromMs = Infinity
   /** Whether the decoded record is far in the future. */
   #isFuture = false
@@ -122,7 +130,10 @@ export class SourceInput extends Input {
     return true
   }
 
-  /** A time far in the future would close all windows. Its record is diverted if possible, and otherwise leaves the watermark unchanged. */
+  /**
+   * A time far in the future would close all windows. Its record is diverted if possible, and otherwise leaves the
+   * watermark unchanged.
+   */
   #checkedTime(timeMs: number): number {
     const { nowMs, time } = this.scope
     if (timeMs <= Math.max(nowMs, this.watermarkMs) + time.futureMsMax || !this.#options.usesTime) return timeMs
@@ -175,7 +186,8 @@ export class SourceInput extends Input {
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
     const staysIdle = this.isDecoding && this.state === 'caught-up'
     this.#idleAsOfMs = this.#idleAsOf(stopsAtMs ?? nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
-    // Records blocked by an open transaction may have any event time, so even a backlog with old timestamps must not overtake them.
+    // Records blocked by an open transaction may have any event time, so even a backlog with old timestamps must not
+    // overtake them.
     if (this.isBlocked && this.#idleAsOfMs !== null) this.scope.sourceMs = Math.max(this.scope.sourceMs, nowMs)
     this.#advance(this.hasEnded && stopsAtMs === null ? Infinity : this.watermarkMs)
   }
@@ -183,18 +195,22 @@ export class SourceInput extends Input {
   get #waitMs(): number {
     const { time, context } = this.scope
     if (this.watermarkMs !== -Infinity) return Math.max(this.idleMs, time.quietMs)
-    // The default wait for an empty partition is for producers that start together. It would delay a periodic job by a whole period.
+    // The default wait for an empty partition is for producers that start together. It would delay a periodic job by a
+    // whole period.
     return time.quietMs > 0 && context.stopsAtMs !== null ? 0 : this.idleMs
   }
 
-  /** The wall-clock time up to which the partition is known to have no further records, or −Infinity if it may have some. */
+  /**
+   * The wall-clock time up to which the partition is known to have no further records, or −Infinity if it may have
+   * some.
+   */
   #confirmedAt(nowMs: number): number {
     if (this.scope.context.stopsAtMs !== null) return this.state === 'ended' && !this.isBlocked ? nowMs : -Infinity
     // The minimum ends the wait in time if the clock is set back.
     const earlierMs = this.state === 'caught-up' ? this.#reconnectedMs : Infinity
     this.#reconnectedMs = Math.min(earlierMs, nowMs + this.reconnectMs)
-    // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
-    // time is rounded down, so that all idle inputs advance in the same commit.
+    // After a pause of the process, the input appears idle until a fetch returns the records that have arrived
+    // meanwhile. The confirmed time is rounded down, so that all idle inputs advance in the same commit.
     const confirmedMs = Math.min(nowMs, Math.floor(this.confirmedMs / this.#stepMs) * this.#stepMs)
     return confirmedMs < this.#reconnectedMs ? -Infinity : confirmedMs
   }
@@ -213,12 +229,14 @@ export class SourceInput extends Input {
     const asOfMs = this.#confirmedAt(nowMs)
     const elapsedMs = Math.floor(asOfMs - this.#clockFromMs)
     if (this.queuedCount > 0 || elapsedMs < 0) return null
-    // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by its wait.
+    // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by
+    // its wait.
     if (!this.scope.time.usesClock) return asOfMs - this.#waitMs
     if (elapsedMs >= this.#stepMs) {
       this.watermarkMs += elapsedMs
       this.#clockFromMs += elapsedMs
-      // Event time may lag behind the wall clock. The new watermark corresponds to a record that was written `idleMs` ago.
+      // Event time may lag behind the wall clock. The new watermark corresponds to a record that was written `idleMs`
+      // ago.
       this.scope.sourceMs = Math.max(this.scope.sourceMs, asOfMs - this.idleMs)
     }
     return asOfMs
@@ -274,8 +292,8 @@ export class SourceInput extends Input {
   }
 
   /**
-   * A tombstone has no value from which to extract a time. It gets the partition's current watermark, so that it does not advance the
-   * watermark.
+   * A tombstone has no value from which to extract a time. It gets the partition's current watermark, so that it does
+   * not advance the watermark.
    */
   #eventTime({ timestampMs }: ConsumerRecord, { key, value }: { key: unknown; value: unknown }): number {
     const { timeOf } = this.#options
@@ -323,7 +341,9 @@ export class SourceInput extends Input {
   }
 }
 
-/** Copies raw bytes, because they are views into a fetch response, all of which a store would otherwise keep in memory. */
+/**
+ * Copies raw bytes, because they are views into a fetch response, all of which a store would otherwise keep in memory.
+ */
 function detached<T>(content: T): T {
   return isBytes(content) ? (Buffer.from(content) as T) : content
 }

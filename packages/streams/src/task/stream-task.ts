@@ -8,10 +8,15 @@ import type { Input } from './input.ts'
 import { RepartitionInput } from './repartition.ts'
 import { TableWait, type TaskWaits } from './table-waits.ts'
 
-/** How often a saturated task updates the idleness of its inputs. Each update occupies slots in the queues of asynchronous operators. */
+/**
+ * How often a saturated task updates the idleness of its inputs. Each update occupies slots in the queues of
+ * asynchronous operators.
+ */
 const SATURATED_TICK_MS = 100
 
-/** The metadata of the first input's offset ends with the number of the task's late records, which the console shows. */
+/**
+ * The metadata of the first input's offset ends with the number of the task's late records, which the console shows.
+ */
 const LATE_COUNT = /(?:^| )late:(\d+)$/
 
 export class StreamTask implements Task {
@@ -81,7 +86,8 @@ export class StreamTask implements Task {
         count += PAGE_ENTRIES
         continue
       }
-      // With a backlog and a slow handler, the task is saturated at the end of every call, so an overdue tick runs before the next record.
+      // With a backlog and a slow handler, the task is saturated at the end of every call, so an overdue tick runs
+      // before the next record.
       if (Math.abs(nowMs - (this.#tickSkippedMs ?? nowMs)) >= SATURATED_TICK_MS) {
         this.#tick(nowMs)
         continue

@@ -1,8 +1,10 @@
 /**
- * Makes the stream of a join wait for the backlog of its table. The waiting records stay in their topic, so a wait has no stored state.
+ * Makes the stream of a join wait for the backlog of its table. The waiting records stay in their topic, so a wait has
+ * no stored state.
  *
- * Invariant: a record that waits is joined only after the table has applied what it needs of the records that the table's source topics had
- * when it was fetched. The wait is for offsets and not for event time, so a table without a backlog does not block its stream.
+ * Invariant: a record that waits is joined only after the table has applied what it needs of the records that the
+ * table's source topics had when it was fetched. The wait is for offsets and not for event time, so a table without a
+ * backlog does not block its stream.
  */
 import type { Scope } from '../operators/operator.ts'
 import type { BacklogEnd } from '../topology.ts'
@@ -21,11 +23,13 @@ export interface WaitPlan {
   /** Which records wait: the first ones for the backlog at the start, those that are not live, or all. */
   readonly records: 'first' | 'backlog' | 'all'
   /**
-   * What they need of the backlog: all of it, or its next record, to be merged with it by event time. With `nothing`, its end is found
-   * only to count the missed rows.
+   * What they need of the backlog: all of it, or its next record, to be merged with it by event time. With `nothing`,
+   * its end is found only to count the missed rows.
    */
   readonly needs: 'all' | 'next' | 'nothing'
-  /** The store of a versioned table, whose backlog is needed only as far as it can have versions of the record's time. */
+  /**
+   * The store of a versioned table, whose backlog is needed only as far as it can have versions of the record's time.
+   */
   readonly versions: string | undefined
 }
 

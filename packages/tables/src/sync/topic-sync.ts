@@ -1,6 +1,6 @@
 /**
- * Copies one topic into its table, in cycles. A cycle loads the table, reads from its offsets, and commits. No records or schemas outlive a
- * cycle, so a failure, a conflict and a restart all have the same remedy: the next cycle.
+ * Copies one topic into its table, in cycles. A cycle loads the table, reads from its offsets, and commits. No records
+ * or schemas outlive a cycle, so a failure, a conflict and a restart all have the same remedy: the next cycle.
  */
 import { errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -24,7 +24,10 @@ import { rejectedBlocks } from './rejected-reader.ts'
 import { compactionOf, extentOf, finalOffsetsOf } from './topic-extent.ts'
 import { UnreadTombstones } from './unread-tombstones.ts'
 
-/** A cycle ends after the block that reaches this number of files, because their descriptions are in memory until the commit. */
+/**
+ * A cycle ends after the block that reaches this number of files, because their descriptions are in memory until the
+ * commit.
+ */
 const COMMIT_FILES_MAX = 500
 const IDLE_MAINTENANCE_MS = 300_000
 
@@ -97,7 +100,10 @@ export class TopicSync {
     this.#tombstones = new UnreadTombstones({ ...options, topic, logger: this.#logger })
   }
 
-  /** Returns whether the table has caught up. `concurrency` is the number of cycles that may run at once, and so share the memory. */
+  /**
+   * Returns whether the table has caught up. `concurrency` is the number of cycles that may run at once, and so share
+   * the memory.
+   */
   async runCycle(concurrency: number): Promise<boolean> {
     const table = await this.#openTable()
     // The table comes first. Otherwise another writer could have passed the ends of the partitions.

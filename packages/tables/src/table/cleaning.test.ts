@@ -119,7 +119,9 @@ test('a copy whose files are already gone does not stop the sweep', async () => 
   assert.equal((await lake.keys('orders/data')).length, 2)
 })
 
-/** A table with one row and its copy. The sweep of the table can delete three data files, of which the copy needs one. */
+/**
+ * A table with one row and its copy. The sweep of the table can delete three data files, of which the copy needs one.
+ */
 async function withCopy(failureOf: (path: string) => HttpReply | null) {
   const lake = new Lake('REST catalog')
   const tables = await lake.tables({

@@ -1,7 +1,7 @@
 /**
- * Expires snapshots, and then sweeps: it deletes the files that Ottla wrote, that no snapshot reaches, and that no writer can commit any
- * more. Those are the files of expired snapshots, whoever has expired them, and those of failed commits and killed writers.
- * The snapshots of the table's registered copies keep their files too.
+ * Expires snapshots, and then sweeps: it deletes the files that Ottla wrote, that no snapshot reaches, and that no
+ * writer can commit any more. Those are the files of expired snapshots, whoever has expired them, and those of failed
+ * commits and killed writers. The snapshots of the table's registered copies keep their files too.
  */
 import { hasFailed } from '@ottla/base/objects'
 import { DAY_MS } from '@ottla/base/time'
@@ -53,7 +53,10 @@ export async function clean(
   return { expiredSnapshots: expired.length, deletedFiles: deleted ?? 0 }
 }
 
-/** A file of an expired snapshot has been committed, and so never will be again. Any other file may be pending until it is void. */
+/**
+ * A file of an expired snapshot has been committed, and so never will be again. Any other file may be pending until it
+ * is void.
+ */
 export function isGarbage(
   name: string,
   facts: Deciders & { reached: ReadonlySet<string>; released: ReadonlySet<string> },
@@ -92,7 +95,10 @@ async function sweep(table: IcebergTable, { metadata, expired, ofCopies, source 
   return deleted
 }
 
-/** The names of Ottla's files that the snapshots reach. Names are compared, because engines differ in how they spell a URI. */
+/**
+ * The names of Ottla's files that the snapshots reach. Names are compared, because engines differ in how they spell a
+ * URI.
+ */
 async function namesIn(
   table: IcebergTable,
   snapshots: readonly Snapshot[],

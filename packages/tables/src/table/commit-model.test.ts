@@ -1,6 +1,7 @@
 /**
- * Three writers race for one table, with upkeep, beside another engine. A seeded scheduler orders their requests to the store and the
- * catalog. It stalls and kills writers, fails requests, loses responses, and applies requests after they have failed.
+ * Three writers race for one table, with upkeep, beside another engine. A seeded scheduler orders their requests to the
+ * store and the catalog. It stalls and kills writers, fails requests, loses responses, and applies requests after they
+ * have failed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -37,7 +38,10 @@ class Race {
   #started = 0
   #finished = 0
 
-  /** A blind writer claims that its files begin at the table's current offsets, which takes the effect out of the commit's check. */
+  /**
+   * A blind writer claims that its files begin at the table's current offsets, which takes the effect out of the
+   * commit's check.
+   */
   constructor(kind: (typeof KINDS)[number], { seed, isBlind = false }: { seed: number; isBlind?: boolean }) {
     this.lake = new Lake(kind)
     this.#random = seededRandom(seed)

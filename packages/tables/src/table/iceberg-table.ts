@@ -77,7 +77,9 @@ const BACKOFF = { firstMs: 50, maxMs: 2_000 }
 /** Beyond this, the oldest are left to the sweep. */
 const UNSENT_FILES_MAX = 10_000
 const SYNC_BYTES = 16
-/** The one name under which Ottla writes the table. A catalog's `register_table` can give the same files a second one. */
+/**
+ * The one name under which Ottla writes the table. A catalog's `register_table` can give the same files a second one.
+ */
 const NAME = 'ottla.name'
 const NEW_PROPERTIES = {
   'write.metadata.delete-after-commit.enabled': 'true',
@@ -190,8 +192,9 @@ export class IcebergTable {
   }
 
   /**
-   * Commits what `plan` returns for the current version, and asks again after a conflict or an unknown outcome. Returns the version that
-   * has the change, or null if `plan` wants none. An earlier attempt may then have been applied, so `plan` must recognize its own effect.
+   * Commits what `plan` returns for the current version, and asks again after a conflict or an unknown outcome. Returns
+   * the version that has the change, or null if `plan` wants none. An earlier attempt may then have been applied, so
+   * `plan` must recognize its own effect.
    */
   async commit(plan: (base: TableMetadata) => Promise<Change | null>): Promise<TableMetadata | null> {
     const { catalog, timers, random, signal } = this.ports
@@ -214,7 +217,8 @@ export class IcebergTable {
       if (attempt > 1) await timers.sleep(random.below(exponentialBackoffMs(attempt, BACKOFF)), signal && { signal })
       const current = await this.#writable()
       if (current.metadata.snapshots.some((one) => sent.has(one['snapshot-id']))) return current.metadata
-      // Another writer's commit explains many errors: a manifest that it has deleted, or a sequence number that it has taken.
+      // Another writer's commit explains many errors: a manifest that it has deleted, or a sequence number that it has
+      // taken.
       if (failure !== null && current.tag === base.tag) throw failure
       base = current
     }
@@ -224,7 +228,10 @@ export class IcebergTable {
     )
   }
 
-  /** Runs a step that reads the files of `base`. Returns null if one is missing, and an expiry since `base` can explain that. */
+  /**
+   * Runs a step that reads the files of `base`. Returns null if one is missing, and an expiry since `base` can explain
+   * that.
+   */
   async unlessOvertaken<Result>(base: TableMetadata, step: () => Promise<Result>): Promise<Result | null> {
     try {
       return await step()
@@ -313,7 +320,10 @@ export class IcebergTable {
     return await this.writeSnapshot(draft, { operation: 'append', manifests: [...fresh, ...manifests], added })
   }
 
-  /** Writes a snapshot in which each group of manifests becomes one, and `added` takes the place of the files in `removed`. */
+  /**
+   * Writes a snapshot in which each group of manifests becomes one, and `added` takes the place of the files in
+   * `removed`.
+   */
   async replaceSnapshot(draft: Draft, replacement: Replacement): Promise<Snapshot> {
     const { operation = 'replace', groups, added, removed: paths } = replacement
     const removed: ListedFile[] = []
@@ -336,7 +346,10 @@ export class IcebergTable {
     return await this.writeSnapshot(draft, { operation, manifests: [...written, ...kept], added, removed })
   }
 
-  /** Writes a snapshot that has only these files. It lists the former ones as deleted, unless another engine has partitioned them otherwise. */
+  /**
+   * Writes a snapshot that has only these files. It lists the former ones as deleted, unless another engine has
+   * partitioned them otherwise.
+   */
   async overwriteSnapshot(draft: Draft, added: readonly ListedFile[]): Promise<Snapshot> {
     const removed: ListedFile[] = []
     const manifests = added.length === 0 ? [] : [await this.writeManifest(draft, { added })]
@@ -376,7 +389,9 @@ export class IcebergTable {
   }
 }
 
-/** Engines plan joins by the totals. Those that the manifest list lacks are carried on from the parent, if it has them. */
+/**
+ * Engines plan joins by the totals. Those that the manifest list lacks are carried on from the parent, if it has them.
+ */
 function summaryOf(
   { operation, isWhole, manifests, added, removed = [] }: SnapshotContent,
   parent: Snapshot | null,

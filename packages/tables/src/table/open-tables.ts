@@ -20,8 +20,8 @@ import type { TableStatus, Tables } from './topic-table.ts'
 
 export interface TablesOptions {
   /**
-   * A directory, or the URL of a store. With a catalog it is the catalog's name for a warehouse, and may be omitted. The options after a
-   * `?` then apply to the stores of all tables.
+   * A directory, or the URL of a store. With a catalog it is the catalog's name for a warehouse, and may be omitted.
+   * The options after a `?` then apply to the stores of all tables.
    */
   readonly warehouse?: string | undefined
   /** Dots separate the levels of the namespace. */

@@ -1,4 +1,6 @@
-/** Tests that the sweep of cleaning.ts follows every snapshot to its files, and takes no failed read for a missing file. */
+/**
+ * Tests that the sweep of cleaning.ts follows every snapshot to its files, and takes no failed read for a missing file.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'

@@ -1,4 +1,7 @@
-/** Commits the records of a topic to its table exactly once, and runs the upkeep of that table and of its rejected records. */
+/**
+ * Commits the records of a topic to its table exactly once, and runs the upkeep of that table and of its rejected
+ * records.
+ */
 import { assert } from '@ottla/base'
 import { listedFile } from '../format/manifests.ts'
 import { type Change, currentSchema, currentSnapshot, schemaWith, type TableMetadata } from '../format/metadata.ts'

@@ -25,9 +25,10 @@ export interface OpenOptions {
   /** The layout of the table `NAME_rejected`, which is created for the first rejected record. */
   readonly rejectedLayout: Layout
   /**
-   * Accepts a rollback that is found on opening. `replay` continues from the offsets of the current snapshot, and so writes the removed
-   * records again. `skip` continues from the last committed offsets, and so leaves them out. A remedy that is not safe is rejected.
-   * `force-replay` also replays if that may bring back rows that another engine has deleted.
+   * Accepts a rollback that is found on opening. `replay` continues from the offsets of the current snapshot, and so
+   * writes the removed records again. `skip` continues from the last committed offsets, and so leaves them out. A
+   * remedy that is not safe is rejected. `force-replay` also replays if that may bring back rows that another engine
+   * has deleted.
    */
   readonly afterRollback?: RollbackRemedy | undefined
   /** Gets what an accepted rollback leaves to do. */
@@ -37,13 +38,19 @@ export interface OpenOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Returns what the commit that accepts a rollback must change, so that the files of the restored snapshot are read as before. */
+/**
+ * Returns what the commit that accepts a rollback must change, so that the files of the restored snapshot are read as
+ * before.
+ */
 export type RestoreColumns = (
   state: TableState,
   restored: StructType,
 ) => { readonly schema: StructType; readonly properties: TableState['properties'] } | null
 
-/** What a new table starts with. A catalog assigns its own field ids, so take the ids for data files from the opened table. */
+/**
+ * What a new table starts with. A catalog assigns its own field ids, so take the ids for data files from the opened
+ * table.
+ */
 export interface Layout {
   readonly schema: StructType
   /** The path of the `timestamptz` field whose day partitions the table. */
@@ -65,14 +72,19 @@ export interface TableState {
   readonly schema: Schema
   /** New fields take the ids above this one. */
   readonly lastColumnId: number
-  /** The columns by which the table is partitioned or sorted. Iceberg's Java library rejects a table in which one was replaced. */
+  /**
+   * The columns by which the table is partitioned or sorted. Iceberg's Java library rejects a table in which one was
+   * replaced.
+   */
   readonly pinnedIds: ReadonlySet<number>
   readonly properties: Readonly<Record<string, string>>
 }
 
 /** Stores the data files of one table. */
 export interface DataFiles {
-  /** Stores a Parquet file durably under a new name, and returns its URI. Upkeep deletes it if it is never committed. */
+  /**
+   * Stores a Parquet file durably under a new name, and returns its URI. Upkeep deletes it if it is never committed.
+   */
   write(content: ObjectSource): Promise<string>
   /** Reads exactly this range of a file. */
   read(path: string, range: { readonly position: number; readonly bytes: number }): Promise<Buffer>
@@ -108,7 +120,10 @@ export interface TopicTable {
   /** The version that the last `refresh` or `append` has found or made. */
   readonly state: TableState
   readonly files: DataFiles
-  /** Opens the table of rejected records, and creates it if it is missing. Call it again for each commit that has such records. */
+  /**
+   * Opens the table of rejected records, and creates it if it is missing. Call it again for each commit that has such
+   * records.
+   */
   rejected(): Promise<{ readonly schema: Schema; readonly files: DataFiles }>
   /** The records that are rejected as of `state`, or null if there are none. */
   rejectedRecords(): Promise<RejectedRecords | null>
@@ -116,13 +131,18 @@ export interface TopicTable {
   storedFiles(): AsyncIterable<StoredFile>
   refresh(): Promise<TableState>
   /**
-   * Commits files and offsets atomically. After `superseded`, forget the files, and read the topic from `state.offsets`. After a rejection
-   * the outcome is unknown: repeat the call, or `refresh` and read from there.
+   * Commits files and offsets atomically. After `superseded`, forget the files, and read the topic from
+   * `state.offsets`. After a rejection the outcome is unknown: repeat the call, or `refresh` and read from there.
    */
   append(append: Append): Promise<'committed' | 'superseded'>
-  /** Changes the schema, and replaces files by copies in that schema, atomically. Any commit since `base` supersedes it. */
+  /**
+   * Changes the schema, and replaces files by copies in that schema, atomically. Any commit since `base` supersedes it.
+   */
   rewrite(rewrite: Rewrite): Promise<'committed' | 'superseded'>
-  /** Does the upkeep that is due, in both tables. It is cheap if none is, so call it after each commit, and every few minutes when idle. */
+  /**
+   * Does the upkeep that is due, in both tables. It is cheap if none is, so call it after each commit, and every few
+   * minutes when idle.
+   */
   maintain(merge: MergeFiles): Promise<Upkeep>
 }
 
@@ -136,7 +156,9 @@ export interface Append {
   readonly files: readonly DataFile[]
   /** Files that were written through `rejected()`. */
   readonly rejectedFiles?: readonly DataFile[]
-  /** The rejected records from which the files were made. They leave their table, which then has only `rejectedFiles`. */
+  /**
+   * The rejected records from which the files were made. They leave their table, which then has only `rejectedFiles`.
+   */
   readonly retried?: Pick<RejectedRecords, 'snapshotId'> | undefined
   /** The new schema, if it has changed. */
   readonly schema?: StructType | undefined
@@ -150,7 +172,10 @@ export interface Rewrite extends Pick<Append, 'base' | 'properties'> {
   readonly outputs: readonly DataFile[]
 }
 
-/** Copies all rows of `inputs`, which Ottla wrote, into new files with the current schema. Columns are matched by field id. */
+/**
+ * Copies all rows of `inputs`, which Ottla wrote, into new files with the current schema. Columns are matched by field
+ * id.
+ */
 export type MergeFiles = (merge: {
   readonly inputs: readonly Pick<DataFile, 'path' | 'rows' | 'bytes'>[]
   readonly day: number | null

@@ -1,6 +1,6 @@
 /**
- * A warehouse or a REST catalog in memory, with Ottla's writers, a reader, and another engine. A data file is a JSON list of numbers, one
- * for each row, because commits and upkeep never look into one.
+ * A warehouse or a REST catalog in memory, with Ottla's writers, a reader, and another engine. A data file is a JSON
+ * list of numbers, one for each row, because commits and upkeep never look into one.
  */
 import { seededRandom } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'
@@ -177,7 +177,10 @@ export class Lake {
     })
   }
 
-  /** Another engine merges all manifests, and leaves out the files that `keeps` refuses. With `isCopied` it merges the data files too. */
+  /**
+   * Another engine merges all manifests, and leaves out the files that `keeps` refuses. With `isCopied` it merges the
+   * data files too.
+   */
   async rewrite({
     keeps = (_entry: ManifestEntry): boolean => true,
     isCopied = false,

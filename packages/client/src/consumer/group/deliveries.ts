@@ -1,6 +1,6 @@
 /**
- * Tracks the batches that the application is processing, at most one per partition. A batch is taken from the fetcher and leased in one
- * synchronous step. Records that the application does not finish are redelivered.
+ * Tracks the batches that the application is processing, at most one per partition. A batch is taken from the fetcher
+ * and leased in one synchronous step. Records that the application does not finish are redelivered.
  */
 import { assert, Notifier } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'
@@ -17,12 +17,15 @@ import { Work } from './processing-timeout.ts'
 import type { SessionLease } from './session-lease.ts'
 
 /**
- * The async context of a handler call. `consumer.commit()`, `sendOffsets(consumer)` and `leave()` use it to identify the calling handler.
+ * The async context of a handler call. `consumer.commit()`, `sendOffsets(consumer)` and `leave()` use it to identify
+ * the calling handler.
  */
 export interface Caller {
   /** The running handler call, or null after the call has ended. */
   call: HandlerCall | null
-  /** Whether the context belongs to this call alone. False while timers or promises of earlier calls may also run in it. */
+  /**
+   * Whether the context belongs to this call alone. False while timers or promises of earlier calls may also run in it.
+   */
   isExact: boolean
   /** The delivery that a `for await` loop body is processing. Set until the loop requests the next record or batch. */
   received?: Delivery | null
@@ -42,7 +45,10 @@ const NO_READER: Reader = { concurrency: 1, callsHandlers: false, isKeyed: false
 export interface Merging {
   /** Small batches of a partition are merged up to this many records. 0 disables merging. */
   readonly recordsMax: number
-  /** Whether to merge only the batches of the current visit to the partition, which leaves the order of the records as it is. */
+  /**
+   * Whether to merge only the batches of the current visit to the partition, which leaves the order of the records as
+   * it is.
+   */
   readonly isWithinVisit?: boolean
 }
 
@@ -157,15 +163,18 @@ export class Deliveries {
     this.#reader = NO_READER
   }
 
-  /** The handler call of the current async context, or null outside a handler. That handler may be awaiting the current operation. */
+  /**
+   * The handler call of the current async context, or null outside a handler. That handler may be awaiting the current
+   * operation.
+   */
   get ofCaller(): HandlerCall | null {
     return this.callers.value?.call ?? null
   }
 
   /**
-   * Returns the running handler calls whose records are included in the caller's commit. For a handler, that is its own call. For a
-   * rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be used, because that context belongs
-   * to whichever code called `leave` first.
+   * Returns the running handler calls whose records are included in the caller's commit. For a handler, that is its own
+   * call. For a rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be
+   * used, because that context belongs to whichever code called `leave` first.
    */
   callsToCommit({ isInCallback }: { readonly isInCallback: boolean }): HandlerCall[] {
     if (isInCallback) return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
@@ -196,8 +205,8 @@ export class Deliveries {
   }
 
   /**
-   * Waits for the next batch of a partition that the application is not processing, and for a session that is known to be alive. Rejects
-   * with the fetcher's errors.
+   * Waits for the next batch of a partition that the application is not processing, and for a session that is known to
+   * be alive. Rejects with the fetcher's errors.
    */
   async take(options: TakeOptions): Promise<Delivery> {
     const { signal } = options
@@ -227,7 +236,8 @@ export class Deliveries {
       delivery.exitLoop()
       this.#left = owned
     }
-    // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that will be redelivered.
+    // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that
+    // will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const hasRest = owned.progress.end(delivery.lease, { isExhausted })
     if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
@@ -281,7 +291,9 @@ export class Deliveries {
     return this.#current.size === 0 ? null : Promise.all(this.inProgress.map((other) => other.released()))
   }
 
-  /** Releases the batch's partition after `wait` resolves. Until then, the fetcher returns no batch of that partition. */
+  /**
+   * Releases the batch's partition after `wait` resolves. Until then, the fetcher returns no batch of that partition.
+   */
   async #releaseAfter(wait: Promise<unknown>, batch: FetchedBatch): Promise<void> {
     await wait
     this.#fetcher.release(batch)

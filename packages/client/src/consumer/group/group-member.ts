@@ -1,9 +1,9 @@
 /**
- * A consumer's group membership, from the first heartbeat until it leaves. The member consumes the partitions that the group protocol
- * (…-membership.ts) assigns, commits what the application has processed, and releases partitions.
+ * A consumer's group membership, from the first heartbeat until it leaves. The member consumes the partitions that the
+ * group protocol (…-membership.ts) assigns, commits what the application has processed, and releases partitions.
  *
- * A revocation waits until the application has processed its current record or batch, so that the next owner starts after it. Heartbeats
- * continue meanwhile. If the application exceeds the processing timeout, the member leaves.
+ * A revocation waits until the application has processed its current record or batch, so that the next owner starts
+ * after it. Heartbeats continue meanwhile. If the application exceeds the processing timeout, the member leaves.
  */
 
 import { asError, deferred, randomUuid } from '@ottla/base'
@@ -156,9 +156,10 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether the next reader may rejoin the group. True only if this member has failed, and the application either has received the error
-   * or exceeded the processing timeout while not reading. A member is not replaced if its client is closed, or if another instance has
-   * taken over its instance id, because the two instances would fence each other indefinitely.
+   * Whether the next reader may rejoin the group. True only if this member has failed, and the application either has
+   * received the error or exceeded the processing timeout while not reading. A member is not replaced if its client is
+   * closed, or if another instance has taken over its instance id, because the two instances would fence each other
+   * indefinitely.
    */
   get isReplaceable(): boolean {
     const error = this.#endReason
@@ -173,8 +174,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether a rebalance may be waiting for the calling code. True inside a handler or callback of this member, and while a loop has records
-   * in progress.
+   * Whether a rebalance may be waiting for the calling code. True inside a handler or callback of this member, and
+   * while a loop has records in progress.
    */
   get mayWaitForCaller(): boolean {
     return this.isCalling || this.deliveries.ofLoop !== null
@@ -203,8 +204,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Commits the given offsets. By default, commits all processed records, the records yielded to a `for await` loop, and the calling
-   * handler's record.
+   * Commits the given offsets. By default, commits all processed records, the records yielded to a `for await` loop,
+   * and the calling handler's record.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) return await this.#commitGiven(offsets)
@@ -227,8 +228,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Leaves the group after the running handlers have finished, except for handlers that call this method. Idempotent. Inside a rebalance
-   * callback, the call starts leaving the group, but does not wait for completion. `deadline` replaces the timeout for the handlers.
+   * Leaves the group after the running handlers have finished, except for handlers that call this method. Idempotent.
+   * Inside a rebalance callback, the call starts leaving the group, but does not wait for completion. `deadline`
+   * replaces the timeout for the handlers.
    */
   async leave(deadline?: AbortSignal): Promise<void> {
     this.deliveries.callerLeaves()
@@ -248,8 +250,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Commits the valid offsets before throwing an error for stale offsets, so that a lost partition does not block commits for other
-   * partitions.
+   * Commits the valid offsets before throwing an error for stale offsets, so that a lost partition does not block
+   * commits for other partitions.
    */
   async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
     const { valid, stale } = this.partitions.classify(offsets, 'given')
@@ -278,7 +280,8 @@ export class GroupMember implements CallHost {
     const { groupInstanceId = null, sessionTimeoutMs = SESSION_TIMEOUT_MS } = options
     const processingTimeoutMs = options.processingTimeoutMs ?? PROCESSING_TIMEOUT_MS
     const heartbeatIntervalMs = options.heartbeatIntervalMs ?? Math.min(HEARTBEAT_INTERVAL_MS_MAX, sessionTimeoutMs / 3)
-    // A classic member learns of a rebalance from a heartbeat, so a shorter timeout could remove it before it can rejoin.
+    // A classic member learns of a rebalance from a heartbeat, so a shorter timeout could remove it before it can
+    // rejoin.
     const rebalanceMsMin = protocol === 'classic' ? Math.min(sessionTimeoutMs, Math.ceil(2 * heartbeatIntervalMs)) : 0
     const shared = {
       client: this.#client,
@@ -326,7 +329,8 @@ export class GroupMember implements CallHost {
       const offset = owned.hasOwnPosition ? null : kept?.restartOffset
       if (offset != null) void this.partitions.seek([owned], offset)
     }
-    // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may await `ready`.
+    // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may
+    // await `ready`.
     for (const delivery of lost) {
       const owned = this.partitions.get(delivery.owned)
       if (owned?.hasOwnPosition === true && added.includes(owned)) owned.lostWork = delivery
@@ -335,9 +339,10 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after the handlers that
-   * have returned, because it may hold their output, and its `onAssigned` may start over. That callback may also discard the output of every
-   * uncommitted record, so it is called only if it chooses the position itself, or if there are no such records.
+   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after
+   * the handlers that have returned, because it may hold their output, and its `onAssigned` may start over. That
+   * callback may also discard the output of every uncommitted record, so it is called only if it chooses the position
+   * itself, or if there are no such records.
    */
   #beforeRepeat(owned: OwnedPartition): Promise<void> | null {
     const { autoCommit, onAssigned } = this.#options
@@ -356,8 +361,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Announces that the member goes back in a partition that it keeps, so that an application that stores its own offsets can seek. The
-   * application sees what it would see in an eager rebalance, and the group sees nothing.
+   * Announces that the member goes back in a partition that it keeps, so that an application that stores its own
+   * offsets can seek. The application sees what it would see in an eager rebalance, and the group sees nothing.
    */
   async #reassign(owned: OwnedPartition): Promise<void> {
     const reassigning = this.#revoke([owned]).then(async () => {
@@ -382,7 +387,8 @@ export class GroupMember implements CallHost {
     await this.#commits.underWay
     await this.#beforeCallbacks()
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
-    // Hand over the partitions again, because `onRevoked` may have aborted a transaction and left their offsets uncommitted.
+    // Hand over the partitions again, because `onRevoked` may have aborted a transaction and left their offsets
+    // uncommitted.
     this.partitions.handOver(left.filter((owned) => this.partitions.has(owned)))
     return left
   }
@@ -405,7 +411,10 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /** Commits, and reports a failure as an event. After a failure, the next owner reads the records again, so no record is skipped. */
+  /**
+   * Commits, and reports a failure as an event. After a failure, the next owner reads the records again, so no record
+   * is skipped.
+   */
   async #commitOrReport(partitions: readonly OwnedPartition[]): Promise<void> {
     try {
       await this.#autoCommit(partitions, this.#ending.signal)
@@ -432,8 +441,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Stops the member after a fatal error, and reports the error to the reader. A later `leave` call waits until the member has left the
-   * group.
+   * Stops the member after a fatal error, and reports the error to the reader. A later `leave` call waits until the
+   * member has left the group.
    */
   async #end(error: Error): Promise<void> {
     const awaited = this.deliveries.handled.filter((delivery) => !delivery.isOverdue)
@@ -499,9 +508,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Delays the rebalance callbacks by one macrotask. An async handler's record is marked as processed a few microtasks after the handler
-   * returns, and a callback, which may commit, must not run in between. Only a timer gets a task of its own: `soon` and `endOfTurn` may
-   * resume a handler in the same task as the callback.
+   * Delays the rebalance callbacks by one macrotask. An async handler's record is marked as processed a few microtasks
+   * after the handler returns, and a callback, which may commit, must not run in between. Only a timer gets a task of
+   * its own: `soon` and `endOfTurn` may resume a handler in the same task as the callback.
    */
   #beforeCallbacks(): Promise<void> | null {
     const mayCommit = this.#options.onRevoked !== undefined && this.#options.autoCommit === false
@@ -517,7 +526,8 @@ export class GroupMember implements CallHost {
     try {
       await unlessAborted(act(deadline.signal), deadline.signal)
     } catch {
-      // The error can be ignored: uncommitted records are read again, and the group removes the member when its session expires.
+      // The error can be ignored: uncommitted records are read again, and the group removes the member when its session
+      // expires.
     } finally {
       timer.cancel()
     }
@@ -527,8 +537,8 @@ export class GroupMember implements CallHost {
 type Callback = (partitions: readonly GroupPartition[]) => void | Promise<void>
 
 /**
- * Calls the application's `onAssigned`, `onRevoked` and `onLost` sequentially, in event order. An error in a callback is fatal to the
- * consumer, because the application may no longer know which partitions it owns.
+ * Calls the application's `onAssigned`, `onRevoked` and `onLost` sequentially, in event order. An error in a callback
+ * is fatal to the consumer, because the application may no longer know which partitions it owns.
  */
 class RebalanceCallbacks {
   readonly #onError: (error: Error) => void
@@ -545,8 +555,8 @@ class RebalanceCallbacks {
   }
 
   /**
-   * Resolves when the callback has finished. `partitions` is evaluated just before the callback runs. If it returns no partitions, the
-   * callback is skipped.
+   * Resolves when the callback has finished. `partitions` is evaluated just before the callback runs. If it returns no
+   * partitions, the callback is skipped.
    */
   async call(callback: Callback | undefined, partitions: () => readonly GroupPartition[]): Promise<void> {
     if (callback === undefined) return

@@ -1,6 +1,6 @@
 /**
- * One assigned partition. Connects its progress state machine (partition-progress.ts) to the fetch position, the running handlers, and the
- * callers that wait for those handlers.
+ * One assigned partition. Connects its progress state machine (partition-progress.ts) to the fetch position, the
+ * running handlers, and the callers that wait for those handlers.
  */
 import { Notifier } from '@ottla/base'
 import { ZERO_UUID } from '@ottla/protocol'
@@ -27,9 +27,14 @@ export class OwnedPartition implements GroupPartition {
   latestSeek: { readonly to: SeekTarget } | null = null
   /** The target to which `onAssigned` has sought. */
   assignedAt: SeekTarget | null = null
-  /** Why the next delivery repeats aborted work: the session's lease has expired, or a handler has returned or thrown at a stop. */
+  /**
+   * Why the next delivery repeats aborted work: the session's lease has expired, or a handler has returned or thrown at
+   * a stop.
+   */
   goingBack: 'expired' | 'returned' | 'thrown' | null = null
-  /** A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position. */
+  /**
+   * A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position.
+   */
   lostWork: { readonly hasEnded: boolean } | null = null
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
@@ -46,7 +51,10 @@ export class OwnedPartition implements GroupPartition {
     this.#fetcher = fetcher
   }
 
-  /** Returns the partition's progress, after discarding its offsets if the fetcher has detected that the topic was recreated. */
+  /**
+   * Returns the partition's progress, after discarding its offsets if the fetcher has detected that the topic was
+   * recreated.
+   */
   get progress(): PartitionProgress {
     const topicId = this.position?.topicId ?? ZERO_UUID
     if (topicId !== this.#topicId) {
@@ -61,13 +69,17 @@ export class OwnedPartition implements GroupPartition {
     return typeof this.assignedAt === 'number' || this.assignedAt === 'beginning'
   }
 
-  /** Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position to the fetcher. */
+  /**
+   * Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position
+   * to the fetcher.
+   */
   start(offset: number, row: CommittedOffset | undefined): PartitionPosition {
     const committed = row !== undefined && row.offset >= 0 ? row : undefined
     const { topic, partition } = this
     this.position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     this.position.lastEpoch = committed?.leaderEpoch ?? -1
-    // If the topic is recreated before the first fetch, the fetcher starts over, and the coordinator rejects a commit of this offset.
+    // If the topic is recreated before the first fetch, the fetcher starts over, and the coordinator rejects a commit
+    // of this offset.
     this.position.topicId = row?.topicId ?? ZERO_UUID
     this.position.isPaused = this.progress.isPaused
     if (committed === undefined) this.progress.seek(offset)
@@ -108,8 +120,8 @@ export class OwnedPartition implements GroupPartition {
   }
 
   /**
-   * Seeks to this offset, even if the start position is not known yet. If the partition is being revoked, this only sets the offset to
-   * commit, because a handler that seeks back to its record has not processed that record.
+   * Seeks to this offset, even if the start position is not known yet. If the partition is being revoked, this only
+   * sets the offset to commit, because a handler that seeks back to its record has not processed that record.
    */
   seek(offset: number): void {
     if (!this.progress.isReadable) return this.progress.seek(offset)
@@ -148,13 +160,19 @@ export class OwnedPartition implements GroupPartition {
     return true
   }
 
-  /** The offset of the first unprocessed record, after any transaction markers that the fetcher has passed. Null until it is known. */
+  /**
+   * The offset of the first unprocessed record, after any transaction markers that the fetcher has passed. Null until
+   * it is known.
+   */
   nextOffset(): number | null {
     this.#catchUp()
     return this.progress.doneOffset
   }
 
-  /** Returns the offset to commit, or null if there is none. `withHanded` includes the records yielded to a `for await` loop. */
+  /**
+   * Returns the offset to commit, or null if there is none. `withHanded` includes the records yielded to a `for await`
+   * loop.
+   */
   uncommitted({ withHanded = false }: { withHanded?: boolean } = {}): NewOffset | null {
     this.#catchUp()
     const due = withHanded ? this.progress.uncommittedWithYielded() : this.progress.uncommitted()

@@ -1,6 +1,6 @@
 /**
- * Tracks a member's assigned partitions and determines their start positions, from the group's committed offset or else from the `from`
- * option. The state of a single partition is in owned-partition.ts.
+ * Tracks a member's assigned partitions and determines their start positions, from the group's committed offset or else
+ * from the `from` option. The state of a single partition is in owned-partition.ts.
  */
 import { asError, assert, evictOldest, Notifier, seededRandom } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -32,13 +32,14 @@ export interface OwnedPartitionsOptions {
 }
 
 /**
- * Errors during a rebalance. They persist until the member receives its new epoch, or is removed from the group and loses the partition.
+ * Errors during a rebalance. They persist until the member receives its new epoch, or is removed from the group and
+ * loses the partition.
  */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
 /**
- * The number of formerly owned partitions to track, in addition to the most recently removed ones. A subscription to short-lived topics
- * would otherwise make the list grow without bound.
+ * The number of formerly owned partitions to track, in addition to the most recently removed ones. A subscription to
+ * short-lived topics would otherwise make the list grow without bound.
  */
 export const FORMER_PARTITIONS_MAX = 10_000
 
@@ -88,7 +89,10 @@ export class OwnedPartitions {
     return this.#byKey.get(partitionKey(topicPartition))
   }
 
-  /** Whether the member still owns this partition. False if the partition was revoked or lost, even if it was later reassigned. */
+  /**
+   * Whether the member still owns this partition. False if the partition was revoked or lost, even if it was later
+   * reassigned.
+   */
   has(owned: OwnedPartition): boolean {
     return this.get(owned) === owned && !owned.progress.isLost
   }
@@ -160,7 +164,10 @@ export class OwnedPartitions {
     this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
-  /** Counts the work from which an aborted handler has returned, because the application may hold its output. Returns whether there was any. */
+  /**
+   * Counts the work from which an aborted handler has returned, because the application may hold its output. Returns
+   * whether there was any.
+   */
   confirmReturned(owned: OwnedPartition): boolean {
     const from = owned.progress.doneOffset
     if (!owned.progress.confirmReturned()) return false
@@ -188,7 +195,10 @@ export class OwnedPartitions {
     if (owned.progress.discardReturned()) this.withAbandonedWork = owned
   }
 
-  /** Removes stopped partitions immediately, so that their offsets can no longer be committed. Returns the removed partitions. */
+  /**
+   * Removes stopped partitions immediately, so that their offsets can no longer be committed. Returns the removed
+   * partitions.
+   */
   lose(lost: readonly OwnedPartition[]): readonly OwnedPartition[] {
     this.handOver(lost)
     for (const owned of lost) owned.lose()
@@ -216,10 +226,10 @@ export class OwnedPartitions {
   }
 
   /**
-   * Selects the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an offset for a
-   * formerly owned partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed, and is
-   * otherwise reported as `stale`, except for a late commit of a revoked partition outside a transaction, which at-least-once processing
-   * tolerates.
+   * Selects the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an
+   * offset for a formerly owned partition would overwrite the progress of its new owner. Such an offset is omitted if
+   * it was already committed, and is otherwise reported as `stale`, except for a late commit of a revoked partition
+   * outside a transaction, which at-least-once processing tolerates.
    */
   classify(given: readonly NewOffset[], kind: 'given' | 'transaction'): { valid: NewOffset[]; stale: NewOffset[] } {
     const { valid = [], stale = [] } = Object.groupBy(given, (one) => {
@@ -231,7 +241,10 @@ export class OwnedPartitions {
     return { valid, stale }
   }
 
-  /** Determines the start position of each partition, and starts reading it. Retries until this succeeds or the partition is revoked. */
+  /**
+   * Determines the start position of each partition, and starts reading it. Retries until this succeeds or the
+   * partition is revoked.
+   */
   async begin(added: readonly OwnedPartition[]): Promise<void> {
     await this.#untilKnown({
       open: () => added.filter(needsStart),
@@ -240,8 +253,8 @@ export class OwnedPartitions {
   }
 
   /**
-   * Fetches the group's committed offset for a partition whose last commit has an unknown outcome. Waits for any open transaction, which
-   * could still change the offset. Retries until this succeeds or the partition is revoked.
+   * Fetches the group's committed offset for a partition whose last commit has an unknown outcome. Waits for any open
+   * transaction, which could still change the offset. Retries until this succeeds or the partition is revoked.
    */
   async resolve(markCommitInDoubt: OwnedPartition): Promise<void> {
     const { progress } = markCommitInDoubt
@@ -252,8 +265,8 @@ export class OwnedPartitions {
   }
 
   /**
-   * Looks up the topic id for a position set by `seek`, because the first fetch may happen much later. The cached metadata is not
-   * enough: it may describe a deleted topic, and the fetcher would then discard the position.
+   * Looks up the topic id for a position set by `seek`, because the first fetch may happen much later. The cached
+   * metadata is not enough: it may describe a deleted topic, and the fetcher would then discard the position.
    */
   async #learnTopicId(position: PartitionPosition): Promise<void> {
     const { metadata } = this.#options.client
@@ -337,7 +350,8 @@ export class OwnedPartitions {
       atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
     const found = new Map<string, { offset: number }>()
     for (const [at, same] of Map.groupBy(some, targetOf)) {
-      // The lookup is not retried here, because `begin` retries it together with all other partitions that have not started.
+      // The lookup is not retried here, because `begin` retries it together with all other partitions that have not
+      // started.
       const lookupOptions = { isolation, signal, timeoutMs: 0 }
       const offsets =
         typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...lookupOptions })
@@ -366,8 +380,8 @@ export class OwnedPartitions {
 }
 
 /**
- * Varies which partition is read first after a rebalance. An application that exits on the first record of one partition would otherwise
- * never get to the others, however often it is restarted.
+ * Varies which partition is read first after a rebalance. An application that exits on the first record of one
+ * partition would otherwise never get to the others, however often it is restarted.
  */
 function rotated(positions: readonly PartitionPosition[], epoch: number): PartitionPosition[] {
   const first = epoch <= FIRST_EPOCH_MAX || positions.length < 2 ? 0 : seededRandom(epoch).below(positions.length)

@@ -1,10 +1,10 @@
 /**
- * Tracks a member's progress in one partition: whether records may be delivered, which records are processed, and which offset to commit.
- * This is a pure state machine, without I/O, timers or promises.
+ * Tracks a member's progress in one partition: whether records may be delivered, which records are processed, and which
+ * offset to commit. This is a pure state machine, without I/O, timers or promises.
  *
- * Records are delivered under a lease on one batch. A lease only moves from open to interrupted to void. An interrupted lease delivers no
- * further records, and a void lease changes no offset. Work that began before a seek, pause, revocation or stop therefore cannot undo that
- * operation.
+ * Records are delivered under a lease on one batch. A lease only moves from open to interrupted to void. An interrupted
+ * lease delivers no further records, and a void lease changes no offset. Work that began before a seek, pause,
+ * revocation or stop therefore cannot undo that operation.
  */
 import { assert } from '@ottla/base'
 import { GroupOffset, type StoredOffset } from './group-offset.ts'
@@ -23,7 +23,10 @@ export class Lease {
   readonly nextOffset: number
   readonly leaderEpoch: number
   state: 'open' | 'interrupted' | 'void' = 'open'
-  /** For out-of-order processing: the claimed offsets, and the index of the first claimed offset that is not processed yet. */
+  /**
+   * For out-of-order processing: the claimed offsets, and the index of the first claimed offset that is not processed
+   * yet.
+   */
   readonly claimed: number[] = []
   firstClaimed = 0
   /** Whether a handler completed successfully after the lease was invalidated. */
@@ -45,7 +48,10 @@ export class PartitionProgress {
   #lease: Lease | null = null
   #doneOffset: number | null = null
   #leaderEpoch = -1
-  /** The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or commits. */
+  /**
+   * The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or
+   * commits.
+   */
   #yielded: StoredOffset | null = null
   /** The offset after the work from which a handler has returned although a planned stop had aborted it. */
   #returned: StoredOffset | null = null
@@ -88,7 +94,10 @@ export class PartitionProgress {
     return this.#hasRest
   }
 
-  /** Whether the next batch is a redelivery after a commit with an unknown outcome. If so, the group's offset must be fetched first. */
+  /**
+   * Whether the next batch is a redelivery after a commit with an unknown outcome. If so, the group's offset must be
+   * fetched first.
+   */
   get needsLookup(): boolean {
     return this.#hasRest && this.group.isInDoubt
   }
@@ -98,7 +107,9 @@ export class PartitionProgress {
     return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
-  /** The offset of the first uncommitted record since the last seek, or null while the outcome of a commit is unknown. */
+  /**
+   * The offset of the first uncommitted record since the last seek, or null while the outcome of a commit is unknown.
+   */
   get restartOffset(): number | null {
     return this.group.isInDoubt || this.group.transactionCount > 0 ? null : this.#cleanOffset
   }
@@ -116,8 +127,8 @@ export class PartitionProgress {
   }
 
   /**
-   * Seeks to the offset, or to the start of the next batch if the offset is null. The current batch is neither marked as processed nor
-   * redelivered.
+   * Seeks to the offset, or to the start of the next batch if the offset is null. The current batch is neither marked
+   * as processed nor redelivered.
    */
   seek(offset: number | null): void {
     if (this.#lease !== null) this.#lease.state = 'void'
@@ -133,7 +144,10 @@ export class PartitionProgress {
     this.group.clearInDoubt()
   }
 
-  /** Drops the offsets of the old topic, because committing them would make the group skip records of the recreated topic. */
+  /**
+   * Drops the offsets of the old topic, because committing them would make the group skip records of the recreated
+   * topic.
+   */
   topicRecreated(): void {
     this.seek(null)
     this.group.forget()
@@ -177,8 +191,8 @@ export class PartitionProgress {
       this.#skipTo(batch.nextOffset)
       return null
     }
-    // The offset moves back if the log was truncated or the topic was recreated. Keeping the higher offset would mark a failed batch as
-    // processed.
+    // The offset moves back if the log was truncated or the topic was recreated. Keeping the higher offset would mark a
+    // failed batch as processed.
     if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
       this.#skipTo(fromOffset)
       this.group.dropFloor()
@@ -241,14 +255,20 @@ export class PartitionProgress {
     return true
   }
 
-  /** Leaves the returned work unprocessed. Returns whether there was any that the application has not committed meanwhile. */
+  /**
+   * Leaves the returned work unprocessed. Returns whether there was any that the application has not committed
+   * meanwhile.
+   */
   discardReturned(): boolean {
     const returned = this.#returned
     this.#returned = null
     return returned !== null && !this.isDeclared(returned.offset)
   }
 
-  /** Whether the application has itself committed the records below this offset, or added them to a transaction that is still open. */
+  /**
+   * Whether the application has itself committed the records below this offset, or added them to a transaction that is
+   * still open.
+   */
   isDeclared(offset: number): boolean {
     return offset <= (this.#doneOffset ?? -1) || this.group.isBelowTransaction(offset - 1)
   }
@@ -281,8 +301,8 @@ export class PartitionProgress {
   }
 
   /**
-   * Records that the buffer is empty and that the next fetch starts at this offset. The skipped offsets are either hidden from consumers,
-   * such as transaction markers, or no longer in the log.
+   * Records that the buffer is empty and that the next fetch starts at this offset. The skipped offsets are either
+   * hidden from consumers, such as transaction markers, or no longer in the log.
    */
   drained({ offset, leaderEpoch }: StoredOffset): void {
     if (this.#lease !== null || !this.isReadable) return
@@ -291,9 +311,10 @@ export class PartitionProgress {
   }
 
   /**
-   * Records that the coordinator has stored an offset that was sent in the given generation. If the application passed the offset
-   * explicitly (`isDeclared`), all records below it are treated as processed, including undelivered records. Otherwise, a stored offset
-   * above the current offset means that the log was truncated while the commit was in flight.
+   * Records that the coordinator has stored an offset that was sent in the given generation. If the application passed
+   * the offset explicitly (`isDeclared`), all records below it are treated as processed, including undelivered records.
+   * Otherwise, a stored offset above the current offset means that the log was truncated while the commit was in
+   * flight.
    */
   stored(stored: StoredOffset, sent: { readonly generation: number; readonly isDeclared: boolean }): void {
     if (sent.generation !== this.#generation) return this.group.forget()
@@ -308,7 +329,10 @@ export class PartitionProgress {
     else this.group.forget()
   }
 
-  /** Applies the committed offset that was fetched after `markInDoubt`. `committed` is undefined if the group has no offset. */
+  /**
+   * Applies the committed offset that was fetched after `markInDoubt`. `committed` is undefined if the group has no
+   * offset.
+   */
   learn(committed: StoredOffset | undefined): void {
     if (!this.group.resolve(committed) || committed === undefined) return
     if (committed.offset > (this.#doneOffset ?? -1))

@@ -1,10 +1,12 @@
 /**
- * Handles a failed record or batch: retries it with backoff, and sends it to the dead-letter topic after the last attempt. Only an error
- * caused by the record counts as an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
- * backoff does not count as processing time, other partitions continue, and the partition can be revoked.
+ * Handles a failed record or batch: retries it with backoff, and sends it to the dead-letter topic after the last
+ * attempt. Only an error caused by the record counts as an attempt or produces a dead letter (see blame.ts). No handler
+ * holds the record during a backoff, so the backoff does not count as processing time, other partitions continue, and
+ * the partition can be revoked.
  *
- * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each half that fails.
- * A single record then gets all its attempts. None of these waits, because the batch has served the backoffs.
+ * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each
+ * half that fails. A single record then gets all its attempts. None of these waits, because the batch has served the
+ * backoffs.
  */
 import { getOrInsert, isError } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -35,14 +37,19 @@ export interface FailedCall {
   readonly records: () => readonly ConsumerRecord[]
 }
 
-/** Describes the failure of a single record. A closure in the caller's loop would cost an allocation for every record. */
+/**
+ * Describes the failure of a single record. A closure in the caller's loop would cost an allocation for every record.
+ */
 export function failedRecord(record: ConsumerRecord): Pick<FailedCall, 'offset' | 'records'> {
   return { offset: record.offset, records: () => [record] }
 }
 
 type Counts = Record<Exclude<Blame, 'fatal'>, number>
 
-/** The failures of unprocessed records, by offset. The failures of a batch are stored under the offset of its first record. */
+/**
+ * The failures of unprocessed records, by offset. The failures of a batch are stored under the offset of its first
+ * record.
+ */
 interface Failures {
   readonly generation: number
   readonly counts: Map<number, Counts>
@@ -86,8 +93,8 @@ export class Retries {
   }
 
   /**
-   * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns false if the record has
-   * been sent to the dead-letter topic. Rethrows the error if it is fatal for `forEach`.
+   * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns
+   * false if the record has been sent to the dead-letter topic. Rethrows the error if it is fatal for `forEach`.
    */
   async retryOrDeadLetter(failed: FailedCall): Promise<boolean> {
     const { call, error, offset } = failed
@@ -102,14 +109,16 @@ export class Retries {
     delivery.hasFailed = true
     const blame = blameOf(error)
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
-    // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another member.
+    // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another
+    // member.
     if (delivery.lease.state === 'void') return true
     // A handler may throw because the session may have expired, which is no fault of the record.
     delivery.checkSession()
     if (delivery.hasExpired) return true
     const failures = this.#failuresOf(delivery)
     const count = ++getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))[blame]
-    // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
+    // A failed transaction may still have been committed, so the group's offset is fetched before the record is
+    // redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
     const isPart = blame === 'record' && failures.splitOffsets.length > 0
     const hasAttempts = count < attempts && !isUnrecoverable(error)
