@@ -10,6 +10,7 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { LogOfflineError } from '@ottla/storage'
 import { LIVE_SESSION } from '../../testing/no-cluster.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import type { ThrottleRules } from '../throttle/throttled-replicas.ts'
@@ -572,6 +573,24 @@ test('backs off a partition whose fetch is rejected, and keeps fetching the othe
     w.logger.lines.filter(({ level }) => level === 'warn'),
     [],
     'such errors are normal during a leader change',
+  )
+})
+
+test('warns of a failed append, unless the partition was removed meanwhile', async () => {
+  await using w = await fixture()
+  const [failed, deleted] = [new FollowedLog(0), new FollowedLog(1)]
+  const append = deferred()
+  failed.gate = deleted.gate = append.promise
+  w.respondWith({ records: BYTES }, { partitionIndex: 1, records: BYTES })
+  w.fetcher.add(failed)
+  w.fetcher.add(deleted)
+  await w.time.run(20)
+  w.fetcher.remove(deleted)
+  append.reject(new LogOfflineError('The log is closed'))
+  await w.time.run(20)
+  assert.deepEqual(
+    w.logger.lines.map(({ fields }) => [fields.event, fields.partition]),
+    [['replica.append-failed', 0]],
   )
 })
 

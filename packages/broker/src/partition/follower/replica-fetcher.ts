@@ -21,6 +21,7 @@ import { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { LogOfflineError } from '@ottla/storage'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { type FetchOutcome, fetchOutcome, isNewTieredReplica, leaderRange } from './fetch-outcome.ts'
 import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts'
@@ -182,7 +183,7 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   remove(partition: FollowedPartition): void {
-    if (this.#followed.get(partition)?.partition === partition) this.#followed.remove(partition)
+    if (this.#isFollowing(partition)) this.#followed.remove(partition)
   }
 
   /** Marks the partition as changed, so that the next fetch reports its new state to the leader. */
@@ -215,6 +216,10 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.#maybeReady.resolve()
     await this.#connection?.[Symbol.asyncDispose]()
     await this.#running
+  }
+
+  #isFollowing(partition: FollowedPartition): boolean {
+    return this.#followed.get(partition)?.partition === partition
   }
 
   async #run(): Promise<void> {
@@ -463,8 +468,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     const listOffset = (timestamp: number): Promise<number> => this.#listOffset(partition, timestamp)
     const range = await leaderRange(partition, listOffset, { skipsUploaded }).finally(() => this.#resetCount--)
     // The partition may have a different leader by now, in which case these offsets are stale.
-    const isFollowed = this.#followed.get(partition)?.partition === partition
-    if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
+    if (!this.#isFollowing(partition) || partition.leaderEpoch !== leaderEpoch) return
     if (skipsUploaded && range.startOffset === 0) return
     await partition.followerRole.resetTo({ ...range, recoveredEpoch })
   }
@@ -544,9 +548,11 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /** Logs a partition's failure. Skips rejected fetches and a lack of disk space, which have already been logged. */
-  #logFailure({ topicName: topic, index }: FollowedPartition, error: unknown): void {
+  #logFailure(partition: FollowedPartition, error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof FetchRejectedError || error instanceof OutOfSpaceError) return
-    const fields = { topic, partition: index, leader: this.#options.leaderId, error }
+    // Deleting a replica closes its log, which fails the append in progress. Nothing is retried then.
+    if (error instanceof LogOfflineError && !this.#isFollowing(partition)) return
+    const fields = { topic: partition.topicName, partition: partition.index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
       'Failed to append fetched records to a follower replica; retrying. If this persists, check the disk and, if the topic is tiered, the object store',
       { event: 'replica.append-failed', ...taskFields('replication'), ...fields },
