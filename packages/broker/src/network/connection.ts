@@ -605,13 +605,16 @@ export class ClientConnection {
   }
 
   #hasCapacity(): boolean {
+    // The simulator lowers the limit only for clients. A follower reports its fsyncs in up to 250 requests that follow
+    // its waiting fetch (replica-fetcher.ts), and each write would otherwise wait for the end of that fetch.
+    const inFlightMax = this.#options.client.isFollower ? REQUESTS_IN_FLIGHT_MAX : this.#requestsInFlightMax
     return (
       !this.#isHeld &&
       !this.isQueued &&
       !this.#ending &&
       this.#gracefulClose !== 'responding' &&
       !this.#closed &&
-      this.requestsInFlight < this.#requestsInFlightMax &&
+      this.requestsInFlight < inFlightMax &&
       this.#unreadBytes < this.#unreadBytesMax &&
       !this.exhaustsResponseMemory
     )
