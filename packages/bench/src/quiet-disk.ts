@@ -2,7 +2,7 @@
  * Waits until a disk has recovered from earlier work, before a round that measures latency.
  *
  * Deleting the previous round's topic frees blocks and memory. A virtual machine returns both to its host seconds
- * later, and its disk may stand still meanwhile: 600 MB of freed memory have stalled a plain fsync for 120 ms. That
+ * later, and its disk may stall meanwhile: 600 MB of freed memory have stalled a plain fsync for 120 ms. That
  * would count against the next round, and only against a broker that waits for the disk.
  */
 import { open } from 'node:fs/promises'

@@ -62,7 +62,7 @@ test('a token is accepted at its first use if the brokers have yet to load its k
     'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': '0',
   }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
-  // The keys arrive once the first attempt has failed. The clock stands still, so that a slow machine misses no
+  // The keys arrive once the first attempt has failed. The clock is frozen, so that a slow machine misses no
   // deadline.
   const time = new FakeTime()
   const timers = Object.assign(new FakeTime(), {

@@ -1,5 +1,5 @@
 /**
- * Three partitions meet each kind of setback in turn. What happens to one of them must never hold up, or excuse,
+ * Three partitions meet each kind of setback in turn. What happens to one of them must never block, or excuse,
  * another.
  */
 import assert from 'node:assert/strict'

@@ -1,7 +1,7 @@
 /**
- * Counts the events that a client can cause at any rate, such as logins and denials. The first occurrence in an
- * interval is passed on at once, and its repetitions are passed on as one event when the interval ends. So the counts
- * of the events add up to the occurrences.
+ * Counts the events that a client can cause at any rate, such as authentications and denials. The first occurrence in
+ * an interval is passed on at once, and its repetitions are passed on as one event when the interval ends. So the
+ * counts of the events add up to the occurrences.
  */
 import type { AuditEvent, Occurrence, RunName } from './events.ts'
 

@@ -149,8 +149,8 @@ export class OpenIdProvider {
     const maxAge = parameters.get('max_age') ?? ''
     const expected = { expectedNonce: nonce, ...(/^\d{1,15}$/.test(maxAge) && { maxAge: Number(maxAge) }) }
     const tokens = await oauth.processAuthorizationCodeResponse(server, client, response, expected)
-    // The library caches the keys for each metadata object. With a copy it fetches them anew, so a rotated key is known
-    // at once.
+    // The library caches the keys for each metadata object. With a copy it fetches them again, so a rotated key is
+    // known at once.
     await oauth.validateApplicationLevelSignature({ ...server }, response, this.#transport)
     const claims = oauth.getValidatedIdTokenClaims(tokens)!
     // The library checks `azp` only if there are several audiences.

@@ -295,7 +295,7 @@ export function* liveEntries(bytes: Buffer, manifest: ManifestSource): Generator
       file_sequence_number: entry.file_sequence_number ?? (entry.status === ADDED ? inherited : null),
     }
   }
-  // A file that is cut between two blocks is valid Avro. Upkeep would take the missing files for garbage.
+  // A file that is cut between two blocks is valid Avro. Maintenance would take the missing files for garbage.
   const listed = manifest.added_files_count + manifest.existing_files_count
   if (count < listed) throw damagedFile(path, `it has ${count} of ${listed} files`)
 }

@@ -10,7 +10,7 @@ import type { Snapshot, TableMetadata } from '../format/metadata.ts'
 import { CLEANED_MS, expiredIn, isCleaningDue } from './expiry.ts'
 import { baseName, type Deciders, isOwn, namePrefix, standingOf } from './file-names.ts'
 import type { IcebergTable } from './iceberg-table.ts'
-import type { Upkeep } from './topic-table.ts'
+import type { MaintenanceResult } from './topic-table.ts'
 
 const CONCURRENT_READS_MAX = 8
 
@@ -24,7 +24,7 @@ export interface CleaningOptions {
 export async function clean(
   table: IcebergTable,
   options: CleaningOptions,
-): Promise<Pick<Upkeep, 'expiredSnapshots' | 'deletedFiles'>> {
+): Promise<Pick<MaintenanceResult, 'expiredSnapshots' | 'deletedFiles'>> {
   const { catalog, clock, signal } = table.ports
   const nowMs = clock.wallMs()
   const nothing = { expiredSnapshots: 0, deletedFiles: 0 }

@@ -1,7 +1,7 @@
 /**
- * Three writers race for one table, with upkeep, beside another engine. A seeded scheduler orders their requests to the
- * store and the catalog. It stalls and kills writers, fails requests, loses responses, and applies requests after they
- * have failed.
+ * Three writers race for one table, with maintenance, beside another engine. A seeded scheduler orders their requests
+ * to the store and the catalog. It stalls and kills writers, fails requests, loses responses, and applies requests
+ * after they have failed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -8,7 +8,7 @@ import { isOwn, standingOf } from './file-names.ts'
 import type { IcebergTable } from './iceberg-table.ts'
 import { mayDeleteFrom, plannedManifests, plannedMerges, type SmallFile, smallBytes } from './merge-plan.ts'
 import { marked } from './progress.ts'
-import type { MergeFiles, Upkeep } from './topic-table.ts'
+import type { MaintenanceResult, MergeFiles } from './topic-table.ts'
 
 const TARGET_BYTES = 128 * 1024 * 1024
 /** A past day that has got no file for this long is merged completely. */
@@ -38,7 +38,10 @@ export class Compaction {
     this.#check = check
   }
 
-  async run(metadata: TableMetadata, mergeFiles: MergeFiles): Promise<Pick<Upkeep, 'mergedFiles' | 'mergedManifests'>> {
+  async run(
+    metadata: TableMetadata,
+    mergeFiles: MergeFiles,
+  ): Promise<Pick<MaintenanceResult, 'mergedFiles' | 'mergedManifests'>> {
     const { table } = this
     const merges: Merge[] = []
     let done = { mergedFiles: 0, mergedManifests: 0 }

@@ -147,7 +147,8 @@ export class IcebergTable {
     const expected = this.ports.catalog.locationOf?.(this.name) ?? location
     if (format !== 2)
       throw this.unusable(`it has format version ${format}, and Ottla writes only version 2. Sync into a new table`)
-    // The manifests of a copy name the files of the original, so the upkeep of either would delete files of the other.
+    // The manifests of a copy name the files of the original, so the maintenance of either would delete files of the
+    // other.
     if (normalUri(location) !== normalUri(expected)) {
       throw this.unusable(
         `it is in ${expected}, but names its files in ${location}. Use it by that path, or delete it and sync it again`,

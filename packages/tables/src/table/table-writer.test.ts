@@ -205,7 +205,7 @@ for (const kind of KINDS) {
       await assert.rejects(successor.rejected(), /belongs to an earlier table "orders". Drop or rename it/)
     })
 
-    test('a rollback stops commits and upkeep, until it is undone', async () => {
+    test('a rollback stops commits and maintenance, until it is undone', async () => {
       const { lake, table, snapshots } = await filled()
       const append = await lake.prepare(table, 1)
       await lake.rollBackTo(snapshots[0]!)

@@ -1,5 +1,5 @@
 /**
- * Commits the records of a topic to its table exactly once, and runs the upkeep of that table and of its rejected
+ * Commits the records of a topic to its table exactly once, and runs the maintenance of that table and of its rejected
  * records.
  */
 import { assert } from '@ottla/base'
@@ -20,6 +20,7 @@ import type {
   Append,
   DataFiles,
   Layout,
+  MaintenanceResult,
   MergeFiles,
   OpenOptions,
   RejectedRecords,
@@ -28,7 +29,6 @@ import type {
   StoredFile,
   TableState,
   TopicTable,
-  Upkeep,
 } from './topic-table.ts'
 
 export class TableWriter implements TopicTable {
@@ -200,10 +200,10 @@ export class TableWriter implements TopicTable {
     })
   }
 
-  async maintain(merge: MergeFiles): Promise<Upkeep> {
+  async maintain(merge: MergeFiles): Promise<MaintenanceResult> {
     const done = { mergedFiles: 0, mergedManifests: 0, expiredSnapshots: 0, deletedFiles: 0 }
-    const add = (counts: Partial<Upkeep> | null): void => {
-      for (const [name, count] of Object.entries(counts ?? {})) done[name as keyof Upkeep] += count
+    const add = (counts: Partial<MaintenanceResult> | null): void => {
+      for (const [name, count] of Object.entries(counts ?? {})) done[name as keyof MaintenanceResult] += count
     }
     const table = this.#table
     const source = await this.#loadIntact()

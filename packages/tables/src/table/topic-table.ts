@@ -34,7 +34,7 @@ export interface OpenOptions {
   /** Gets what an accepted rollback leaves to do. */
   readonly onWarning?: (text: string) => void
   readonly restoreColumns?: RestoreColumns
-  /** Ends the waits between attempts to commit, and upkeep between its steps. */
+  /** Ends the waits between attempts to commit, and maintenance between its steps. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -83,7 +83,8 @@ export interface TableState {
 /** Stores the data files of one table. */
 export interface DataFiles {
   /**
-   * Stores a Parquet file durably under a new name, and returns its URI. Upkeep deletes it if it is never committed.
+   * Stores a Parquet file durably under a new name, and returns its URI. Maintenance deletes it if it is never
+   * committed.
    */
   write(content: ObjectSource): Promise<string>
   /** Reads exactly this range of a file. */
@@ -140,10 +141,10 @@ export interface TopicTable {
    */
   rewrite(rewrite: Rewrite): Promise<'committed' | 'superseded'>
   /**
-   * Does the upkeep that is due, in both tables. It is cheap if none is, so call it after each commit, and every few
-   * minutes when idle.
+   * Does the maintenance that is due, in both tables. It is cheap if none is, so call it after each commit, and every
+   * few minutes when idle.
    */
-  maintain(merge: MergeFiles): Promise<Upkeep>
+  maintain(merge: MergeFiles): Promise<MaintenanceResult>
 }
 
 export interface Append {
@@ -184,7 +185,7 @@ export type MergeFiles = (merge: {
 }) => Promise<readonly DataFile[]>
 
 /** What one call of `maintain` has done. */
-export interface Upkeep {
+export interface MaintenanceResult {
   readonly mergedFiles: number
   readonly mergedManifests: number
   readonly expiredSnapshots: number

@@ -1,6 +1,6 @@
 /**
  * A warehouse or a REST catalog in memory, with Ottla's writers, a reader, and another engine. A data file is a JSON
- * list of numbers, one for each row, because commits and upkeep never look into one.
+ * list of numbers, one for each row, because commits and maintenance never look into one.
  */
 import { seededRandom } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'

@@ -1,4 +1,4 @@
-/** A week of commits and upkeep in simulated time. */
+/** A week of commits and maintenance in simulated time. */
 import assert from 'node:assert/strict'
 import { DAY_MS } from '@ottla/base/time'
 import { Lake, mergeFiles, range } from './lake.ts'
