@@ -9,7 +9,7 @@ import { before, describe, test } from 'node:test'
 import { REPOSITORY } from '../../support/processes.ts'
 import { checkoutOf, releases } from '../../support/releases.ts'
 import { type Checkout, read } from './checkout.ts'
-import { type ListedInterfaces, listedBreaks, readListed } from './listed.ts'
+import { type ListedInterfaces, listedBreaks, readListed, readScraped } from './listed.ts'
 import { readTyped, type TypedInterfaces, typedBreaks } from './typed.ts'
 
 /** An edit of one of the release's files, and the break that it is, if any. */
@@ -48,6 +48,8 @@ const LISTED_PLANTS: readonly Plant[] = [
   [`${CHART}values.yaml`, 'brokersPerPod: 1', 'brokersPerPod: 2', 'chart values.brokersPerPod: no longer has the default 1'],
   [`${CHART}values.schema.json`, '"brokersPerPod": {', '$&"enum": [1],', 'chart values.brokersPerPod: now needs one of a list'],
   [`${CHART}values.schema.json`, '"repository": {', '$&"pattern": "/",', 'chart values.image.repository: now needs the pattern /'],
+  [`${CHART}values.schema.json`, '"clusterDomain": {', '$&"maxLength": 13,', 'chart values.clusterDomain: now needs ≤ 13'],
+  [`${CHART}values.yaml`, 'settings: {}', 'settings: { num.partitions: 3 }', 'chart values.settings: no longer has the default {}'],
   ['package.json', '">=22.16"', '">=24"', 'support for node: now needs the version >=24'],
   ['package.json', '"./nestjs"', '"./nest"', 'package.json: no longer has the entry point ./nestjs'],
 ]
@@ -57,6 +59,7 @@ const TYPED_PLANTS: readonly Plant[] = [
   ['packages/ottla/src/index.ts', '  CorruptBatchError,\n', '', 'value CorruptBatchError of ottla: was removed'],
   ['packages/ottla/src/index.ts', 'type Sends,', '', 'type Sends of ottla: was removed'],
   ['packages/client/src/producer/producer-options.ts', 'readonly lingerMs?', 'readonly delayMs?', 'ProducerOptions.lingerMs: was removed'],
+  ['packages/client/src/formats.ts', 'StandardSchema<In = unknown,', 'StandardSchema<In,', 'type StandardSchema of ottla: was removed'],
   ['packages/client/src/errors.ts', "= 'RequestTimeoutError'", "= 'Timeout'", 'RequestTimeoutError.name: can no longer be "RequestTimeoutError"'],
   ['packages/cli/src/commands/bucket-claim.ts', 'clusterId, position: null', 'position: null', '--json of commands/bucket-claim.ts claim: $.clusterId: was removed'],
   ['packages/cli/src/commands/cluster.ts', 'json({ clusterId, ', 'json({ ', '--json of commands/cluster.ts describe: $.clusterId: was removed'],
@@ -74,6 +77,18 @@ function planted(root: string, plants: readonly Plant[]): Checkout {
 
 async function gatewayOf(root: string): Promise<object> {
   return (await import(join(root, 'packages/gateway/src/openapi.ts'))).openApiDocument()
+}
+
+/** Returns the metrics of a stream application, with a sample of each. */
+async function streamMetricsOf(root: string): Promise<string> {
+  const { prometheusText } = await import(join(root, 'packages/streams/src/runtime/prometheus.ts'))
+  const partitions = [{ topic: 'orders', partition: 0, offset: 0, endOffset: 1 }]
+  const text: string = prometheusText('shop', {
+    tasks: [{ id: '0_0', status: 'running', watermarkMs: 0, partitions }],
+    dropped: ['late', 'late-row'].map((type) => ({ type, source: 'orders', count: 1 })),
+  })
+  assert.equal(readScraped(text).size, text.match(/^# TYPE/gm)!.length, `A metric has no sample:\n${text}`)
+  return text
 }
 
 const release = releases().at(-1)!
@@ -97,6 +112,17 @@ describe(`the interfaces of ${release.name}`, () => {
 
   test('its exports, their types, and the fields of --json remain', () => {
     assert.deepEqual(typedBreaks(typed, readTyped({ root: REPOSITORY })), [])
+  })
+
+  test('the metrics of its stream applications remain, and a renamed metric or label is found', async () => {
+    const released = readScraped(await streamMetricsOf(root))
+    const current = await streamMetricsOf(REPOSITORY)
+    assert.deepEqual(listedBreaks(released, readScraped(current)), [])
+    const changed = current.replaceAll('_commits_', '_transactions_').replaceAll('task=', 'id=')
+    assert.deepEqual(listedBreaks(released, readScraped(changed)), [
+      'metric ottla_streams_commits_total: was removed',
+      'metric ottla_streams_watermark_timestamp_seconds: no longer has exactly the labels (application, task)',
+    ])
   })
 
   test('each break that is planted in the reference or the chart is found, and a compatible change is none', () => {

@@ -38,6 +38,16 @@ export function readListed(checkout: Checkout, gateway: object): ListedInterface
   )
 }
 
+/** Reads metrics that the reference does not list from a text in Prometheus's format. */
+export function readScraped(text: string): ListedInterfaces {
+  return new Map(
+    Array.from(text.matchAll(/^# TYPE (\w+) (\w+)\n\1(.*)/gm), ([, name, type, sample]) => {
+      const labels = sample!.match(/\w+(?==")/g) ?? []
+      return [`metric ${name}`, { offers: metricOffers(type!, labels), demands: [] }]
+    }),
+  )
+}
+
 export function listedBreaks(released: ListedInterfaces, current: ListedInterfaces): string[] {
   return [...released].flatMap(([name, old]) => {
     const now = current.get(name)
@@ -127,14 +137,14 @@ function metricItems({ rows }: Section, _index: number, page: readonly Section[]
   return rows.map((row) => {
     const { type, labels = '' } = all.find(({ metric }) => metric === (row['metric'] ?? row['use instead']))!
     const values = Array.from(labels.matchAll(/\(([\w-]+(?:, [\w-]+)+)\)/g), ([, list]) => list!.split(', ')).flat()
-    const offers = [
-      `the type ${type}`,
-      // One more label also changes the results of queries.
-      `exactly the labels (${codes(labels).toSorted().join(', ')})`,
-      ...values.map((value) => `the label value ${value}`),
-    ]
+    const offers = [...metricOffers(type!, codes(labels)), ...values.map((value) => `the label value ${value}`)]
     return { name: `metric ${codes(row['metric'] ?? row['deprecated name'])}`, offers }
   })
+}
+
+/** One more label also changes the results of queries. */
+function metricOffers(type: string, labels: readonly string[]): string[] {
+  return [`the type ${type}`, `exactly the labels (${labels.toSorted().join(', ')})`]
 }
 
 function* routeItems(page: readonly Section[], checkout: Checkout): Iterable<Item> {
@@ -202,7 +212,7 @@ function* manifestItems(checkout: Checkout): Iterable<Item> {
 }
 
 function defaultItems(value: unknown, name: string): Item[] {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value))
+  if (typeof value === 'object' && value !== null && !Array.isArray(value) && Object.keys(value).length > 0)
     return Object.entries(value).flatMap(([key, inner]) => defaultItems(inner, `${name}.${key}`))
   // A release may bring newer images.
   return [{ name, offers: /\.image(\.tag)?$/.test(name) ? [] : [`the default ${JSON.stringify(value)}`] }]
@@ -216,6 +226,8 @@ interface Schema {
   readonly default?: unknown
   readonly minimum?: number
   readonly maximum?: number
+  readonly minLength?: number
+  readonly maxLength?: number
   readonly pattern?: string
   readonly required?: readonly string[]
   readonly properties?: Readonly<Record<string, Schema>>
@@ -249,7 +261,7 @@ function* schemaItems(schema: Schema, place: Place): Iterable<Item> {
 }
 
 function valueItem(schema: Schema, { name, isInput }: Place): Item {
-  const { type = [], required = [], minimum, maximum, pattern } = schema
+  const { type = [], required = [], minimum = schema.minLength, maximum = schema.maxLength, pattern } = schema
   const types = [type].flat().map((one) => `the type ${one}`)
   const values = (schema.enum ?? ('const' in schema ? [schema.const] : [])).map((value) => `the value ${value}`)
   const fields = required.map((field) => `the required field ${field}`)

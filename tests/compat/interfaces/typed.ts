@@ -3,7 +3,13 @@
  * `--json`.
  */
 import { join, relative } from 'node:path'
-import { isCallExpression, isFunctionDeclaration, isReturnStatement, type Node } from 'typescript/unstable/ast'
+import {
+  isCallExpression,
+  isFunctionDeclaration,
+  isReturnStatement,
+  isTypeParameterDeclaration,
+  type Node,
+} from 'typescript/unstable/ast'
 import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
 // tidy-ignore layers: this check reads sources, as the scripts do
 import { descendants } from '../../../scripts/tidy-source.ts'
@@ -103,13 +109,27 @@ function exportsOf(module: Module, { checkout, project, shapes }: Reading): Type
   const source = program.getSourceFile(join(checkout.root, module.path))!
   for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(source)!)) {
     const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported
-    const name = `${exported.name} of ${module.name}`
-    if (symbol.flags & SymbolFlags.Type)
-      found.set(`type ${name}`, { shape: shapes.shapeOf(checker.getDeclaredTypeOfSymbol(symbol)), use: 'names' })
+    if (symbol.flags & SymbolFlags.Type) {
+      const shape = shapes.shapeOf(checker.getDeclaredTypeOfSymbol(symbol))
+      for (const list of argumentListsOf(symbol.declarations[0]!.resolve(project)!))
+        found.set(`type ${exported.name}${list} of ${module.name}`, { shape, use: 'names' })
+    }
     if (symbol.flags & SymbolFlags.Value && module.values?.includes(exported.name) !== false)
-      found.set(`value ${name}`, { shape: shapes.shapeOf(checker.getTypeOfSymbol(symbol)!), use: 'receives' })
+      found.set(`value ${exported.name} of ${module.name}`, {
+        shape: shapes.shapeOf(checker.getTypeOfSymbol(symbol)!),
+        use: 'receives',
+      })
   }
   return found
+}
+
+/** Returns each list of arguments with which a program can name a type: `<_>` and `<_, _>` for `<In, Out = In>`. */
+function argumentListsOf(declaration: Node): string[] {
+  const parameters = descendants(declaration)
+    .filter(isTypeParameterDeclaration)
+    .filter(({ parent }) => parent === declaration)
+  const lists = ['', ...parameters.map((_, i) => `<_${', _'.repeat(i)}>`)]
+  return lists.slice(parameters.filter(({ defaultType }) => defaultType === undefined).length)
 }
 
 function outputsOf({ checkout, project, shapes }: Reading): Output[] {
