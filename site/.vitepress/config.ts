@@ -1,4 +1,5 @@
 /** The manual as a site, built by VitePress from the repository's Markdown as it is. `npm run site` builds it. */
+import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -28,6 +29,11 @@ function chinesePages(): DefaultTheme.NavItemWithLink[] {
   return paths.map((path) => ({ text: /^# (.*)/.exec(readFileSync(join(ROOT, path), 'utf8'))![1]!, link: `/${path}` }))
 }
 
+function checkPage(html: string, path: string): void {
+  assert.ok(!html.includes('&lt;br&gt;'), `${path} shows a line break as text`)
+  assert.equal(html.includes('lang="zh-CN"'), path.includes('.zh-CN'), `${path} declares the wrong language`)
+}
+
 export default defineConfig({
   title: 'Ottla',
   description: 'Apache Kafka reimplemented in TypeScript: a broker, a client library and a command line',
@@ -47,7 +53,7 @@ export default defineConfig({
     anchor: { slugify },
     config: (md) => markdown.extend(md),
   },
-  transformHtml: (html, path) => (path.includes('.zh-CN') ? html.replace('lang="en-US"', 'lang="zh-CN"') : html),
+  transformHtml: checkPage,
   buildEnd: ({ outDir }) => markdown.copyLinkedFiles(outDir),
   vite: {
     plugins: [

@@ -41,7 +41,9 @@ export class GitHubMarkdown {
       labelCells(tokens)
     })
     const { rules } = md.renderer
-    const { fence, code_inline: inlineCode } = rules
+    const { fence, text, code_inline: inlineCode } = rules
+    // HTML is disabled, but a table's cell has no other way to break a line.
+    rules.text = (...args) => text!(...args).replaceAll('&lt;br&gt;', '<br>')
     // Vue would evaluate what is in double braces.
     rules.code_inline = (...args) => inlineCode!(...args).replace('<code', '<code v-pre')
     rules.fence = (tokens, i, ...rest) => {
