@@ -1,5 +1,5 @@
 /**
- * Runs before `npm start` and `npm test`, and installs the dependencies unless node_modules matches the lock file. This file is JavaScript
+ * Runs before `npm start`, `npm test` and `npm run release`, and installs the dependencies unless node_modules matches the lock file. This file is JavaScript
  * without dependencies, because on a fresh clone the machine's own Node runs it.
  */
 'use strict'
