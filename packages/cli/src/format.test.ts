@@ -66,6 +66,11 @@ test('JSON output distinguishes null, text and binary values', () => {
   })
 })
 
+test('JSON output of a decoded record has the same fields', () => {
+  const decoded = { ...record, value: Buffer.from('{"id":7}'), isJson: { key: false, value: true } }
+  assert.deepEqual(JSON.parse(written(writeJson, decoded)), { ...JSON.parse(written(writeJson)), value: { id: 7 } })
+})
+
 test('the output buffer grows for a large write without overwriting previously returned bytes', () => {
   const sink = new ByteSink()
   sink.text('é'.repeat(400_000))
