@@ -50,6 +50,7 @@ export const REQUESTS_IN_FLIGHT_MAX = 2_048
  * No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit.
  */
 export const UNREAD_REPLY_BYTES_MAX = 1_048_576
+const LIMITS = { requestsInFlight: REQUESTS_IN_FLIGHT_MAX, unreadBytes: UNREAD_REPLY_BYTES_MAX }
 
 export interface ClientConnectionOptions extends WithProbes {
   readonly socket: Socket
@@ -116,8 +117,7 @@ interface Slot {
 export class ClientConnection {
   readonly #options: ClientConnectionOptions
   readonly #socket: Socket
-  readonly #requestsInFlightMax: number
-  readonly #unreadBytesMax: number
+  readonly #clientLimits: typeof LIMITS
   readonly #writer: ResponseWriter
   readonly #assembler: FrameAssembler
   readonly #authenticator: SaslAuthenticator | null
@@ -187,8 +187,10 @@ export class ClientConnection {
   constructor(options: ClientConnectionOptions) {
     this.#options = options
     this.#socket = options.socket
-    this.#requestsInFlightMax = options.probes?.knob('limit.requests-in-flight') ?? REQUESTS_IN_FLIGHT_MAX
-    this.#unreadBytesMax = options.probes?.knob('limit.unread-bytes') ?? UNREAD_REPLY_BYTES_MAX
+    this.#clientLimits = {
+      requestsInFlight: options.probes?.knob('limit.requests-in-flight') ?? REQUESTS_IN_FLIGHT_MAX,
+      unreadBytes: options.probes?.knob('limit.unread-bytes') ?? UNREAD_REPLY_BYTES_MAX,
+    }
     this.#isHandshaking = options.principalOf !== undefined
     this.#writer = new ResponseWriter({
       socket: options.socket,
@@ -583,7 +585,7 @@ export class ClientConnection {
   #send(reply: EncodedReply): void {
     const { parts, release } = reply
     const bytes = bytesOf(reply)
-    const mayBlock = this.#unreadBytes >= this.#unreadBytesMax
+    const mayBlock = this.#unreadBytes >= this.#limits.unreadBytes
     this.#unsentBytes -= bytes
     this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
@@ -600,22 +602,27 @@ export class ClientConnection {
     return this.#unsentBytes + this.#writer.bufferedBytes
   }
 
+  /**
+   * The simulator lowers the limits only for clients. A follower reports its fsyncs in up to 250 requests that follow
+   * its waiting fetch (replica-fetcher.ts), and each write would otherwise wait for the end of that fetch.
+   */
+  get #limits(): typeof LIMITS {
+    return this.#options.client.isFollower ? LIMITS : this.#clientLimits
+  }
+
   #acceptsNext(): boolean {
     return this.#pause === null && this.#hasCapacity()
   }
 
   #hasCapacity(): boolean {
-    // The simulator lowers the limit only for clients. A follower reports its fsyncs in up to 250 requests that follow
-    // its waiting fetch (replica-fetcher.ts), and each write would otherwise wait for the end of that fetch.
-    const inFlightMax = this.#options.client.isFollower ? REQUESTS_IN_FLIGHT_MAX : this.#requestsInFlightMax
     return (
       !this.#isHeld &&
       !this.isQueued &&
       !this.#ending &&
       this.#gracefulClose !== 'responding' &&
       !this.#closed &&
-      this.requestsInFlight < inFlightMax &&
-      this.#unreadBytes < this.#unreadBytesMax &&
+      this.requestsInFlight < this.#limits.requestsInFlight &&
+      this.#unreadBytes < this.#limits.unreadBytes &&
       !this.exhaustsResponseMemory
     )
   }
