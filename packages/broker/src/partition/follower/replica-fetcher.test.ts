@@ -579,7 +579,7 @@ test('backs off a partition whose fetch is rejected, and keeps fetching the othe
 test('warns of a failed append, unless the partition was removed meanwhile', async () => {
   await using w = await fixture()
   const [failed, deleted] = [new FollowedLog(0), new FollowedLog(1)]
-  const append = deferred()
+  const append = deferred<void>()
   failed.gate = deleted.gate = append.promise
   w.respondWith({ records: BYTES }, { partitionIndex: 1, records: BYTES })
   w.fetcher.add(failed)
