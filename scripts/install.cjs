@@ -1,6 +1,6 @@
 /**
- * Runs before `npm start`, `npm test` and `npm run release`, and installs the dependencies unless node_modules matches the lock file. This file is JavaScript
- * without dependencies, because on a fresh clone the machine's own Node runs it.
+ * Runs before `npm start`, `npm test` and `npm run release`, and installs the dependencies unless node_modules matches
+ * the lock file. This file is JavaScript without dependencies, because on a fresh clone the machine's own Node runs it.
  */
 'use strict'
 
