@@ -59,7 +59,7 @@ export function buildDebianPackage(
     writeFileSync(join(tree.path, path), content, { mode })
   }
   const library = join(tree.path, LIBRARY)
-  write(`${LIBRARY}/package.json`, '{ "private": true }')
+  write(`${LIBRARY}/package.json`, JSON.stringify({ private: true, overrides: lockedVersions() }))
   run(
     'npm',
     'install',
@@ -105,6 +105,13 @@ export function buildDebianPackage(
     resolve(into, name),
   )
   return name
+}
+
+/** The tested versions of Ottla's direct dependencies, which deploy/LICENSES.compiled.txt describes. */
+function lockedVersions(): Record<string, string> {
+  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
+  const names = Object.keys(packages[''].dependencies)
+  return Object.fromEntries(names.map((name) => [name, packages[`node_modules/${name}`].version]))
 }
 
 if (import.meta.main) {
