@@ -3,7 +3,7 @@
  * packs. The bundle is one CommonJS file without `import()`, which Jest could not load by default.
  */
 import { copyFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { build, type Rolldown } from 'tsdown'
 import { embeddedWasm, INJECTED, licenses, nodeModules } from '../ottla/build-plugins.ts'
 
@@ -37,4 +37,5 @@ await build({
   treeshake: { moduleSideEffects: false },
   outputOptions: { comments: false, charset: 'ascii', codeSplitting: false, dynamicImportInCjs: false },
 })
-for (const name of ['LICENSE', 'NOTICE']) copyFileSync(join(HERE, '../..', name), join(HERE, 'dist', name))
+for (const path of ['LICENSE', 'NOTICE', 'deploy/LICENSES.compiled.txt'])
+  copyFileSync(join(HERE, '../..', path), join(HERE, 'dist', basename(path)))
