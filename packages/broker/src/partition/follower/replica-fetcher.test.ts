@@ -576,22 +576,25 @@ test('backs off a partition whose fetch is rejected, and keeps fetching the othe
   )
 })
 
-test('warns of a failed append, unless the partition was removed meanwhile', async () => {
-  await using w = await fixture()
-  const [failed, deleted] = [new FollowedLog(0), new FollowedLog(1)]
-  const append = deferred<void>()
-  failed.gate = deleted.gate = append.promise
-  w.respondWith({ records: BYTES }, { partitionIndex: 1, records: BYTES })
-  w.fetcher.add(failed)
-  w.fetcher.add(deleted)
-  await w.time.run(20)
-  w.fetcher.remove(deleted)
-  append.reject(new LogOfflineError('The log is closed'))
-  await w.time.run(20)
-  assert.deepEqual(
-    w.logger.lines.map(({ fields }) => [fields.event, fields.partition]),
-    [['replica.append-failed', 0]],
-  )
+test('warns of each failed append, except that of a removed replica whose log was closed', async () => {
+  const closed = new LogOfflineError('The log is closed')
+  const failed = new LogOfflineError('The log is offline', { cause: new Error('EIO') })
+  for (const error of [closed, failed, new Error('The batch is corrupt')]) {
+    await using w = await fixture()
+    const [followed, removed] = [new FollowedLog(0), new FollowedLog(1)]
+    const append = deferred<void>()
+    followed.gate = removed.gate = append.promise
+    w.respondWith({ records: BYTES }, { partitionIndex: 1, records: BYTES })
+    w.fetcher.add(followed)
+    w.fetcher.add(removed)
+    await w.time.run(20)
+    w.fetcher.remove(removed)
+    append.reject(error)
+    await w.time.run(20)
+    const warnings = w.logger.lines.filter(({ fields }) => fields['event'] === 'replica.append-failed')
+    const partitions = warnings.map(({ fields }) => fields['partition'])
+    assert.deepEqual(partitions, error === closed ? [0] : [0, 1], error.message)
+  }
 })
 
 test('a partition in backoff is fetched immediately when its leader epoch changes', async () => {

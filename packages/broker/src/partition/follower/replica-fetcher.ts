@@ -550,8 +550,9 @@ export class ReplicaFetcher implements AsyncDisposable {
   /** Logs a partition's failure. Skips rejected fetches and a lack of disk space, which have already been logged. */
   #logFailure(partition: FollowedPartition, error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof FetchRejectedError || error instanceof OutOfSpaceError) return
-    // The append of a deleted or offline replica is not retried, and `partition.offline` reports a failed log.
-    if (error instanceof LogOfflineError && !this.#isFollowing(partition)) return
+    // Deleting a replica closes its log, which fails the append in progress. Only a failed log's error has a cause.
+    const isClosed = error instanceof LogOfflineError && error.cause === undefined
+    if (isClosed && !this.#isFollowing(partition)) return
     const fields = { topic: partition.topicName, partition: partition.index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
       'Failed to append fetched records to a follower replica; retrying. If this persists, check the disk and, if the topic is tiered, the object store',
