@@ -233,6 +233,21 @@ test('acks=1 does not keep waiting for the followers after a hold without a chan
   assert.deepEqual([...outcomes], ['NONE'])
 })
 
+test('held batches with acks=1 do not wait for a dead follower if the leader stays', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, replicas } = transfer
+  const partitions = cluster.broker(replicas[0]).partitions()
+  partitions.find(({ topicName }) => topicName === 't')!.leaderRole!.transferHold.begin(1000)
+  cluster.pauseBroker(replicas[1])
+  transfer.produce(1, { intervalMs: 200 })
+  await cluster.time.run(1000)
+  await transfer.stopProducers()
+  cluster.continueBroker(replicas[1])
+  assert.deepEqual(new Set(transfer.sent.map(({ outcome }) => outcome)), new Set(['NONE']))
+  const longestMs = Math.max(...transfer.sent.map(({ waitMs }) => waitMs))
+  assert.ok(longestMs < 4000, `${longestMs} ms`)
+})
+
 test('batches with acks=0 are appended during the hold, and do not prolong it', async () => {
   await using transfer = await Transfer.start()
   const { cluster, replicas } = transfer

@@ -6,8 +6,6 @@ import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { Acknowledgements, OffsetWaiters, PromiseWaiter } from './acknowledgements.ts'
 import type { Acks } from './partition-requests.ts'
 
-const leader = { acknowledgesOnlyCommitted: false }
-
 function fixture() {
   const time = new FakeTime()
   const waiters = new OffsetWaiters({ clock: time, timers: time })
@@ -117,6 +115,7 @@ test('a wait without a timeout needs no timer', async () => {
 async function leaderLog(writeCaching = false) {
   const parts = new LogFixture({ settings: { writeCaching } })
   const log = await parts.finished(parts.open())
+  const leader = { acksOneOffset: () => log.releasedOffset }
   const acknowledgements = new Acknowledgements({ log, leader, clock: parts.time, timers: parts.time })
   parts.append(log, { count: 4 })
   await parts.finished(log.whenSynced())
@@ -284,6 +283,7 @@ test('a duplicate of a batch from an earlier leader holds back everything that i
   const parts = new LogFixture()
   const log = await parts.finished(parts.open())
   parts.append(log, { count: 2 })
+  const leader = { acksOneOffset: () => log.releasedOffset }
   const acknowledgements = new Acknowledgements({ log, leader, clock: parts.time, timers: parts.time })
   acknowledgements.duplicate(
     { acks: -1, timeoutMs: 1000, waiter: new PromiseWaiter() },

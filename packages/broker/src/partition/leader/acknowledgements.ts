@@ -11,7 +11,7 @@ import type { AckRequest, BatchWaiter } from './partition-requests.ts'
 
 interface AcknowledgementsOptions {
   readonly log: Log
-  readonly leader: { readonly acknowledgesOnlyCommitted: boolean }
+  readonly leader: { acksOneOffset(): number }
   readonly clock: Clock
   readonly timers: Timers
 }
@@ -49,14 +49,13 @@ export class Acknowledgements {
   }
 
   /**
-   * Called for the batch that was just appended. With `acks=all` it waits for `committed`, and with `acks=1` normally
-   * for `written`.
+   * Called for the batch that was just appended. With `acks=all` it waits for `committed`, and with `acks=1` for
+   * `written`.
    */
   appended(request: AckRequest, baseOffset: number): void {
     this.#lastBaseOffset = baseOffset
     if (request.acks === 0) return
-    if (request.acks === 1)
-      return this.#leader.acknowledgesOnlyCommitted ? this.#awaitCommit(request) : this.#awaitWrite(request)
+    if (request.acks === 1) return this.#awaitWrite(request)
     this.#startSync(baseOffset)
     if (request.acks === -1) this.#awaitCommit(request)
   }
@@ -68,10 +67,8 @@ export class Acknowledgements {
    */
   duplicate(request: AckRequest, { lastOffset, highWatermark }: { lastOffset: number; highWatermark: number }): void {
     const { acks, waiter } = request
-    const { releasedOffset, syncedOffset, logEndOffset, isCaching } = this.#log
-    if (acks === 1 && lastOffset >= highWatermark && this.#leader.acknowledgesOnlyCommitted)
-      return this.#awaitCommit(request)
-    if (acks === 1 && lastOffset >= releasedOffset) this.#awaitWrite(request)
+    const { syncedOffset, logEndOffset, isCaching } = this.#log
+    if (acks === 1 && lastOffset >= this.#leader.acksOneOffset()) this.#awaitWrite(request)
     if (acks !== -1 || waiter === undefined) return
     // Both conditions are needed: an fsynced batch may be missing on followers, and a committed batch may not be
     // fsynced locally.
@@ -112,9 +109,9 @@ export class Acknowledgements {
     this.#uncommitted.add(waiter, { offset: this.#log.logEndOffset, timeoutMs })
   }
 
-  /** Called when the log's `releasedOffset` may have advanced. */
+  /** Called when the leader's `acksOneOffset` may have advanced. */
   written(): void {
-    this.#unwritten?.passed(this.#log.releasedOffset)
+    if (this.#unwritten !== null && this.#unwritten.count > 0) this.#unwritten.passed(this.#leader.acksOneOffset())
   }
 
   /** Called when the log's `syncedOffset` has advanced. */

@@ -85,6 +85,18 @@ test('after a request for a successor, acks=1 and its retry wait for the followe
   assert.deepEqual(await outcomes(), ['done', 'done', 'NOT_LEADER_OR_FOLLOWER'])
 })
 
+test('a waiting batch with acks=1 does not time out, and is acknowledged once nothing can be committed', async () => {
+  const { one, time, successorRequest, rechecks, publish } = await leading()
+  successorRequest.isOpen = true
+  const produced = one.produce(1, {}, 1000)
+  await time.run(2000)
+  assert.equal(produced.outcome, 'waiting')
+  publish({ isr: [1], elr: [2] })
+  for (const recheck of rechecks.splice(0)) recheck()
+  await one.settle()
+  assert.deepEqual([produced.outcome, rechecks], ['done', []])
+})
+
 for (const [what, image] of [
   ['a sole replica', ALONE],
   ['the only ISR member', { isr: [1] }],

@@ -189,11 +189,22 @@ export class LeaderRole {
     return offset < highWatermark || !(offset === highWatermark ? this.isAbandoned : this.mayHaveNewLeader)
   }
 
+  /** Returns the offset below which batches satisfy `acks=1`. */
+  acksOneOffset(): number {
+    const { releasedOffset } = this.#log
+    if (releasedOffset <= this.#highWatermark.offset || !this.#acknowledgesOnlyCommitted) return releasedOffset
+    // No event tells this leader that it stays, and the high watermark may never advance.
+    this.#ports.scheduleRecheck(this.#recheckAcksOne)
+    return this.#highWatermark.offset
+  }
+
+  readonly #recheckAcksOne = (): void => this.#acknowledgements.written()
+
   /**
    * Whether `acks=1` waits for the high watermark, because a successor may already lead, and is sure to have only the
    * committed records. Below the minimum ISR nothing can be committed, but no replica is demoted either.
    */
-  get acknowledgesOnlyCommitted(): boolean {
+  get #acknowledgesOnlyCommitted(): boolean {
     const mayBeReplaced = this.#ports.successorRequest.isOpen || this.#checkTransfer() === 'unknown'
     return mayBeReplaced && !this.#epochState.isAloneInSync && !this.isUnderMinIsr
   }
@@ -373,6 +384,7 @@ export class LeaderRole {
     if (!this.#highWatermark.advance(next)) return
     this.#acknowledgements.committed(next)
     this.#partition.waiters.committed()
+    this.#acknowledgements.written()
   }
 
   /**

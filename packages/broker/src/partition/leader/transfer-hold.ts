@@ -12,7 +12,7 @@ import type { TransferRequest } from '../../cluster/commands/partition-commands.
 /**
  * If the leader does not change after all, as when the controller fails, the hold lasts this many times the drain's
  * timeout. A slow disk gets a longer timeout, and also needs longer to store the metadata with the new leader. If it
- * needs longer still, the former leader appends again, but see `LeaderRole.acknowledgesOnlyCommitted`.
+ * needs longer still, the former leader appends again, but see `LeaderRole.acksOneOffset`.
  */
 const HOLD_TIMEOUTS = 3
 const HOLD_MS_MAX = 12_000
