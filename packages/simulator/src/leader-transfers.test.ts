@@ -179,6 +179,21 @@ for (const isOnController of [false, true]) {
   })
 }
 
+test('a demotion does not delay acks=1 on a topic with two replicas', async () => {
+  await using transfer = await Transfer.start({ settings: DEMOTING })
+  const { cluster, replicas } = transfer
+  await transfer.reassign(replicas.slice(0, 2))
+  cluster.delaySyncs(replicas[0], () => 1200)
+  transfer.produce(-1, { intervalMs: 500 })
+  await cluster.time.untilTrue(() => cluster.image.offlineReplicas.get(replicas[0])?.slow !== undefined, 40_000)
+  transfer.produce(1, { intervalMs: 500 })
+  await cluster.time.run(3000)
+  cluster.delaySyncs(replicas[0], () => 0)
+  await transfer.stopProducers()
+  const waitsMs = transfer.sent.filter(({ value }) => value.startsWith('1 ')).map(({ waitMs }) => waitMs)
+  assert.ok(waitsMs.length > 0 && Math.max(...waitsMs) < 100, `${waitsMs} ms`)
+})
+
 for (const syncMs of [7000, 14_000, 25_000]) {
   for (const demotes of [false, true]) {
     test(`with fsyncs of ${syncMs} ms, a leader ${demotes ? 'is demoted' : 'stays by default'}, and loses no acknowledged batch`, async () => {

@@ -99,8 +99,8 @@ export class Partitions implements AsyncDisposable {
   readonly syncMeters: ReadonlyMap<LogDirectory, SyncMeter>
   /** The state of each log directory. `DiskWatch` adds them, so a standalone broker has none. */
   readonly monitors = new Map<LogDirectory, DirectoryMonitor>()
-  /** `DiskWatch` updates it. */
-  readonly successorRequest: SuccessorRequest
+  /** `DiskWatch` updates them. */
+  readonly successorRequests: Readonly<Record<'slow' | 'hung', SuccessorRequest>>
   readonly lostFiles: LostFiles
   readonly reserves: DiskReserves
   readonly moves: ReplicaMoves
@@ -184,13 +184,11 @@ export class Partitions implements AsyncDisposable {
       entriesMax: options.rejectedBatchesMax,
       producerExpirationMs: () => this.#config!.producerIdExpirationMs,
     })
-    this.successorRequest = new SuccessorRequest({
-      imageFreshness: options.cluster.imageFreshness,
-      clock: options.clock,
-    })
+    const requestOptions = { imageFreshness: options.cluster.imageFreshness, clock: options.clock }
+    this.successorRequests = { slow: new SuccessorRequest(requestOptions), hung: new SuccessorRequest(requestOptions) }
     this.#ports = {
       ...this.#replication.ports,
-      successorRequest: this.successorRequest,
+      successorRequests: this.successorRequests,
       brokerId: options.brokerId,
       clock: options.clock,
       timers: options.timers,

@@ -36,7 +36,7 @@ export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
     session: LIVE_SESSION,
     imageFreshness: CURRENT_IMAGE,
     demotions: () => null,
-    successorRequest: { isOpen: false },
+    successorRequests: { slow: { isOpen: false }, hung: { isOpen: false } },
     brokers: { eligibleEpoch: () => null },
     propose: unexpected,
     lagMaxMs: () => 30_000,

@@ -45,7 +45,7 @@ export const DISK_BUGS: readonly PlantedBug[] = [
   }),
   bug('demoted-leader-acknowledges', 'A leader acknowledges acks=1 while it stores the election of its successor', {
     file: LEADER,
-    from: "this.#ports.successorRequest.isOpen || this.#checkTransfer() === 'unknown'",
+    from: "mayBeDemoted || hung.isOpen || this.#checkTransfer() === 'unknown'",
     to: 'false',
   }),
   bug('slow-without-peers', 'A disk counts as slow although its peers are slow too', {

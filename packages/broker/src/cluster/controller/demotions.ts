@@ -93,6 +93,11 @@ export class Demotions {
   }
 }
 
+/** Whether a partition has enough replicas ever to do without a slow one. */
+export function canSpareSlowReplica(state: DemotablePartition['state'], minInSyncReplicas: number): boolean {
+  return state.replicas.length > Math.max(DOMAINS_MIN, requiredInSync(state, minInSyncReplicas))
+}
+
 export function hasImpairedDisks({ offlineReplicas }: MetadataImage): boolean {
   return offlineReplicas.values().some(({ damaged, failing, slow }) => (damaged ?? failing ?? slow) !== undefined)
 }

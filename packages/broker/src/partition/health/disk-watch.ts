@@ -102,10 +102,13 @@ export class DiskWatch implements Disposable {
   #requestSuccessors(state: DiskState): void {
     const { brokerId, partitions, image } = this.#options
     const { offlineReplicas, sessions } = image()
-    partitions.successorRequest.update({
-      isNeeded:
-        state === 'hung' || this.#monitors.values().some((monitor) => monitor.isDemoted || monitor.state === 'hung'),
-      isPublished: offlineReplicas.get(brokerId)?.slow !== undefined || sessions.get(brokerId)?.cannotWrite === true,
+    partitions.successorRequests.slow.update({
+      isNeeded: this.#monitors.values().some((monitor) => monitor.isDemoted),
+      isPublished: offlineReplicas.get(brokerId)?.slow !== undefined,
+    })
+    partitions.successorRequests.hung.update({
+      isNeeded: state === 'hung' || this.#monitors.values().some((monitor) => monitor.state === 'hung'),
+      isPublished: sessions.get(brokerId)?.cannotWrite === true,
     })
   }
 

@@ -3,7 +3,7 @@
  * A broker stores the metadata before it acts on it, so that disk can hide an election from it for any length of time.
  *
  * Invariant: the request is open from before its publication until the image has every election that it has caused.
- * Meanwhile, the leaders acknowledge only committed records (`LeaderRole.acksOneOffset`).
+ * Meanwhile, the leaders that it concerns acknowledge only committed records (`LeaderRole.acksOneOffset`).
  */
 import type { Clock } from '@ottla/base/time'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'

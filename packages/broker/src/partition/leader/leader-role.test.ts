@@ -20,12 +20,12 @@ async function leading(changes: Partial<PartitionImage> = {}, state: keyof typeo
   const proposals: ProposedIsr[] = []
   const rechecks: (() => void)[] = []
   const imageFreshness = { currentAtMs: -Infinity, refresh: () => {} }
-  const successorRequest = { isOpen: false }
+  const successorRequests = { slow: { isOpen: false }, hung: { isOpen: false } }
   const one = await PartitionFixture.open({
     image,
     cluster: {
       session: { epoch: 11, ...SESSIONS[state] },
-      successorRequest,
+      successorRequests,
       imageFreshness,
       demotions: () => null,
       brokers: { eligibleEpoch: (id) => 10 + id },
@@ -61,7 +61,7 @@ async function leading(changes: Partial<PartitionImage> = {}, state: keyof typeo
     proposals,
     proposedIsrs,
     rechecks,
-    successorRequest,
+    successorRequests,
     imageFreshness,
     fetch,
     publish,
@@ -71,9 +71,9 @@ async function leading(changes: Partial<PartitionImage> = {}, state: keyof typeo
 const ALONE = { replicas: [1], isr: [1] }
 
 test('after a request for a successor, acks=1 and its retry wait for the followers, but not for the fsync', async () => {
-  const { one, successorRequest, fetch, publish } = await leading()
+  const { one, successorRequests, fetch, publish } = await leading()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0 }
-  successorRequest.isOpen = true
+  successorRequests.hung.isOpen = true
   one.parts.disk.holdSyncs()
   const batches = [one.produce(1, batch)]
   await one.settle()
@@ -85,9 +85,25 @@ test('after a request for a successor, acks=1 and its retry wait for the followe
   assert.deepEqual(await outcomes(), ['done', 'done', 'NOT_LEADER_OR_FOLLOWER'])
 })
 
+for (const [disk, replicas, minInSyncReplicas, outcome] of [
+  ['slow', [1, 2, 3], 2, 'waiting'],
+  ['slow', [1, 2, 3], 3, 'done'],
+  ['slow', [1, 2], 1, 'done'],
+  ['hung', [1, 2], 2, 'waiting'],
+] as const) {
+  test(`acks=1 is ${outcome} on a ${disk} leader that needs ${minInSyncReplicas} of ${replicas.length} replicas`, async () => {
+    const { one, role, successorRequests } = await leading({ replicas, isr: replicas })
+    role.configure({ ...role.rules, minInSyncReplicas })
+    successorRequests[disk].isOpen = true
+    const produced = one.produce(1)
+    await one.settle()
+    assert.equal(produced.outcome, outcome)
+  })
+}
+
 test('a waiting batch with acks=1 does not time out, and is acknowledged once nothing can be committed', async () => {
-  const { one, time, successorRequest, rechecks, publish } = await leading()
-  successorRequest.isOpen = true
+  const { one, time, successorRequests, rechecks, publish } = await leading()
+  successorRequests.hung.isOpen = true
   const produced = one.produce(1, {}, 1000)
   await time.run(2000)
   assert.equal(produced.outcome, 'waiting')
@@ -103,8 +119,8 @@ for (const [what, image] of [
   ['a leader that can commit nothing', { elr: [3] }],
 ] as const) {
   test(`a request for a successor does not delay acks=1 on ${what}`, async () => {
-    const { one, successorRequest, publish } = await leading()
-    successorRequest.isOpen = true
+    const { one, successorRequests, publish } = await leading()
+    successorRequests.hung.isOpen = true
     one.parts.disk.holdSyncs()
     one.produce(-1)
     publish(image)

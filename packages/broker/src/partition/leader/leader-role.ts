@@ -10,7 +10,7 @@ import type { Timers } from '@ottla/base/time'
 import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { errorWithoutStack } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
-import type { Demotions } from '../../cluster/controller/demotions.ts'
+import { canSpareSlowReplica, type Demotions } from '../../cluster/controller/demotions.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
 import type { LeaderRecovery } from '../partition-storage.ts'
@@ -37,7 +37,7 @@ export interface LeaderPorts extends AppendPorts {
   /** Those of the latest image. */
   readonly demotions: () => Demotions | null
   /** See health/successor-request.ts. */
-  readonly successorRequest: { readonly isOpen: boolean }
+  readonly successorRequests: Readonly<Record<'slow' | 'hung', { readonly isOpen: boolean }>>
   readonly propose: (proposed: ProposedIsr) => void
   /** `replica.lag.time.max.ms` */
   readonly lagMaxMs: () => number
@@ -205,7 +205,9 @@ export class LeaderRole {
    * committed records. Below the minimum ISR nothing can be committed, but no replica is demoted either.
    */
   get #acknowledgesOnlyCommitted(): boolean {
-    const mayBeReplaced = this.#ports.successorRequest.isOpen || this.#checkTransfer() === 'unknown'
+    const { slow, hung } = this.#ports.successorRequests
+    const mayBeDemoted = slow.isOpen && canSpareSlowReplica(this.#image, this.#rules.minInSyncReplicas)
+    const mayBeReplaced = mayBeDemoted || hung.isOpen || this.#checkTransfer() === 'unknown'
     return mayBeReplaced && !this.#epochState.isAloneInSync && !this.isUnderMinIsr
   }
 
