@@ -147,6 +147,48 @@ test('a leader that hands over because its disk hangs loses no record with acks=
   assert.deepEqual([leader, await w.read()], [w.others[0], ['a', ...values]])
 })
 
+/**
+ * Sends records with `acks=1` to a new topic, while all disks hang for 35 s. The disk of its leader responds again
+ * `lateMs` after the others.
+ */
+async function hangAllDisks({ replicas = 3, configs = {}, lateMs = 0 }) {
+  await using w = await fixture()
+  const { cluster, time, id, others } = w
+  const assignments = [[id, ...others].slice(0, replicas)]
+  await time.until(createTopics(w.client, [{ name: 'new', assignments, configs }]))
+  await time.run(1000)
+  const client = await cluster.client()
+  const producer = new Producer(client, { acks: 1 })
+  for (const one of cluster.ids) {
+    cluster.disk(one).holdSyncs()
+    time.after(HUNG_MS + 5000 + (one === id ? lateMs : 0), () => cluster.disk(one).releaseSyncs())
+  }
+  // The hang is noticed once an fsync is pending.
+  const waiting = w.producer.send('t', { partition: 0, value: 'b' })
+  const sent = Array.from({ length: 80 }, (_, at) => `${at}`)
+  let longestMs = 0
+  for (const value of sent) {
+    const startMs = time.monotonicMs()
+    await time.until(producer.send('new', { partition: 0, value }))
+    longestMs = Math.max(longestMs, time.monotonicMs() - startMs)
+    await time.run(500)
+  }
+  await time.until(waiting)
+  await time.until(producer[Symbol.asyncDispose]().then(() => client[Symbol.asyncDispose]()))
+  return { sent, stored: await w.read('new'), longestMs }
+}
+
+test('a hung leader appends no batch that it cannot acknowledge, even if the ISR needs its replica', async () => {
+  const { sent, stored } = await hangAllDisks({ replicas: 2, configs: { 'min.insync.replicas': '2' }, lateMs: -2000 })
+  assert.deepEqual(stored, sent)
+})
+
+test('a hung leader without followers still accepts acks=1', async () => {
+  const { sent, stored, longestMs } = await hangAllDisks({ replicas: 1 })
+  assert.deepEqual(stored, sent)
+  assert.ok(longestMs < 2000, `${longestMs} ms`)
+})
+
 test('transactions do not wait for their timeout if the disk of their coordinator or their leader hangs', async () => {
   await using w = await fixture({ settings: { 'transaction.state.log.num.partitions': '3' } })
   const { cluster, time, id } = w

@@ -115,8 +115,8 @@ export class DiskWatch implements Disposable {
   /** A hung leader is replaced without a drain, so a batch that it appended now might be stored twice. */
   #handOver(hung: readonly LogDirectory[]): void {
     for (const role of this.#handingOver) role.isHandingOver = false
-    const dispensable = hung.flatMap((directory) => this.#options.partitions.heldIn(directory)).filter(isDispensable)
-    this.#handingOver = dispensable.flatMap(({ leaderRole }) => leaderRole ?? [])
+    const held = hung.flatMap((directory) => this.#options.partitions.heldIn(directory))
+    this.#handingOver = held.filter(({ image }) => image.isr.length > 1).flatMap(({ leaderRole }) => leaderRole ?? [])
     for (const role of this.#handingOver) {
       role.isHandingOver = true
       role.sessionExpired()
