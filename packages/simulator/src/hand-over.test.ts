@@ -148,18 +148,20 @@ test('a leader that hands over because its disk hangs loses no record with acks=
 })
 
 /**
- * Sends records with `acks=1` to a new topic, while all disks hang for 35 s. The disk of its leader responds again
- * `lateMs` after the others.
+ * Sends records with `acks=1` to a new topic, while all disks but the controller's hang for 35 s. The disk of its
+ * leader responds again `lateMs` after the others.
  */
 async function hangAllDisks({ replicas = 3, configs = {}, lateMs = 0 }) {
-  await using w = await fixture()
-  const { cluster, time, id, others } = w
-  const assignments = [[id, ...others].slice(0, replicas)]
+  // The followers soon reach their limit for fetching ahead, as they would under load.
+  await using w = await fixture({ brokers: 4, settings: { 'replica.fetch.response.max.bytes': '300' } })
+  const { cluster, time, id } = w
+  const hung = cluster.ids.filter((one) => one !== cluster.image.controllerId)
+  const assignments = [hung.slice(0, replicas)]
   await time.until(createTopics(w.client, [{ name: 'new', assignments, configs }]))
-  await time.run(1000)
+  await w.put('a', 'new')
   const client = await cluster.client()
   const producer = new Producer(client, { acks: 1 })
-  for (const one of cluster.ids) {
+  for (const one of hung) {
     cluster.disk(one).holdSyncs()
     time.after(HUNG_MS + 5000 + (one === id ? lateMs : 0), () => cluster.disk(one).releaseSyncs())
   }
@@ -175,7 +177,7 @@ async function hangAllDisks({ replicas = 3, configs = {}, lateMs = 0 }) {
   }
   await time.until(waiting)
   await time.until(producer[Symbol.asyncDispose]().then(() => client[Symbol.asyncDispose]()))
-  return { sent, stored: await w.read('new'), longestMs }
+  return { sent: ['a', ...sent], stored: await w.read('new'), longestMs }
 }
 
 test('a hung leader appends no batch that it cannot acknowledge, even if the ISR needs its replica', async () => {
@@ -186,6 +188,18 @@ test('a hung leader appends no batch that it cannot acknowledge, even if the ISR
 test('a hung leader without followers still accepts acks=1', async () => {
   const { sent, stored, longestMs } = await hangAllDisks({ replicas: 1 })
   assert.deepEqual(stored, sent)
+  assert.ok(longestMs < 2000, `${longestMs} ms`)
+})
+
+test('a hang of all disks loses no record with acks=1', async (t) => {
+  const { sent, stored } = await hangAllDisks({ lateMs: 10_000 })
+  t.todo('A hang of all disks can lose or repeat records with acks=1')
+  assert.deepEqual(stored, sent)
+})
+
+test('a hang of all disks does not delay a topic with write.caching', async (t) => {
+  const { longestMs } = await hangAllDisks({ configs: { 'write.caching': 'true' } })
+  t.todo('A hang of all disks also stops topics with write.caching')
   assert.ok(longestMs < 2000, `${longestMs} ms`)
 })
 

@@ -179,6 +179,25 @@ for (const isOnController of [false, true]) {
   })
 }
 
+test('a demotion loses no batch with acks=1 if the successor stalls', async (t) => {
+  await using transfer = await Transfer.start({ settings: DEMOTING })
+  const { cluster, replicas } = transfer
+  cluster.delaySyncs(replicas[0], () => 300)
+  for (const acks of [-1, 1] as const) transfer.produce(acks, { intervalMs: 500 })
+  await cluster.time.run(8000)
+  cluster.pauseBroker(replicas[1])
+  await cluster.time.untilTrue(() => transfer.leader === replicas[1], 20_000)
+  await cluster.time.run(2000)
+  cluster.continueBroker(replicas[1])
+  cluster.delaySyncs(replicas[0], () => 0)
+  await transfer.stopProducers()
+  const stored = new Set(await transfer.storedValues())
+  const lost = transfer.sent.filter(({ value, outcome }) => outcome === 'NONE' && !stored.has(value))
+  assert.ok(lost.every(({ value }) => value.startsWith('1 ')))
+  t.todo('A stalled successor can lose records with acks=1')
+  assert.deepEqual(lost, [])
+})
+
 test('a demotion does not delay acks=1 on a topic with two replicas', async () => {
   await using transfer = await Transfer.start({ settings: DEMOTING })
   const { cluster, replicas } = transfer
