@@ -81,7 +81,11 @@ export class ClientIdentity {
    * delayed request.
    */
   get closed(): AbortSignal {
-    this.#closing ??= new AbortController()
+    if (this.#closing === null) {
+      this.#closing = new AbortController()
+      // Each waiting fetch adds and removes a listener. Removing the last one makes garbage in V8's old generation.
+      this.#closing.signal.addEventListener('abort', () => {})
+    }
     if (this.#isClosed) this.#closing.abort()
     return this.#closing.signal
   }

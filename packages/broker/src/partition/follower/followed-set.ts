@@ -3,6 +3,7 @@
  * session entries. Before each fetch, only the partitions that have changed since the previous fetch are updated, so
  * idle partitions cost nothing.
  */
+import { renewedIfEmpty } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import { PartitionMap } from '../partition-map.ts'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -48,7 +49,7 @@ export class FollowedSet {
   /** Partitions to update before the next fetch. */
   #changed = new Set<Followed>()
   /** Partitions that are `syncing` or `working`. */
-  readonly #working = new Set<Followed>()
+  #working = new Set<Followed>()
   /**
    * Partitions that are ready and throttled. A partition that has received records moves to the end of this set, for
    * fairness.
@@ -112,7 +113,7 @@ export class FollowedSet {
     if (this.get(followed.partition) !== followed) return
     this.#changed.add(followed)
     if (state === 'syncing' || state === 'working') this.#working.add(followed)
-    else this.#working.delete(followed)
+    else if (this.#working.delete(followed)) this.#working = renewedIfEmpty(this.#working)
   }
 
   /** Leaves the partitions that are `syncing` out of the session until their fsyncs end. */

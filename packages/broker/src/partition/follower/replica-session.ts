@@ -5,7 +5,7 @@
  * previous request, not on the number of partitions.
  */
 
-import { assert } from '@ottla/base'
+import { assert, renewedIfEmpty } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
 import type { RequestInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -46,7 +46,7 @@ export class ReplicaSession {
   readonly #slots = new PartitionMap<Slot>()
   #desiredCount = 0
   /** The slots whose desired and sent entries may differ. */
-  readonly #changed = new Set<Slot>()
+  #changed = new Set<Slot>()
 
   /** The number of partitions that are fetched. */
   get count(): number {
@@ -143,6 +143,7 @@ export class ReplicaSession {
       if (desired === null) this.#slots.delete(slot.topicId, slot.index)
       if (desired === null || !isRejoining) this.#changed.delete(slot)
     }
+    this.#changed = renewedIfEmpty(this.#changed)
     const sessionEpoch = this.#epoch
     if (sessionEpoch > 0) this.#epoch = sessionEpoch === FINAL_EPOCH ? 1 : sessionEpoch + 1
     return {
@@ -221,11 +222,13 @@ function grouped<T>(
   entries: readonly SessionEntry[],
   of: (entry: SessionEntry) => T,
 ): { topicId: Uuid; partitions: T[] }[] {
-  const topics = new Map<Uuid, T[]>()
+  if (entries.length === 0) return []
+  const topics = new Map<Uuid, { topicId: Uuid; partitions: T[] }>()
   for (const entry of entries) {
-    const partitions = topics.get(entry.topicId)
-    if (partitions === undefined) topics.set(entry.topicId, [of(entry)])
-    else partitions.push(of(entry))
+    const { topicId } = entry
+    const topic = topics.get(topicId)
+    if (topic === undefined) topics.set(topicId, { topicId, partitions: [of(entry)] })
+    else topic.partitions.push(of(entry))
   }
-  return Array.from(topics, ([topicId, partitions]) => ({ topicId, partitions }))
+  return [...topics.values()]
 }
