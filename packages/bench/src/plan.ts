@@ -11,6 +11,7 @@ import { footprintRows } from './rows/footprint-rows.ts'
 import { groupRows } from './rows/group-rows.ts'
 import { growthRows } from './rows/growth-rows.ts'
 import { latencyRows } from './rows/latency-rows.ts'
+import { lightRows } from './rows/light-rows.ts'
 import { openMessagingRows } from './rows/open-messaging-rows.ts'
 import { partitionRows } from './rows/partition-rows.ts'
 import { raceRows } from './rows/race-rows.ts'
@@ -40,6 +41,7 @@ const GROUPS = [
   (field: Field) => steadyRows(field, ONE_BROKER_CURVE),
   cappedRows,
   replicatedRows,
+  lightRows,
   openMessagingRows,
   volumeRows,
   compactionRows,

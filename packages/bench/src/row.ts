@@ -13,6 +13,8 @@ export type Sample = Readonly<Record<string, number>>
 export const COMPILERS = 'compilers %'
 /** The CPU time of the load generator, as a multiple of the server's. */
 export const GENERATOR = 'generator ÷ server'
+/** The cores that the brokers and the clients use together. */
+export const CORES = 'cores'
 /** The 99th percentile of the time by which a generator with a steady rate sent its records too late. */
 export const SENT_LATE = 'sent late p99 ms'
 
@@ -65,6 +67,11 @@ export interface Entry {
   isWarm: boolean
   /** The error that ended the contender's rounds. */
   failure: string | null
+}
+
+/** Adds the metric `CORES` to a sample whose work is in bytes. */
+export function withCores(sample: Sample): Sample {
+  return { ...sample, [CORES]: ((sample['CPU s/GB']! * sample['MB/s']!) / 1000) * (1 + sample[GENERATOR]!) }
 }
 
 export function groupOf({ name }: Pick<Row, 'name'>): string {

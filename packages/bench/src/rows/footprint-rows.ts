@@ -8,7 +8,6 @@ import { type Field, ownBrokers } from '../systems/field.ts'
 
 /** A broker is considered idle after this time without requests. */
 const SETTLE_MS = 2000
-const ROUNDS_MAX = 3
 /** Each reader fetches 1 MiB of one partition, twice. */
 const READERS = { readers: 1000, records: 1500, options: ['-p', 1] }
 
@@ -30,7 +29,7 @@ export function footprintRows({ bench, ottla, release, kafka }: Field): Row[] {
       return { 'peak MB': residentMegabytes(broker.pids[0]!, 'VmHWM') }
     }
   })
-  const common = { warmUp: 'none', roundsMax: ROUNDS_MAX } as const
+  const common = { warmUp: 'none' } as const
   return [
     { ...common, name: 'footprint: startup', contenders: startup, shown: ['ready after ms', 'idle MB'] },
     { ...common, name: 'footprint: 1,000 backlog readers', contenders: readers, shown: ['peak MB'] },

@@ -3,7 +3,7 @@
  */
 import { numberOf, parseResult } from '../child.ts'
 import { reachReplicas } from '../loads/steady.ts'
-import { GENERATOR, type Row, type Sample } from '../row.ts'
+import { CORES, type Row, type Sample, withCores } from '../row.ts'
 import type { Field } from '../systems/field.ts'
 import type { SharedBroker } from '../systems/shared-brokers.ts'
 import { temporaryTopic } from '../systems/topics.ts'
@@ -23,8 +23,6 @@ const VALUE_BYTES = 1024
 const SATURATED: Load = { perSecond: 0, records: 800_000, batchBytes: 1024 * 1024 }
 /** Each record is a request, a fetch and a commit, so even this rate keeps a slow core busy. */
 const STEADY: Load = { perSecond: 100, records: 800, batchBytes: 128 * 1024 }
-/** The cores that the brokers and the clients use together. */
-const CORES = 'cores'
 
 export function openMessagingRows({ bench, ottla, release, kafka, shared }: Field): Row[] {
   const row = (name: string, load: Load, shown: readonly string[]): Row => ({
@@ -37,7 +35,7 @@ export function openMessagingRows({ bench, ottla, release, kafka, shared }: Fiel
   })
   return [
     row(HIGHEST_RATE, SATURATED, ['MB/s', 'CPU s/GB']),
-    row(`openmessaging: ${STEADY.perSecond} records/s`, STEADY, ['consumer p99 ms', CORES]),
+    row(`openmessaging: ${STEADY.perSecond} records/s`, STEADY, ['consumer p99 ms', 'CPU s/GB', CORES]),
   ]
 }
 
@@ -55,5 +53,5 @@ async function round(bench: Workbench, broker: SharedBroker, load: Load): Promis
     const result = parseResult('KafkaTools', await bench.kafkaTool('exchange', [load.perSecond, records, VALUE_BYTES]))
     return { bytes, more: { 'consumer p50 ms': numberOf(result, 'p50'), 'consumer p99 ms': numberOf(result, 'p99') } }
   })
-  return { ...sample, [CORES]: ((sample['CPU s/GB']! * sample['MB/s']!) / 1000) * (1 + sample[GENERATOR]!) }
+  return withCores(sample)
 }

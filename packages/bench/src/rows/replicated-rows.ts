@@ -16,7 +16,7 @@ import { type Curve, REPLICATED_CURVE, steadyRows, TLS_CURVE } from './steady-ro
 
 interface Workload {
   readonly title: string
-  readonly shown: readonly string[]
+  readonly shown: readonly string[] | null
   readonly partitions: number
   /** Default: each product's own. */
   readonly durability?: Durability
@@ -31,7 +31,8 @@ export function replicatedRows(field: Field): Row[] {
   const large = { ...test, title: 'producer test, 1 KB', records: 200_000, valueBytes: VALUE_BYTES }
   const small = { ...test, title: 'producer test, 100 B', records: 1_600_000, valueBytes: 100 }
   const cached: Workload = { ...large, title: `${large.title}, cached`, durability: 'cached' }
-  const synced: Workload = { ...large, title: `${large.title}, synced`, durability: 'synced' }
+  // For Ottla this repeats the first row, so results.md leaves it out.
+  const synced: Workload = { ...large, title: `${large.title}, synced`, durability: 'synced', shown: null }
   const keyed: Workload = {
     title: 'small keyed batches',
     shown: ['CPU s/GB'],
@@ -58,5 +59,5 @@ function rowOf({ bench, ottla, release, kafka, shared }: Field, curve: Curve, wo
     return await bench.meter(broker.pids, () => workload.run({ ...workload, ...target }))
   }
   const contenders = shared.contenders([ottla, release, kafka], round, curve)
-  return { name: `${curve.group}: ${title}`, warmUp: 'flat', shown, contenders }
+  return { name: `${curve.group}: ${title}`, warmUp: 'flat', ...(shown && { shown }), contenders }
 }
