@@ -10,11 +10,18 @@
 import { VERSION } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
-import { availableCores, ExitDeadline, onTerminationSignal } from '@ottla/base/process'
+import {
+  availableCores,
+  ExitDeadline,
+  manageHeapGrowth,
+  memoryBytesMax,
+  onTerminationSignal,
+} from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
 import type { HostBroker } from '@ottla/broker/host-options'
 import type { LocalCluster } from '@ottla/broker/local-cluster'
+import { spareHeapBytes } from '@ottla/broker/memory-pools'
 import {
   BROKERS_MAX,
   brokersFor,
@@ -111,6 +118,8 @@ async function run(
   process.stdout.write(`${lines.join('\n')}\n`)
   const brokers = brokersOf(started)
   host.serve(brokers)
+  const spareBytes = spareHeapBytes.bind(null, memoryBytesMax())
+  using _heap = isSupervisor(started) ? null : manageHeapGrowth({ spareBytes, timers: systemTimers })
   try {
     using _ = services.some(({ name }) => name === 'console')
       ? await announceConsole(given, { ...brokers, host })
@@ -134,10 +143,14 @@ function logIgnored(settings: readonly IgnoredKey[], logger: Logger): void {
   }
 }
 
+function isSupervisor(started: Started): started is Supervisor {
+  return 'traffic' in started
+}
+
 function brokersOf(started: Started): ServingBrokers {
   const { bootstrap } = started
   // A broker in a separate process has its own service host.
-  if ('traffic' in started)
+  if (isSupervisor(started))
     return { bootstrap, port: null, traffic: started.traffic, listenerSettings: started.listenerSettings }
   return 'brokers' in started ? { ...servingBrokers(started.brokers), port: null } : servingBrokers([started])
 }

@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
-import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMax } from './memory-pools.ts'
+import {
+  guardedProducersMax,
+  idleProducerLimits,
+  memoryPools,
+  rejectedBatchesMax,
+  spareHeapBytes,
+} from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
@@ -44,4 +50,11 @@ test('the limit of transaction guards grows with the memory limit, up to what th
 test('the limit of rejected batches grows with the memory limit, up to what the heap can hold', () => {
   const limits = [256, 1024, 65_536].map((mebibytes) => rejectedBatchesMax(mebibytes * MEBIBYTE))
   assert.deepEqual(limits, [62_500, 250_000, 1_000_000])
+})
+
+test('the heap may hold garbage in a sixth of the unused memory, and in none below a gigabyte', () => {
+  const spareOf = (limit: number, resident: number) => spareHeapBytes(limit * MEBIBYTE, resident * MEBIBYTE) / MEBIBYTE
+  assert.deepEqual([spareOf(512, 100), spareOf(1023, 100)], [0, 0])
+  assert.deepEqual([spareOf(1024, 124), spareOf(1024, 964), spareOf(1024, Number.POSITIVE_INFINITY)], [150, 10, 0])
+  assert.equal(spareOf(65_536, 200), 512)
 })

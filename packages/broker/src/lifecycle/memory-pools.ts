@@ -31,6 +31,9 @@ const GUARDS_MAX = 2_000_000
 const REJECTED_BATCHES_PER_GIBIBYTE = 250_000
 /** They are on V8's heap too. */
 const REJECTED_BATCHES_MAX = 1_000_000
+/** The rest of the unused memory is for the pools, which may fill at any time, and for the heaps of other threads. */
+const SPARE_HEAP_DIVISOR = 6
+const SPARE_HEAP_BYTES_MAX = 512 * MEBIBYTE
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
 export interface MemoryPools {
@@ -71,6 +74,12 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
       ? config.int(DEDUPE_BUFFER)
       : Math.min(config.int(DEDUPE_BUFFER), shareBytes),
   }
+}
+
+/** How much garbage the heap of `ottla start` may hold to save collections (`process/heap-growth.ts` in `base`). */
+export function spareHeapBytes(processBytesMax: number, residentBytes: number): number {
+  if (isMemoryShort(processBytesMax)) return 0
+  return Math.min(SPARE_HEAP_BYTES_MAX, Math.max(0, processBytesMax - residentBytes) / SPARE_HEAP_DIVISOR)
 }
 
 export function idleProducerLimits(config: BrokerConfig, processBytesMax: number): IdleProducerLimits {

@@ -12,12 +12,14 @@ import {
   DiskWatchdog,
   ExitDeadline,
   endProcess,
+  manageHeapGrowth,
   memoryBytesMax,
   onTerminationSignal,
   schedulerStats,
 } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
+import { spareHeapBytes } from '@ottla/broker/memory-pools'
 import type { HeldBroker, Retirement, StartOptions } from '@ottla/broker/options'
 import { SharedStore } from '@ottla/metadata/shared'
 import { ServiceHost } from '../host/service-host.ts'
@@ -85,6 +87,10 @@ async function run({
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   send({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
   serve(broker)
+  using _heap = manageHeapGrowth({
+    spareBytes: spareHeapBytes.bind(null, ports.memoryBytesMax()),
+    timers: systemTimers,
+  })
   try {
     logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`, { event: 'server.stopping' })
   } finally {
