@@ -1,6 +1,7 @@
 /**
  * Runs the operator's manual as it is written, on machines with a real systemd: `npm run interop -- manual-systemd`.
- * Words select the scenarios `new` (new-cluster.ts) and `old` (old-cluster.ts), and the stores `etcd` and `postgres`.
+ * Words select the scenarios `restarts` (restarts.ts), `new` (new-cluster.ts) and `old` (old-cluster.ts), and the
+ * clusters' stores `etcd` and `postgres`.
  *
  * It builds the packages, and then runs again in its own namespaces for mounts, processes and the network, from which
  * no other host can be reached. Outside them it has a temporary directory and a cgroup, and removes both.
@@ -29,9 +30,11 @@ import { waitUntil } from '../../support/wait-until.ts'
 import { SCRIPT_MS_MAX } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
 import { oldCluster } from './old-cluster.ts'
+import { restarts } from './restarts.ts'
 import { Site, type SiteOptions } from './site.ts'
 
-const SCENARIOS = { new: newCluster, old: oldCluster }
+const SCENARIOS = ['restarts', 'new', 'old'] as const
+const CLUSTERS = { new: newCluster, old: oldCluster }
 const STORES = ['etcd', 'postgres'] as const
 /** The pages that the manual announces for a restore and for a failed machine. */
 const EXPECTED_PAGES = 'OttlaClusterOnHold|OttlaUncleanElection|OttlaBrokerDown'
@@ -72,7 +75,7 @@ async function buildPackages(into: string): Promise<void> {
 }
 
 async function runOutside(): Promise<number> {
-  const words = [...Object.keys(SCENARIOS), ...STORES]
+  const words = [...SCENARIOS, ...STORES]
   for (const word of positionals)
     assert.ok(words.includes(word), `Unknown word "${word}": expected ${words.join(', ')}`)
   using directory = new TempDirectory('manual')
@@ -102,12 +105,12 @@ async function runOutside(): Promise<number> {
   return exitCode ?? 1
 }
 
-async function runScenario(name: keyof typeof SCENARIOS, options: SiteOptions): Promise<void> {
+async function runCluster(name: keyof typeof CLUSTERS, options: SiteOptions): Promise<void> {
   console.log(`The ${name} cluster, with ${options.store}`)
   await using site = new Site(options)
   try {
     await site.open()
-    await SCENARIOS[name](site)
+    await CLUSTERS[name](site)
     await site.untilMetric('sum(up) == 3 unless on () ottla_problem{kind!="process-stall"}')
     assert.deepEqual(
       await site.query(
@@ -125,8 +128,10 @@ async function runScenario(name: keyof typeof SCENARIOS, options: SiteOptions): 
 const place = process.env['OTTLA_MANUAL_SITE']
 if (place === undefined) process.exitCode = await runOutside()
 else {
-  for (const store of chosen(STORES))
-    for (const name of chosen(['new', 'old']))
-      await runScenario(name, { ...JSON.parse(place), store, unit: values.unit })
+  const options = { ...JSON.parse(place), unit: values.unit }
+  for (const name of chosen(SCENARIOS)) {
+    if (name === 'restarts') await restarts(options)
+    else for (const store of chosen(STORES)) await runCluster(name, { ...options, store })
+  }
   console.log('The manual runs as written')
 }

@@ -181,7 +181,8 @@ export class Site implements AsyncDisposable {
   async untilInSync(): Promise<void> {
     for (const machine of this.machines) {
       const isInSync = async (): Promise<boolean> => {
-        assert.doesNotMatch(await machine.run('systemctl show -p ActiveState -p ExecMainStatus ottla'), /failed/)
+        const state = await machine.run('systemctl show -p ActiveState -p ExecMainStatus -p NRestarts ottla')
+        assert.doesNotMatch(state, /failed|NRestarts=([5-9]|\d\d)/)
         return await fetch(`http://${machine.name}:9644/in-sync`).then(
           ({ ok }) => ok,
           () => false,
