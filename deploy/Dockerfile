@@ -1,22 +1,25 @@
 # docker build -f deploy/Dockerfile -t localhost/ottla .
 # The version of Node follows packages/cli/package.json.
 ARG BASE=docker.io/library/node:26.15.1-slim
-FROM $BASE AS build
+# npm runs on the builder's own processor, not under an emulator. A release replaces this stage with its tested package.
+FROM --platform=$BUILDPLATFORM $BASE AS build
 WORKDIR /source
 COPY . .
-RUN npm install && mkdir /package && npm pack --pack-destination /package
+RUN npm ci && mkdir /package && npm pack --pack-destination /package
+ARG TARGETARCH
+RUN sh scripts/node26 scripts/locked-dependencies.ts /package/*.tgz "$TARGETARCH" /ottla
 
 FROM $BASE
 # The Kerberos library for SASL GSSAPI, nc for health checks, and an init process. A base image without apt-get has to bring them, and Bash.
 RUN if command -v apt-get; then \
   apt-get update && apt-get install --yes --no-install-recommends libgssapi-krb5-2 netcat-openbsd tini && rm -r /var/lib/apt/lists/*; fi \
   && tini --version
-COPY --from=build /package /package
+COPY --from=build /ottla /usr/local/lib/node_modules/ottla
+COPY deploy/image-copyright /usr/share/doc/ottla/copyright
 COPY --chmod=755 deploy/run deploy/health /etc/kafka/docker/
 # The command is run once, so that its compile cache is part of the image.
-# The two libraries get the credentials for Azure's and Google's object stores.
-RUN npm install --global --cache /package/cache /package/*.tgz @azure/identity@4.14.1 google-auth-library@11.4.1 \
-  && rm -rf /package /tmp/node-compile-cache && ottla start --warm && sh "$(npm root --global)/ottla/deploy/make-paths"
+RUN ln -s ../lib/node_modules/ottla/packages/ottla/entries/ottla.cjs /usr/local/bin/ottla \
+  && ottla start --warm && sh /usr/local/lib/node_modules/ottla/deploy/make-paths
 # This is the user "node". Kubernetes can verify runAsNonRoot only for a number.
 USER 1000:1000
 VOLUME ["/var/lib/kafka/data"]

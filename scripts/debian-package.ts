@@ -5,25 +5,15 @@
  *   debian-package.ts TARBALL     writes ottla_VERSION_ARCHITECTURE.deb into the current directory
  */
 import { execFileSync } from 'node:child_process'
-import {
-  existsSync,
-  globSync,
-  mkdirSync,
-  mkdtempDisposableSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, mkdtempDisposableSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { installLockedDependencies } from './locked-dependencies.ts'
 
 const ROOT = dirname(import.meta.dirname)
 const NODE = join(ROOT, `node_modules/node-linux-${process.arch}`)
 const LIBRARY = 'usr/lib/ottla'
-/** Type declarations, addons for another C library, and npm's own files. */
-const UNUSED = ['package*.json', 'node_modules/{.bin,.package-lock.json,@types,undici-types}', 'node_modules/@*/*-musl']
 
 /** The source of each file, relative to deploy/debian, and its mode. */
 const FILES: Readonly<Record<string, readonly [source: string, mode: number]>> = {
@@ -32,8 +22,8 @@ const FILES: Readonly<Record<string, readonly [source: string, mode: number]>> =
   'DEBIAN/postrm': ['postrm', 0o755],
   'DEBIAN/conffiles': ['conffiles', 0o644],
   'etc/needrestart/conf.d/ottla.conf': ['needrestart.conf', 0o644],
-  'lib/systemd/system/ottla.service': ['../ottla.service', 0o644],
   'usr/bin/ottla': ['ottla', 0o755],
+  'usr/lib/systemd/system/ottla.service': ['../ottla.service', 0o644],
   'usr/share/doc/ottla/copyright': ['copyright', 0o644],
   'usr/share/doc/ottla/NOTICE': ['../../NOTICE', 0o644],
   'usr/share/lintian/overrides/ottla': ['lintian-overrides', 0o644],
@@ -59,28 +49,18 @@ export function buildDebianPackage(
     writeFileSync(join(tree.path, path), content, { mode })
   }
   const library = join(tree.path, LIBRARY)
-  write(`${LIBRARY}/package.json`, JSON.stringify({ private: true, overrides: lockedVersions() }))
-  run(
-    'npm',
-    'install',
-    '--prefix',
-    library,
-    '--ignore-scripts',
-    '--prefer-offline',
-    '--no-audit',
-    '--no-fund',
-    '--loglevel=error',
-    resolve(tarball),
-  )
-  for (const path of globSync(UNUSED, { cwd: library })) rmSync(join(library, path), { recursive: true })
+  const architecture = run('dpkg', '--print-architecture')
+  installLockedDependencies(library, { architecture })
   const installed = join(library, 'node_modules/ottla')
+  mkdirSync(installed)
+  run('tar', '-xzf', resolve(tarball), '-C', installed, '--strip-components=1')
   const read = (source: string): Buffer => readFileSync(resolve(installed, 'deploy/debian', source))
   for (const [path, [source, mode]] of Object.entries(FILES)) write(path, read(source), mode)
   symlinkSync('../../../lib/ottla/node_modules/ottla/docs', join(tree.path, 'usr/share/doc/ottla/manual'))
 
-  // A tilde sorts before the release.
-  const version = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')).version.replaceAll('-', '~')
-  const architecture = run('dpkg', '--print-architecture')
+  const release = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')).version
+  // A tilde sorts before the release. The file's name keeps the hyphen, because GitHub renames a file with a tilde.
+  const version = release.replaceAll('-', '~')
   const ofCommit = (format: string): string => run('git', '-C', ROOT, 'log', '-1', `--format=${format}`)
   const maintainer = `${process.env['DEBFULLNAME'] || ofCommit('%an')} <${process.env['DEBEMAIL'] || ofCommit('%ae')}>`
   const control = `${read('control')}`
@@ -92,9 +72,9 @@ export function buildDebianPackage(
   const signature = `${maintainer}  ${ofCommit('%cD')}`
   const changelog = `ottla (${version}) stable; urgency=medium\n\n  * See /${LIBRARY}/node_modules/ottla/CHANGELOG.md.\n\n -- ${signature}\n`
   write('usr/share/doc/ottla/changelog.gz', gzipSync(changelog, { level: 9 }))
-  write('DEBIAN/md5sums', `${run('find', 'lib', 'usr', '-type', 'f', '-exec', 'md5sum', '{}', '+')}\n`)
+  write('DEBIAN/md5sums', `${run('find', 'usr', '-type', 'f', '-exec', 'md5sum', '{}', '+')}\n`)
   run('chmod', '-R', 'u=rwX,go=rX', '.')
-  const name = `ottla_${version}_${architecture}.deb`
+  const name = `ottla_${release}_${architecture}.deb`
   run(
     'dpkg-deb',
     '--root-owner-group',
@@ -105,13 +85,6 @@ export function buildDebianPackage(
     resolve(into, name),
   )
   return name
-}
-
-/** The tested versions of Ottla's direct dependencies, which deploy/LICENSES.compiled.txt describes. */
-function lockedVersions(): Record<string, string> {
-  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
-  const names = Object.keys(packages[''].dependencies)
-  return Object.fromEntries(names.map((name) => [name, packages[`node_modules/${name}`].version]))
 }
 
 if (import.meta.main) {

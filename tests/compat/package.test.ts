@@ -393,10 +393,8 @@ for (const [library, store] of [
       errors: advice,
     })
     assert.match(`${(await run(ottla, ['bucket', 'list', store])).errors}`, advice)
-    const { devDependencies } = JSON.parse(readFileSync(join(REPOSITORY, 'packages/base/package.json'), 'utf8'))
-    assert.ok(
-      readFileSync(join(REPOSITORY, 'deploy/Dockerfile'), 'utf8').includes(` ${library}@${devDependencies[library]} `),
-    )
+    const installer = readFileSync(join(REPOSITORY, 'scripts/locked-dependencies.ts'), 'utf8')
+    assert.match(installer, new RegExp(`IMAGE_LIBRARIES = .*'${library}'`))
   })
 }
 

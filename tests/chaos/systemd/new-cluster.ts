@@ -61,7 +61,7 @@ async function upgrade(site: Site): Promise<void> {
   // Another version has other file names, so after its installation the files of the running broker are gone.
   const script = block('upgrading', '--allow-downgrades')
     .replace('systemctl stop', 'rm -r /usr/lib/ottla/node_modules/ottla/dist && $&')
-    .replace('./ottla_VERSION', `--reinstall ./ottla_${VERSION.replace('-', '~')}`)
+    .replace('./ottla_VERSION', `--reinstall ./ottla_${VERSION}`)
   assert.equal((await site.operate(script)).split('\n').filter((line) => line.endsWith(` ${VERSION}`)).length, 3)
   await site.untilMetric(`count(ottla_build_info{version="${VERSION}"}) == 3`)
 }

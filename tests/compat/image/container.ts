@@ -1,15 +1,15 @@
 /**
- * Runs an image's own command and health check in a chroot, as a random user and with a read-only root. run.ts starts
- * this program in new mount and network namespaces, so its mounts and ports end with it.
+ * Runs an image's own command and health check in a chroot, as a random user and with a read-only root. buildah.ts
+ * starts this program in new mount and network namespaces, so its mounts and ports end with it.
  *
  *   container.ts IMAGE WORK_DIRECTORY
  */
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
-import { existsSync, mkdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, globSync, mkdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { BrokerProcess } from '../../support/broker-process.ts'
-import { run, succeed } from '../../support/processes.ts'
+import { REPOSITORY, run, succeed } from '../../support/processes.ts'
 
 interface ImageConfig {
   readonly Env: readonly string[]
@@ -19,6 +19,8 @@ interface ImageConfig {
 }
 
 const BOOTSTRAP = '127.0.0.1:9092'
+const PACKAGE = '/usr/local/lib/node_modules/ottla'
+const LOADED_ON_USE = ['@azure/identity', '@node-rs/crc32', 'google-auth-library', 'lz4-napi', 'snappy']
 const [image, work] = process.argv.slice(2) as [string, string]
 const [root, volume] = [join(work, 'root'), join(work, 'volume')]
 
@@ -46,6 +48,23 @@ const isHealthy = async () => (await inside(...config.Healthcheck.Test.slice(1))
 
 assert.match((await inside('touch', '/tmp/file')).errors, /Read-only file system/)
 console.log(`ok    the user is ${(await inside('id', '-u')).output.toString().trim()}, and the root is read-only`)
+
+const locked = JSON.parse(readFileSync(`${REPOSITORY}package-lock.json`, 'utf8')).packages
+const libraries = globSync('**/node_modules/{*,@*/*}/package.json', { cwd: join(root, PACKAGE) }).map(dirname)
+for (const path of libraries) {
+  const cwd = join(root, PACKAGE, path)
+  const read = (file: string): string => readFileSync(join(cwd, file), 'utf8')
+  assert.equal(JSON.parse(read('package.json')).version, locked[path]?.version, path)
+  // The license of an addon's binary is in the package that loads it.
+  if (locked[path].cpu === undefined && globSync('{LICEN,Licen,licen}*', { cwd }).length === 0)
+    assert.match(read('README.md'), /Permission is hereby granted/, `${path} has no license`)
+}
+const load = `for (const name of ${JSON.stringify(LOADED_ON_USE)}) require('${PACKAGE}/node_modules/' + name); process.arch`
+const architecture = await output('chroot', ...INSIDE, 'node', '--print', load)
+console.log(
+  `ok    ${libraries.length} libraries have their locked version and a license, and the addons load on ${architecture}`,
+)
+
 const produced: string[] = []
 for (const round of ['first start', 'restart']) {
   assert.equal(await isHealthy(), false)
