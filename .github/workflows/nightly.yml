@@ -90,8 +90,8 @@ jobs:
           cache: false
       - run: |
           apt-get update
-          apt-get install --yes --no-install-recommends default-jdk-headless etcd-server iproute2 iptables kcat librdkafka-dev maven \
-            postgresql python3-confluent-kafka python3-kafka python3-venv
+          apt-get install --yes --no-install-recommends chromium-headless-shell default-jdk-headless etcd-server iproute2 iptables kcat \
+            librdkafka-dev maven nginx postgresql python3-confluent-kafka python3-kafka python3-venv
       - if: matrix.program == 'manual-systemd'
         run: apt-get install --yes --no-install-recommends etcd-client libnss-systemd prometheus systemd
       - run: npm ci && npm run build
