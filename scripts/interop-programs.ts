@@ -651,7 +651,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'manual-systemd',
     path: 'chaos/systemd/run.ts',
-    usage: '[new] [old] [etcd] [postgres] [--unit FILE] [--packages DIRECTORY]',
+    usage: '[restarts] [new] [old] [etcd] [postgres] [--unit FILE] [--packages DIRECTORY]',
     summary:
       "Runs the operator's manual under a real systemd and under load: installation, upgrade, TLS, backup, restore, replacement",
     needs: [
@@ -743,6 +743,12 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: 'DEBIAN_DIRECTORY',
     summary: 'Builds the container image, and runs it as a random user with a read-only root',
     needs: ['root', 'Buildah', 'debootstrap', 'iproute2', 'kcat'],
+  },
+  {
+    name: 'rehearsal',
+    path: 'compat/rehearsal.ts',
+    summary: 'Publishes a release to registries on this machine, through two failures, and uses what they serve',
+    needs: ['npm run release', '.ci/build-image', 'root', 'Helm', 'the packages in CONTRIBUTING.md'],
   },
   {
     name: 'chart',

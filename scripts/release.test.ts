@@ -14,7 +14,7 @@ test('the versions of the package, the broker and the chart agree', () => {
 
 test('the version is above the last release, so that no two products share a number', () => {
   const { name } = releases().at(-1)!
-  const [, number] = /^(\d+\.\d+\.\d+)(-dev)?$/.exec(VERSION) ?? assert.fail(`Invalid version ${VERSION}`)
+  const [, number] = /^(\d+\.\d+\.\d+)(-dev|-rc\.[1-9]\d*)?$/.exec(VERSION) ?? assert.fail(`Invalid version ${VERSION}`)
   assert.ok(number!.localeCompare(name, 'en', { numeric: true }) > 0, `${VERSION} must be above ${name}`)
 })
 

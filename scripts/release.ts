@@ -1,8 +1,7 @@
 /**
  * `npm run release` builds the packages `ottla` and `ottla-kafkajs` of the current commit, and checks them from
  * outside: installed into an empty project, `ottla` must pass the smoke program, and `ottla-kafkajs` its package test.
- * On Debian or Ubuntu, it also builds the Debian package. It publishes nothing; .github/workflows/release.yml runs it
- * for a tag, and publishes the files that it has built.
+ * On Debian or Ubuntu, it also builds the Debian package. It publishes nothing; .ci/publish does.
  *
  *   release.ts [TAG]     the tag, if given, must match the version
  */

@@ -24,6 +24,10 @@ jobs:
           fetch-depth: 0
       # The workspace belongs to the runner's user, and the checkout's own exception ends with its step.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Debian has no Helm, without which the chart's tests are skipped.
+      - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - run: .ci/run
 
   # The README's commands in a clone.
@@ -41,7 +45,9 @@ jobs:
           node-version: 22
       - run: npm test
       - run: npm run check
-      - run: npm test -- $(grep -v '^#' scripts/slow-tests.txt)
+      - run: |
+          # shellcheck disable=SC2046 # Each line is an argument.
+          npm test -- $(grep -v '^#' scripts/slow-tests.txt)
         shell: bash
       - run: npx ottla --version
       - run: npm pack
@@ -92,18 +98,51 @@ jobs:
 
   debian-package:
     needs: pack
+    strategy:
+      fail-fast: false
+      matrix:
+        # Without a container, the broker runs under the runner's systemd.
+        container: ['debian:12', 'debian:13', '']
     runs-on: ubuntu-24.04
     timeout-minutes: 10
+    container: ${{ matrix.container }}
     steps:
+      - uses: actions/checkout@v5
       - uses: actions/download-artifact@v5
         with:
           name: debian-package
-      - run: |
-          sudo apt-get install --yes ./ottla_*.deb
-          sudo systemctl start ottla
-          until ottla topic create greetings; do sleep 1; done
-          echo hello | ottla produce greetings
-          test "$(ottla consume greetings)" = hello
+      - run: ${{ matrix.container == '' && 'sudo' || '' }} .ci/try-debian-package
+
+  # Builds the image, and publishes everything to registries within the job.
+  rehearsal:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: node:26-bookworm
+      # Buildah's overlays cannot lie on the container's own.
+      options: --init --privileged --volume /var/lib/containers --volume /var/tmp --volume /tmp
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
+      - run: sh tests/support/install-packages.sh buildah docker-registry iproute2 kcat qemu-user-static skopeo
+      - name: Register the emulator, as systemd does on a host
+        run: |
+          mount -t binfmt_misc binfmt_misc /proc/sys/fs/binfmt_misc
+          cat /usr/lib/binfmt.d/qemu-aarch64.conf > /proc/sys/fs/binfmt_misc/register
+      - run: npm ci
+      - run: .ci/build-image
+      - run: npm run interop -- rehearsal
+      - if: github.ref_type == 'tag'
+        uses: actions/upload-artifact@v4
+        with:
+          name: image
+          path: ottla-image
 
   alpine:
     needs: pack
