@@ -182,10 +182,10 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'events',
     path: 'compat/events/run.ts',
-    usage: '[EVENT…] [--client NAME]… [--on ottla|kafka|release] [--runs 1] [--record]',
+    usage: '[EVENT…] [--client NAME]… [--on ottla|kafka|release|disks] [--runs 1] [--record]',
     summary: 'Runs eight clients through ordinary events, and fails on harm that Kafka or the last release does not do',
     needs: ['etcd', 'gcc', 'Go', KAFKA, LIBRDKAFKA, 'python3-kafka', VENV],
-    duration: '5 to 10 min',
+    duration: '20 to 30 min',
     isNightly: true,
   },
   {

@@ -94,7 +94,14 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [
         'packages/bench/src/**/*',
         'scripts/*',
-        ...within('tests/compat', 'authorizer/authorizer', 'events/recording', 'events/verdict', 'foreign/result-line'),
+        ...within(
+          'tests/compat',
+          'authorizer/authorizer',
+          'events/progress',
+          'events/recording',
+          'events/verdict',
+          'foreign/result-line',
+        ),
         ...within('tests/chaos', 'faults/ledger', 'growth/snapshot', 'hosts/tally'),
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),

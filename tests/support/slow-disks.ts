@@ -22,10 +22,10 @@ export class SlowDisks implements Disposable {
 
   private constructor() {}
 
-  /** Applies to each later fsync in or below the directory. 0 ends the delay. */
+  /** Applies to each later fsync in or below the directory. 0 ends the delay. Infinity blocks until the next call. */
   delay(directory: string, delayMs: number): void {
     this.#delaysMs.set(realpathSync(directory), delayMs)
-    const lines = Array.from(this.#delaysMs, ([path, ms]) => `${ms} ${path}`)
+    const lines = Array.from(this.#delaysMs, ([path, ms]) => `${Number.isFinite(ms) ? ms : -1} ${path}`)
     renameSync(this.#directory.write('next', lines), this.environment.SLOW_DISKS)
   }
 

@@ -29,6 +29,12 @@ const SETTINGS: Settings = {
   'num.partitions': `${PARTITIONS}`,
   'default.replication.factor': '3',
   'min.insync.replicas': '2',
+  'offsets.topic.num.partitions': `${IDS.length}`,
+  'offsets.topic.replication.factor': '3',
+  'transaction.state.log.num.partitions': `${IDS.length}`,
+  'transaction.state.log.replication.factor': '3',
+  'transaction.state.log.min.isr': '2',
+  'group.initial.rebalance.delay.ms': '0',
   // Only the events move leaders.
   'auto.leader.rebalance.enable': 'false',
 }

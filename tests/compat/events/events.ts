@@ -1,24 +1,23 @@
 /** The events of the table. To add one, write its entry, and record it (tests/README.md). */
 import { randomBytes } from 'node:crypto'
-import type { Client } from '@ottla/client'
-import { describeCluster, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
+import { describeCluster } from '@ottla/client/admin'
+import type { Settings } from '../../support/kafka-cluster.ts'
 import { outlast } from '../../support/wait-until.ts'
+import type { TestedClient } from './clients.ts'
 import { IDS, PARTITIONS } from './cluster.ts'
 import { BATCH_BYTES_MAX, type Layout, spread } from './topics.ts'
 import type { Trial } from './trial.ts'
-import type { Disturbance } from './verdict.ts'
 
 export interface ClusterEvent {
   readonly name: string
-  readonly disturbance: Disturbance
-  /** Whether it sends records that any producer may fail to deliver. */
-  readonly failsRecords?: true
-  /** Whether it runs on the cluster that has `auto.create.topics.enable=false`. */
-  readonly withoutAutoCreation?: true
-  /** How often the producers refresh their metadata. Default: their own default, which is minutes. */
+  /** Settings of the brokers. */
+  readonly settings?: Settings
+  /** Whether it concerns only producers, or the creation or deletion of their topics. */
+  readonly withoutReaders?: true
+  /** How often the clients refresh their metadata. Default: their own default, which is minutes. */
   readonly metadataAgeMs?: number
-  /** Whether CI leaves it out. */
-  readonly isLong?: true
+  /** Marks the events of disks. `fault` is the name of the same event with default settings. */
+  readonly disk?: { readonly fault: string; readonly isDemoted: boolean }
   /** Must leave all brokers running. */
   readonly run: (trial: Trial) => Promise<void>
 }
@@ -27,15 +26,15 @@ export interface ClusterEvent {
 const ROUNDS = [1, 2, 3]
 /** aiokafka abandons a batch after 40 s. */
 const MISSING_MS = 45_000
-const SLOW_SYNC_MS = 300
-/** Long enough for a broker to react to its slow disk. */
-const SLOW_DISK_MS = 30_000
+const WITHOUT_AUTO_CREATION = { 'auto.create.topics.enable': 'false' }
+/** The events of disks last long, so a lighter load is enough. */
+const DISK_LOAD_INTERVAL_MS = 500
 
 export const EVENTS: readonly ClusterEvent[] = [
   {
     name: 'new-topic',
-    disturbance: 'rejection',
-    withoutAutoCreation: true,
+    withoutReaders: true,
+    settings: WITHOUT_AUTO_CREATION,
     async run(trial) {
       await trial.topics.create()
       trial.burst()
@@ -44,14 +43,13 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'auto-created-topic',
-    disturbance: 'rejection',
+    withoutReaders: true,
     run: (trial) => trial.underLoad(async () => trial.burst()),
   },
   {
     name: 'missing-topic',
-    disturbance: 'none',
-    failsRecords: true,
-    withoutAutoCreation: true,
+    withoutReaders: true,
+    settings: WITHOUT_AUTO_CREATION,
     async run(trial) {
       await trial.begin()
       await trial.deleteTopics()
@@ -63,8 +61,8 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'recreated-topic',
-    disturbance: 'none',
-    withoutAutoCreation: true,
+    withoutReaders: true,
+    settings: WITHOUT_AUTO_CREATION,
     async run(trial) {
       await trial.begin()
       for (const _ of ROUNDS) {
@@ -77,7 +75,6 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'grown-topic',
-    disturbance: 'rejection',
     metadataAgeMs: 1_000,
     async run(trial) {
       await trial.begin()
@@ -86,8 +83,7 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'oversized-record',
-    disturbance: 'none',
-    failsRecords: true,
+    withoutReaders: true,
     async run(trial) {
       await trial.begin()
       trial.burst()
@@ -98,7 +94,6 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'moved-leader',
-    disturbance: 'rejection',
     async run(trial) {
       await trial.begin()
       for (const round of ROUNDS) {
@@ -109,9 +104,8 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'moved-replica',
-    disturbance: 'rejection',
     async run(trial) {
-      await trial.begin(spread(2))
+      await trial.begin({ layout: spread(2) })
       // First all brokers hand over leaders at once. Then one broker hands over all of them, as in a drain.
       const allOn = (replicas: number[]): Layout => Array(PARTITIONS).fill(replicas)
       for (const layout of [spread(2, 1), allOn([1, 2]), allOn([2, 3])])
@@ -120,7 +114,6 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'moved-directory',
-    disturbance: 'none',
     async run(trial) {
       await trial.begin()
       await trial.underLoad(() => trial.topics.swapDirectories({ nodeId: 1, partition: 0 }))
@@ -128,7 +121,6 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'rolling-restart',
-    disturbance: 'rejection',
     async run(trial) {
       await trial.begin()
       for (const id of IDS) {
@@ -139,11 +131,10 @@ export const EVENTS: readonly ClusterEvent[] = [
   },
   {
     name: 'kill',
-    disturbance: 'crash',
     async run(trial) {
-      await trial.begin()
       // Kafka names a random broker as its controller.
       const { controllerId } = await describeCluster(trial.cluster.client)
+      await trial.begin({ group: controllerId })
       await trial.underLoad(async () => {
         await trial.cluster.broker(controllerId).kill()
         await trial.topics.untilLedWithout(controllerId)
@@ -151,22 +142,15 @@ export const EVENTS: readonly ClusterEvent[] = [
       await restart(trial, controllerId)
     },
   },
-  {
-    name: 'slow-disk',
-    disturbance: 'rejection',
-    isLong: true,
-    async run(trial) {
-      await trial.begin()
-      await setDemotion(trial.cluster.client, true)
-      trial.cluster.delaySyncs(2, SLOW_SYNC_MS)
-      await trial.underLoad(() => outlast(SLOW_DISK_MS))
-      trial.cluster.delaySyncs(2, 0)
-      // In a repeated run, the replicas would otherwise return only after minutes.
-      await setDemotion(trial.cluster.client, false)
-      await trial.underLoad(() => trial.topics.untilInSync())
-    },
-  },
+  ...diskEvents('slow-disk', { syncMs: 300, durationMs: 30_000 }),
+  ...diskEvents('stalled-disk', { syncMs: 7_000, durationMs: 35_000 }),
+  // A broker hands over its leaderships after 30 s.
+  ...diskEvents('hung-disk', { syncMs: Number.POSITIVE_INFINITY, durationMs: 40_000 }),
 ]
+
+export function clientsIn({ withoutReaders }: ClusterEvent, clients: readonly TestedClient[]): TestedClient[] {
+  return clients.filter(({ role }) => role === 'sender' || !withoutReaders)
+}
 
 /** The load pauses while the process starts, which would take much longer beside it on a small machine. */
 async function restart(trial: Trial, id: number): Promise<void> {
@@ -174,13 +158,29 @@ async function restart(trial: Trial, id: number): Promise<void> {
   await trial.underLoad(() => trial.topics.untilInSync())
 }
 
-/** Lets the brokers move leaders away from a slow disk, if they have that setting. */
-async function setDemotion(client: Client, isEnabled: boolean): Promise<void> {
-  const name = 'slow.disk.demotion.enable'
-  const [described] = await describeConfigs(client, [{ type: 'broker', name: '1' }], { names: [name] })
-  if (described!.error !== null) throw described!.error
-  if (described!.entries.length === 0) return
-  const changes = [{ name, operation: 'set' as const, value: `${isEnabled}` }]
-  const [altered] = await incrementalAlterConfigs(client, [{ resource: { type: 'broker', name: '' }, changes }])
-  if (altered!.error !== null) throw altered!.error
+/**
+ * Delays each fsync of the groups' coordinator, with default settings and with the demotion. Another broker coordinates
+ * the transactions, so that they get as far as sending their offsets.
+ */
+function diskEvents(fault: string, { syncMs, durationMs }: { syncMs: number; durationMs: number }): ClusterEvent[] {
+  const run = async (trial: Trial): Promise<void> => {
+    const { controllerId } = await describeCluster(trial.cluster.client)
+    const id = IDS.find((one) => one !== controllerId)!
+    await trial.begin({ layout: spread(3).slice(0, IDS.length), group: id, transaction: controllerId })
+    await trial.underLoad(async () => {
+      trial.cluster.delaySyncs(id, syncMs)
+      await outlast(durationMs)
+      trial.cluster.delaySyncs(id, 0)
+      await trial.topics.untilInSync()
+    }, DISK_LOAD_INTERVAL_MS)
+  }
+  return [
+    { name: fault, disk: { fault, isDemoted: false }, run },
+    {
+      name: `${fault}-demoted`,
+      disk: { fault, isDemoted: true },
+      settings: { 'slow.disk.demotion.enable': 'true' },
+      run,
+    },
+  ]
 }

@@ -1,14 +1,24 @@
 /** The recorded outcomes of a system, in recorded/. Each line is one cell, with the version that it was run on. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Outcome } from './verdict.ts'
+import { KAFKA_VERSION } from '../../support/apache-kafka.ts'
+import { releases } from '../../support/releases.ts'
+import { type Outcome, sumOf } from './verdict.ts'
 
-/** The first two are the references. Ottla's own outcomes are recorded only for the manual. */
-export type RecordingName = 'kafka' | 'release' | 'ottla'
+/** The version that each recording must have. */
+export const RECORDED_VERSIONS = {
+  kafka: KAFKA_VERSION,
+  /** A release candidate is no reference. */
+  release: releases().findLast(({ name }) => /^[\d.]+$/.test(name))!.name,
+  /** The yardstick for the events of disks. 0.8.0 lost records in them, where this release only waited. */
+  disks: '0.7.0',
+}
+
+export type RecordingName = keyof typeof RECORDED_VERSIONS
 
 export interface CellName {
   readonly event: string
-  readonly producer: string
+  readonly client: string
 }
 
 type RecordedCell = CellName & Outcome & { readonly version: string }
@@ -25,6 +35,10 @@ export class Recording {
     this.#cells = new Map(lines.map((line): RecordedCell => JSON.parse(line)).map((cell) => [keyOf(cell), cell]))
   }
 
+  get cells(): RecordedCell[] {
+    return [...this.#cells.values()]
+  }
+
   get(name: CellName): RecordedCell {
     const cell = this.#cells.get(keyOf(name))
     if (cell !== undefined) return cell
@@ -32,14 +46,24 @@ export class Recording {
     throw new Error(`Cannot find a recorded outcome of "${keyOf(name)}". Run: ${command}`)
   }
 
-  /** Replaces these cells in the file. */
-  save(cells: readonly RecordedCell[]): void {
-    for (const cell of cells) this.#cells.set(keyOf(cell), cell)
+  /** Adds the runs to their cells in the file. They replace those of another version. */
+  add(cells: readonly (CellName & { readonly runs: readonly Outcome[] })[]): void {
+    const version = RECORDED_VERSIONS[this.#name]
+    for (const { event, client, runs } of cells) {
+      const key = keyOf({ event, client })
+      const earlier = this.#cells.get(key)
+      this.#cells.set(key, {
+        event,
+        client,
+        version,
+        ...sumOf(earlier?.version === version ? [earlier, ...runs] : runs),
+      })
+    }
     const lines = Array.from(this.#cells.values(), (cell) => `${JSON.stringify(cell)}\n`)
     writeFileSync(this.#path, lines.toSorted().join(''))
   }
 }
 
-function keyOf({ event, producer }: CellName): string {
-  return `${event}: ${producer}`
+function keyOf({ event, client }: CellName): string {
+  return `${event}: ${client}`
 }

@@ -1,26 +1,21 @@
 /**
- * `npm run interop -- events` runs real producers through ordinary events on three brokers. tests/README.md describes
+ * `npm run interop -- events` runs real clients through ordinary events on three brokers. tests/README.md describes
  * it.
  */
+import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { VERSION } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
-import { KAFKA_VERSION } from '../../support/apache-kafka.ts'
 import { OTTLA } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
+import { CLIENTS } from './clients.ts'
 import type { System } from './cluster.ts'
-import { EVENTS } from './events.ts'
-import { PRODUCERS } from './producers.ts'
-import { Recording, type RecordingName } from './recording.ts'
-import { cellText, type Lane, lanesOf, runRow } from './table.ts'
-import { sumOf } from './verdict.ts'
+import { type ClusterEvent, EVENTS } from './events.ts'
+import { Lane } from './lane.ts'
+import { RECORDED_VERSIONS, Recording, type RecordingName } from './recording.ts'
+import { recordingsOf } from './references.ts'
+import { type Cell, cellText, runRow } from './table.ts'
 
-const release = releases().at(-1)!
-const TARGETS: Record<RecordingName, () => Promise<{ system: System; version: string }>> = {
-  kafka: async () => ({ system: 'kafka', version: KAFKA_VERSION }),
-  release: async () => ({ system: { ottla: await commandOf(release.commit) }, version: release.name }),
-  ottla: async () => ({ system: { ottla: OTTLA }, version: VERSION }),
-}
+const LIMITS = { harmedRunsToFail: 2, racingRunsToFail: 2, losingRunsToFail: 1 }
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -31,42 +26,67 @@ const { values, positionals } = parseArgs({
     record: { type: 'boolean', default: false },
   },
 })
-if (!Object.hasOwn(TARGETS, values.on)) throw new Error(`Invalid --on "${values.on}": expected ottla, kafka or release`)
+if (values.on !== 'ottla' && !Object.hasOwn(RECORDED_VERSIONS, values.on))
+  throw new Error(`Invalid --on "${values.on}": expected ottla, kafka, release or disks`)
 if (!/^[1-9]\d*$/.test(values.runs)) throw new Error(`Invalid --runs "${values.runs}": expected a positive integer`)
-const target = values.on as RecordingName
-const events = select(EVENTS, positionals)
-const producers = select(PRODUCERS, values.client)
-const isJudged = target === 'ottla' || (target === 'release' && !values.record)
+const reference = values.on === 'ottla' ? null : (values.on as RecordingName)
+const events = select(EVENTS, positionals).filter(
+  (event) => !values.record || recordingsOf(event).some((name) => name === reference),
+)
+if (events.length === 0) throw new Error(`Cannot record these events: "${values.on}" is not their reference`)
+const clients = select(CLIENTS, values.client)
+const limits = values.record || reference === 'kafka' ? null : LIMITS
 
 // Exit handlers kill the processes and remove their directories.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-for (const { program } of producers) await program()
-const { system, version } = await TARGETS[target]()
+for (const { program } of clients) await program()
+const lanes = Lane.allOf(events, await systemOf(reference))
 const failures: string[] = []
-await Promise.all(lanesOf(events).map(runLane))
-if (isJudged)
-  console.log([`${failures.length} of ${events.length * producers.length} cells failed`, ...failures].join('\n'))
+let passed = 0
+await Promise.all(Array.from({ length: availableParallelism() }, runLanes))
+console.log(
+  [`${passed} cells ${limits === null ? 'ran' : 'passed'}, ${failures.length} failures`, ...failures].join('\n'),
+)
 if (failures.length > 0) process.exitCode = 1
 
-async function runLane(lane: Lane): Promise<void> {
-  await using cluster = await lane.start(system)
-  for (const event of lane.events) {
-    const startMs = systemClock.monotonicMs()
-    const cells = await runRow(cluster, event, { producers, runsMin: Number(values.runs), isJudged })
-    const seconds = Math.round((systemClock.monotonicMs() - startMs) / 1000)
-    console.log([`${event.name} (${seconds} s)`, ...cells.map(cellText)].join('\n  '))
-    for (const cell of cells) if (cell.verdict.is === 'failed') failures.push(`${event.name}, ${cellText(cell)}`)
-    if (values.record)
-      new Recording(target).save(
-        cells.map(({ event, producer, runs }) => ({ event, producer, version, ...sumOf(runs) })),
-      )
+async function systemOf(name: RecordingName | null): Promise<System> {
+  if (name === null) return { ottla: OTTLA }
+  if (name === 'kafka') return name
+  return { ottla: await commandOf(releases().find((one) => one.name === RECORDED_VERSIONS[name])!.commit) }
+}
+
+async function runLanes(): Promise<void> {
+  while (lanes.length > 0) {
+    await using lane = lanes.shift()!
+    for (const event of lane.events) {
+      await runEvent(lane, event).catch((error: unknown) => {
+        console.error(event.name, error)
+        failures.push(`${event.name} did not complete: ${error}`)
+      })
+    }
   }
 }
 
-/** Returns the items whose names contain one of the words, or all if there is no word. */
+async function runEvent(lane: Lane, event: ClusterEvent): Promise<void> {
+  const startMs = systemClock.monotonicMs()
+  const print = (title: string, cells: readonly Cell[]): void => {
+    const seconds = Math.round((systemClock.monotonicMs() - startMs) / 1000)
+    console.log([`${title} (${seconds} s)`, ...cells.map(cellText)].join('\n  '))
+  }
+  const onRepeat = (open: readonly Cell[]): void => print(`${event.name}, to be repeated`, open)
+  const cells = await runRow(lane, event, { clients, limits, runsMin: Number(values.runs), onRepeat })
+  print(event.name, cells)
+  for (const cell of cells) {
+    if (cell.verdict.is === 'failed') failures.push(`${event.name}, ${cellText(cell)}`)
+    else passed++
+  }
+  if (values.record) new Recording(reference!).add(cells)
+}
+
+/** Returns the items whose names match one of the regular expressions, or all if there is none. */
 function select<T extends { readonly name: string }>(all: readonly T[], words: readonly string[]): readonly T[] {
-  const matches = ({ name }: T, word: string): boolean => name.toLowerCase().includes(word.toLowerCase())
+  const matches = ({ name }: T, word: string): boolean => new RegExp(word, 'i').test(name)
   const unknown = words.find((word) => !all.some((one) => matches(one, word)))
   if (unknown !== undefined) throw new Error(`Cannot find "${unknown}" in: ${all.map(({ name }) => name).join(', ')}`)
   return all.filter((one) => words.length === 0 || words.some((word) => matches(one, word)))

@@ -7,7 +7,7 @@
  */
 import { Child } from '../../support/child.ts'
 import { waitUntil } from '../../support/wait-until.ts'
-import type { TestedProducer } from './producers.ts'
+import type { TestedClient } from './clients.ts'
 import { harmInLog, NOTHING, type Outcome, sumOf } from './verdict.ts'
 
 export interface SenderOptions {
@@ -35,7 +35,7 @@ export class Sender implements AsyncDisposable {
   #isReady = false
   #isStuck = false
 
-  static async start({ name, program, mode }: TestedProducer, options: SenderOptions): Promise<Sender> {
+  static async start({ name, program, mode }: TestedClient, options: SenderOptions): Promise<Sender> {
     const { bootstrap, topic, metadataAgeMs } = options
     const command = [...(await program()), bootstrap, topic, mode, ...(metadataAgeMs ? [`${metadataAgeMs}`] : [])]
     for (let start = 1; ; start++) {

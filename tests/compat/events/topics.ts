@@ -2,6 +2,7 @@
  * The topics of one trial, which all change together. Uses only Kafka's API, so that each step is the same for Ottla
  * and Apache Kafka.
  */
+import { randomUUID } from 'node:crypto'
 import type { Client } from '@ottla/client'
 import {
   adminRequest,
@@ -43,6 +44,10 @@ export function spread(replicas: number, shift = 0): Layout {
   return Array.from({ length: PARTITIONS }, (_, partition) =>
     Array.from({ length: replicas }, (_, rank) => IDS[(partition + rank + shift) % IDS.length]!),
   )
+}
+
+export function topicFor(name: string): string {
+  return `${name.replaceAll(/\W/g, '-')}-${randomUUID().slice(0, 8)}`
 }
 
 export class Topics {
@@ -161,6 +166,13 @@ export class Topics {
 
   async #viewOf(nodeId: number) {
     const request = { topics: this.#names.map((name) => ({ name })), allowAutoTopicCreation: false }
+    const isReachable = async (): Promise<boolean> => {
+      const connection = await this.#client.connections.to(nodeId, 'main').catch(() => null)
+      // A broker whose disks hang leaves the cluster, and the client does not notice its return by itself.
+      if (connection === null) await this.#client.metadata.refresh()
+      return connection !== null
+    }
+    await waitUntil(`broker ${nodeId} to be reachable`, isReachable, POLL)
     return (await adminRequest(this.#client, { api: Metadata, request, reads: true, nodeId }, {})).topics
   }
 

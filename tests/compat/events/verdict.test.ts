@@ -1,17 +1,41 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Expectation, type Harm, harmInLog, NOTHING, type Outcome, verdictOf } from './verdict.ts'
+import {
+  type Evidence,
+  type Harm,
+  harmInLog,
+  type Limits,
+  NOTHING,
+  type Outcome,
+  type Races,
+  type Reference,
+  verdictOf,
+} from './verdict.ts'
 
 const runWith = (...harms: Harm[]): Outcome => ({ ...NOTHING, ...Object.fromEntries(harms.map((harm) => [harm, 1])) })
 const CLEAN = runWith()
 const DOUBLED = runWith('doubled')
 const FAILED = runWith('failed')
 const thrice = (...harms: Harm[]): Outcome[] => Array(3).fill(runWith(...harms))
+type Expectation = Evidence & Limits
+
+/** A reference on which the event did this to the cell's client. */
+const did = (...harms: Harm[]): Reference => ({ outcome: runWith(...harms), row: [] })
+/** A reference on which the event harmed only another client, which has these races. */
+const didToOther = (races: Races, ...harms: Harm[]): Reference => ({
+  outcome: CLEAN,
+  row: [{ races, outcome: runWith(...harms) }],
+})
+const PLAIN: Races = { reordered: 'overtaking', doubled: 'resend' }
+const ACKS_1: Races = { ...PLAIN, lost: 'acks=1' }
+const COPIER: Races = { failed: 'aborted transaction' }
+const RESENT = didToOther(PLAIN, 'doubled')
 const RETRYING: Expectation = {
-  references: [CLEAN, CLEAN],
-  disturbance: 'rejection',
+  references: [did(), did()],
   harmedRunsToFail: 3,
-  races: { rejection: ['reordered'], crash: ['doubled'] },
+  racingRunsToFail: 3,
+  losingRunsToFail: 1,
+  races: PLAIN,
 }
 
 const LOGS: readonly [name: string, partitions: number[][], harm: Partial<Outcome>][] = [
@@ -56,25 +80,77 @@ const CELLS: readonly [
 ][] = [
   ['a cell needs a run', [], {}, 'undecided'],
   ['one run without harm passes', [CLEAN], {}, 'passed'],
-  ['harm that both references do passes', [DOUBLED], { references: [DOUBLED, DOUBLED] }, 'passed'],
-  ['harm that only Kafka does fails', thrice('doubled'), { references: [DOUBLED, CLEAN] }, ['doubled']],
-  ['harm that only the last release does fails', thrice('doubled'), { references: [CLEAN, DOUBLED] }, ['doubled']],
-  ['failed records do not excuse a stuck producer', thrice('failed', 'stuck'), { failsRecords: true }, ['stuck']],
-  ['a race of the producer passes', thrice('reordered'), {}, 'passed'],
-  ['a crash includes the races of a rejection', thrice('reordered', 'doubled'), { disturbance: 'crash' }, 'passed'],
-  ['a race needs its disturbance', thrice('reordered'), { disturbance: 'none' }, ['reordered']],
+  ['harm that both references do passes', [DOUBLED], { references: [did('doubled'), did('doubled')] }, 'passed'],
+  ['harm that only Kafka does fails', thrice('doubled'), { references: [did('doubled'), did()] }, ['doubled']],
+  [
+    'harm that only the last release does fails',
+    thrice('doubled'),
+    { references: [did(), did('doubled')] },
+    ['doubled'],
+  ],
+  [
+    'failed records do not excuse a stuck producer',
+    thrice('failed', 'stuck'),
+    { references: [did('failed')] },
+    ['stuck'],
+  ],
+  ['a declared race excuses nothing by itself', thrice('reordered'), {}, ['reordered']],
+  ['a race passes if each reference shows it in another client', [DOUBLED], { references: [RESENT, RESENT] }, 'passed'],
+  ['a race that only one reference shows fails', thrice('doubled'), { references: [RESENT, did()] }, ['doubled']],
+  [
+    'such a race may get more runs',
+    thrice('doubled'),
+    { references: [RESENT, did()], racingRunsToFail: 6 },
+    'undecided',
+  ],
+  ['a race that no reference shows gets no more runs', thrice('doubled'), { racingRunsToFail: 6 }, ['doubled']],
+  [
+    'the same harm with another cause is no evidence',
+    thrice('lost'),
+    { races: ACKS_1, references: [didToOther({ lost: 'acks=0' }, 'lost')] },
+    ['lost'],
+  ],
+  [
+    'another harm of the same client is no evidence',
+    thrice('lost'),
+    { races: ACKS_1, references: [didToOther(ACKS_1, 'doubled')] },
+    ['lost'],
+  ],
+  ['another stuck client is no evidence', thrice('stuck'), { references: [didToOther(PLAIN, 'stuck')] }, ['stuck']],
+  ['a demotion may cost a race that it cost on the last release', [DOUBLED], { demotion: RESENT }, 'passed'],
+  ['a demotion may cost no other race', thrice('reordered'), { demotion: RESENT }, ['reordered']],
+  [
+    'a demotion never excuses a loss with acks=1',
+    thrice('lost'),
+    { races: ACKS_1, demotion: didToOther(ACKS_1, 'lost') },
+    ['lost'],
+  ],
+  [
+    'a demotion never excuses an aborted transaction',
+    thrice('failed'),
+    { races: COPIER, demotion: didToOther(COPIER, 'failed') },
+    ['failed'],
+  ],
+  ['a demotion never excuses a fatal error', thrice('stuck'), { demotion: did('stuck') }, ['stuck']],
   ['harm that a stall can explain is repeated', [runWith('doubled', 'failed', 'stuck')], {}, 'undecided'],
   ['one clean run does not clear it', [DOUBLED, CLEAN], {}, 'undecided'],
-  ['a producer that may lose records has no guarantees', [DOUBLED], { races: { crash: ['lost'] } }, 'undecided'],
+  ['a producer that may lose records has no guarantees', [DOUBLED], { races: { lost: 'acks=0' } }, 'undecided'],
   ['two clean runs clear it', [DOUBLED, CLEAN, DOUBLED, CLEAN], {}, 'passed'],
   ['the third harmed run fails', [DOUBLED, CLEAN, DOUBLED, DOUBLED], {}, ['doubled']],
   ['runs with different harms add up', [DOUBLED, FAILED], { harmedRunsToFail: 2 }, ['doubled', 'failed']],
-  ['a loss with acks=all fails at once', [runWith('lost')], { disturbance: 'crash' }, ['lost']],
+  ['clean runs do not clear a loss with acks=1', [runWith('lost'), CLEAN, CLEAN], { races: ACKS_1 }, ['lost']],
+  [
+    'such a loss is repeated if one reference shows it',
+    [runWith('lost')],
+    { races: ACKS_1, references: [did('lost'), did()] },
+    'undecided',
+  ],
+  ['a loss with acks=all fails at once', [runWith('lost')], {}, ['lost']],
   ['a copy from an idempotent producer fails at once', [DOUBLED], { races: {} }, ['doubled']],
   [
     'a guarantee that a reference breaks is repeated',
     [DOUBLED],
-    { races: {}, references: [DOUBLED, CLEAN] },
+    { races: {}, references: [did('doubled'), did()] },
     'undecided',
   ],
 ]

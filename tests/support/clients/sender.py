@@ -42,6 +42,9 @@ def run_librdkafka():
         "acks=1": {"acks": 1},
         "acks=0": {"acks": 0},
     }[mode]
+    if mode == "idempotent":
+        # Its threads spin while they wait for a slow broker.
+        os.nice(5)
     producer = Producer({"bootstrap.servers": bootstrap, **settings, **metadata_age("topic.metadata.refresh.interval.ms")})
 
     def poll():
