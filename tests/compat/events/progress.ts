@@ -30,6 +30,10 @@ export class Progress {
     return Math.max(-1, ...this.#read)
   }
 
+  get isStuck(): boolean {
+    return this.#isStuck
+  }
+
   take(line: string): void {
     const [verb, ...words] = line.trim().split(' ')
     if (verb === 'failed') {

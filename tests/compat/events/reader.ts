@@ -7,6 +7,7 @@
  * error from which the client cannot recover.
  */
 import { Child } from '../../support/child.ts'
+import { HANG_MS } from '../../support/wait-until.ts'
 import { Progress, type SourceRecord } from './progress.ts'
 
 export interface ReaderOptions {
@@ -38,10 +39,13 @@ export class Reader implements AsyncDisposable {
 
   /** Resolves when its commits cover the records. A reader that hangs or exits instead is stuck. */
   async catchUp(records: readonly SourceRecord[], source: () => readonly SourceRecord[]): Promise<void> {
+    if (this.progress.isStuck) return
     const missing = (): number => new Set(records).difference(new Set(this.progress.coveredIn(source()))).size
+    // A busy machine can take longer than STUCK_MS to start the program.
+    const timeoutMs = this.progress.lastKey < 0 ? HANG_MS : STUCK_MS
     try {
       for (let before = missing(); before > 0; before = missing())
-        await this.#child.until('a commit', () => missing() < before, { intervalMs: 200, timeoutMs: STUCK_MS })
+        await this.#child.until('a commit', () => missing() < before, { intervalMs: 200, timeoutMs })
     } catch (error) {
       const lastError = this.#child.errors.match(/^\S.*/gm)?.at(-1)
       this.progress.abandon(this.#child.isRunning ? String(error) : `Exited: ${lastError}`)
