@@ -75,7 +75,7 @@ async function buildPackages(into: string): Promise<void> {
 }
 
 async function runOutside(): Promise<number> {
-  const words = [...SCENARIOS, ...STORES]
+  const words: string[] = [...SCENARIOS, ...STORES]
   for (const word of positionals)
     assert.ok(words.includes(word), `Unknown word "${word}": expected ${words.join(', ')}`)
   using directory = new TempDirectory('manual')
