@@ -3,8 +3,8 @@
  * shrinks a broker's heap to a few megabytes above its live size, and then collects it every few seconds. Each
  * collection delays requests by tens of milliseconds.
  *
- * Invariant: V8's defaults are overridden only while the growth that this permits fits into the spare memory, as of the
- * last check. So a large heap, and a process that is short of memory, are left to V8.
+ * Invariant: V8's defaults are overridden only while the growth of the main thread's heap fits into the spare memory, as
+ * of the last check. So a large heap, and a process that is short of memory, are left to V8.
  *
  * The heap's sizes are fixed when Node starts, and starting it again would close inherited channels and repeat preloaded
  * modules. These two flags are plain numbers that V8 reads when it plans a collection, so they can change at run time.
