@@ -193,7 +193,7 @@ export class LeaderRole {
   acksOneOffset(): number {
     const { releasedOffset } = this.#log
     if (releasedOffset <= this.#highWatermark.offset || !this.#acknowledgesOnlyCommitted) return releasedOffset
-    // No event tells this leader that it stays, and the high watermark may never advance.
+    // This leader is not notified if it keeps the leadership, and the high watermark may never advance.
     this.#ports.scheduleRecheck(this.#recheckAcksOne)
     return this.#highWatermark.offset
   }
