@@ -12,8 +12,10 @@ export interface BenchOptions {
   readonly pointRounds: number
   /** The bounds of a shared broker's first warm-up, and of each row's. */
   readonly warmUpRoundsMax: { readonly first: number; readonly row: number }
-  /** The duration of the soak. */
+  /** The duration of the soak, or of a long run. */
   readonly minutes: number
+  /** Whether the drill is a long run, instead of its events. */
+  readonly isLongRun: boolean
   /** The sizes of the drill, in partitions. */
   readonly partitions: readonly number[]
   /** The path of the file of samples. */
@@ -34,6 +36,7 @@ const ROUNDS = 5
 const MINUTES = 10
 const PARTITIONS = '1000,10000'
 const QUICK_PARTITIONS = '100'
+const LONG_RUN_PARTITIONS = '400'
 const WARM_UP_ROUNDS = 40
 /** A row's warm-up has this share of the rounds of the first warm-up. */
 const ROW_WARM_UP_SHARE = 1 / 4
@@ -45,7 +48,7 @@ export const USAGE = `Usage: npm run bench -- [OPTIONS] [--list | --install | --
   --rounds N       how often each contender runs a row (default ${ROUNDS}; at most 3 for slow rows)
   --point-rounds N the same for the rates that are only points of the picture (default: as --rounds)
   --warm-up N      the most rounds of a broker's first warm-up (default ${WARM_UP_ROUNDS}); a row gets a quarter of them
-  --minutes N      the duration of --soak (default ${MINUTES})
+  --minutes N      the duration of --soak (default ${MINUTES}); makes --drill a long run, by default with ${LONG_RUN_PARTITIONS} partitions
   --partitions N,N the sizes of --drill, each a multiple of ${PARTITIONS_PER_TOPIC} (default ${PARTITIONS})
   --quick          one round with small counts, which shows only that the rows work
   --samples FILE   where the samples are kept (default ${DIRECTORY}/ottla-bench.json)
@@ -63,9 +66,12 @@ export function parseBenchArguments(argv: readonly string[]): BenchOptions {
   const given = parseOptions(argv)
   const [action = 'measure', other] = ACTIONS.filter((name) => given[name])
   if (other !== undefined) throw new UsageError(`--${action} and --${other} exclude each other`)
-  if (given.minutes !== undefined && action !== 'soak') throw new UsageError('--minutes needs --soak')
+  if (given.minutes !== undefined && action !== 'soak' && action !== 'drill')
+    throw new UsageError('--minutes needs --soak or --drill')
   if (given.partitions !== undefined && action !== 'drill') throw new UsageError('--partitions needs --drill')
   const isQuick = given.quick ?? false
+  const isLongRun = action === 'drill' && given.minutes !== undefined
+  const sizes = isLongRun ? LONG_RUN_PARTITIONS : PARTITIONS
   const first = parseCount('warm-up', given['warm-up']) ?? (isQuick ? 1 : WARM_UP_ROUNDS)
   const rounds = parseCount('rounds', given.rounds) ?? (isQuick ? 1 : ROUNDS)
   return {
@@ -77,7 +83,8 @@ export function parseBenchArguments(argv: readonly string[]): BenchOptions {
     pointRounds: parseCount('point-rounds', given['point-rounds']) ?? rounds,
     warmUpRoundsMax: { first, row: isQuick ? 0 : Math.ceil(first * ROW_WARM_UP_SHARE) },
     minutes: parseCount('minutes', given.minutes) ?? MINUTES,
-    partitions: parseSizes(given.partitions ?? (isQuick ? QUICK_PARTITIONS : PARTITIONS)),
+    isLongRun,
+    partitions: parseSizes(given.partitions ?? (isQuick ? QUICK_PARTITIONS : sizes)),
     samples: given.samples ?? `${DIRECTORY}/ottla-bench${isQuick ? '-quick' : ''}.json`,
     data: given.data ?? DIRECTORY,
   }

@@ -118,7 +118,7 @@ async function soak(field: Field, { results, minutes, samples }: BenchOptions & 
 }
 
 async function drill({ bench, ottla, kafka }: Field, options: BenchOptions & { results: Results }): Promise<number> {
-  const { results, samples, without } = options
+  const { results, samples, without, isLongRun, minutes } = options
   const systems: DrillSystem[] = []
   if (without?.test(ottla.name) !== true) systems.push(ottlaNodes(bench, await ottla.install()))
   if (without?.test(kafka.name) !== true) {
@@ -131,11 +131,11 @@ async function drill({ bench, ottla, kafka }: Field, options: BenchOptions & { r
   const runs: DrillRun[] = []
   for (const shape of options.partitions.map(shapeOf)) {
     for (const system of systems) {
-      const done = await runDrill(system, { bench, shape, progress })
+      const done = await runDrill(system, { bench, shape, progress, ...(isLongRun ? { minutes } : {}) })
       const isOther = (run: DrillRun): boolean =>
         run.system !== done.system || run.shape.partitions !== shape.partitions
       runs.push(done)
-      results.drills = [...(results.drills ?? []).filter(isOther), done]
+      if (!isLongRun) results.drills = [...(results.drills ?? []).filter(isOther), done]
       writeResults(samples, results)
       interruption.signal.throwIfAborted()
     }

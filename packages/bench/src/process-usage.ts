@@ -1,4 +1,4 @@
-/** Reads the CPU time and memory of processes from Linux's `/proc`. */
+/** Reads the CPU time, memory and file descriptors of processes from Linux's `/proc`. */
 import { readdirSync, readFileSync } from 'node:fs'
 
 export interface ThreadTime {
@@ -67,4 +67,8 @@ export function parseStat(stat: string): { own: number; children: number } {
 export function residentMegabytes(pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
   const [, kibibytes] = new RegExp(`^${field}:\\s*(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))!
   return (Number(kibibytes) * 1024) / 1e6
+}
+
+export function openDescriptors(pid: number): number {
+  return readdirSync(`/proc/${pid}/fd`).length
 }

@@ -9,7 +9,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'
-import { processSeconds, residentMegabytes } from '../process-usage.ts'
+import { openDescriptors, processSeconds, residentMegabytes } from '../process-usage.ts'
 import { checkCode, Link, plaintextDial } from './links.ts'
 import type { BrokerNode, Nodes } from './nodes.ts'
 import { BROKER_IDS, PARTITIONS_PER_TOPIC } from './shape.ts'
@@ -23,6 +23,11 @@ export interface ClusterFigures {
   readonly longestTurnMs: number | null
   /** The number of warnings and errors in Ottla's logs, by event. */
   readonly warnings: Readonly<Record<string, number>>
+}
+
+export interface Usage {
+  readonly megabytes: number
+  readonly descriptors: number
 }
 
 export interface PartitionState {
@@ -59,6 +64,12 @@ export class Cluster implements AsyncDisposable {
   /** The CPU time of the running brokers. */
   get cpuSeconds(): number {
     return this.#running.values().reduce((sum, { pid }) => sum + processSeconds(pid).own, 0)
+  }
+
+  /** What each broker holds now. All must be running. */
+  get usage(): Usage[] {
+    const pids = BROKER_IDS.map((id) => this.#running.get(id)!.pid)
+    return pids.map((pid) => ({ megabytes: residentMegabytes(pid), descriptors: openDescriptors(pid) }))
   }
 
   /** Throws if a broker has exited by itself. */

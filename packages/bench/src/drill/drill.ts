@@ -1,17 +1,18 @@
 /**
- * Runs one drill: builds a cluster and its load, causes the events, and audits the records. drill.md explains the
- * results.
+ * Runs one drill: builds a cluster and its load, causes the events or the restarts of a long run, and audits the
+ * records. drill.md explains the results.
  */
 import { errorMessageOf } from '@ottla/base'
 import { processCpuMs, systemClock, systemTimers } from '@ottla/base/time'
 import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { interruption } from '../interruption.ts'
 import type { Workbench } from '../workbench.ts'
-import { Cluster, type ClusterFigures, type PartitionState } from './cluster.ts'
+import { Cluster, type ClusterFigures, type PartitionState, type Usage } from './cluster.ts'
 import type { Audit } from './ledger.ts'
-import { securedDial } from './links.ts'
+import { securedDial, securedOptions } from './links.ts'
 import { Load, type LoadFigures } from './load.ts'
 import type { DrillSystem } from './nodes.ts'
+import { Pipeline, type PipelineAudit } from './pipeline.ts'
 import { BROKER_IDS, type Shape, STEP_MS_MAX, topicsOf } from './shape.ts'
 import type { Partition } from './topic.ts'
 
@@ -24,6 +25,15 @@ export interface EventFigures extends LoadFigures, ClusterFigures {
   readonly recoveredMs: number | null
 }
 
+export const THIRDS = ['first third', 'second third', 'last third'] as const
+
+export interface ThirdFigures extends LoadFigures, ClusterFigures {
+  readonly p50Ms: number
+  readonly p99Ms: number
+  /** The mean of each broker, between the restarts. */
+  readonly usage: readonly Usage[]
+}
+
 export interface DrillRun {
   readonly system: string
   readonly shape: Shape
@@ -31,6 +41,9 @@ export interface DrillRun {
   /** The cores that were in use without an event. */
   cores?: { readonly brokers: number; readonly clients: number }
   audit?: Audit
+  /** Only a long run has these two. */
+  thirds?: ThirdFigures[]
+  pipeline?: PipelineAudit
   /** The error that ended the run early. */
   failure?: string
 }
@@ -38,19 +51,29 @@ export interface DrillRun {
 export interface DrillOptions {
   readonly bench: Workbench
   readonly shape: Shape
+  /** The duration of a long run, which replaces the events. */
+  readonly minutes?: number
   readonly progress: (line: string) => void
 }
 
 const POLL_MS = 100
 const ELECTION_RETRY_MS = 5000
 const STEADY_MS = 5000
+const USAGE_INTERVAL_MS = 1000
+/** Each third of a long run has the same restarts. Broker 1 runs throughout. */
+const RESTARTS = [
+  { id: 2, how: 'stop' },
+  { id: 3, how: 'stop' },
+  { id: 2, how: 'kill' },
+  { id: 3, how: 'kill' },
+] as const
 const OFFSETS_TOPIC = '__consumer_offsets'
 
 const nowMs = (): number => systemClock.monotonicMs()
 
 /** Never rejects: a run that fails has the results until then, and its `failure`. */
 export async function runDrill(system: DrillSystem, options: DrillOptions): Promise<DrillRun> {
-  const { bench, shape } = options
+  const { bench, shape, minutes } = options
   const run: DrillRun = { system: system.name, shape, events: {} }
   const progress = (line: string): void => options.progress(`${system.name}, ${shape.partitions} partitions: ${line}`)
   try {
@@ -59,7 +82,11 @@ export async function runDrill(system: DrillSystem, options: DrillOptions): Prom
     const nodes = await system.prepare(stack)
     const cluster = stack.use(new Cluster(nodes))
     const load = stack.use(new Load(shape, securedDial(nodes.ports)))
-    await new Drill({ run, cluster, load, progress }).run()
+    const drill = new Drill({ run, cluster, load, progress })
+    await drill.build()
+    if (minutes === undefined) await drill.runEvents()
+    else await drill.runLong(stack.use(new Pipeline(securedOptions(nodes.ports))), minutes)
+    await drill.audit()
   } catch (error) {
     run.failure = errorMessageOf(error)
     progress(run.failure)
@@ -87,23 +114,7 @@ class Drill {
     this.#progress = progress
   }
 
-  async run(): Promise<void> {
-    await this.#build()
-    await this.#event('no event', () => this.#measureCores())
-    await this.#event('kill a leader', async () => {
-      const controllerId = await this.#controllerId()
-      return await this.#kill(BROKER_IDS.find((id) => id !== controllerId)!)
-    })
-    await this.#event('kill the controller', async () => await this.#kill(await this.#controllerId()))
-    await this.#event('rolling restart', () => this.#roll())
-    await this.#event('all reconnect', () => this.#reconnect())
-    this.#load.stopProducing()
-    await this.#until('the last acknowledgements', async () => (this.#load.isDrained ? null : 'some are missing'))
-    this.#run.audit = await this.#within('the audit', this.#load.audit())
-    this.#progress(JSON.stringify(this.#run.audit))
-  }
-
-  async #build(): Promise<void> {
+  async build(): Promise<void> {
     const topics = topicsOf(this.#run.shape)
     await Promise.all(BROKER_IDS.map((id) => this.#cluster.start(id)))
     this.#progress('the brokers are ready')
@@ -118,6 +129,40 @@ class Drill {
     this.#progress(`the clients are running: ${JSON.stringify(figures)}`)
   }
 
+  async runEvents(): Promise<void> {
+    await this.#event('no event', () => this.#measureCores())
+    await this.#event('kill a leader', async () => {
+      const controllerId = await this.#controllerId()
+      return await this.#kill(BROKER_IDS.find((id) => id !== controllerId)!)
+    })
+    await this.#event('kill the controller', async () => await this.#kill(await this.#controllerId()))
+    await this.#event('rolling restart', () => this.#roll())
+    await this.#event('all reconnect', () => this.#reconnect())
+  }
+
+  async runLong(pipeline: Pipeline, minutes: number): Promise<void> {
+    await this.#within('the pipeline', pipeline.start())
+    this.#run.thirds = []
+    for (const name of THIRDS) {
+      const figures = await this.#third(pipeline, (minutes * 60_000) / THIRDS.length)
+      this.#run.thirds.push(figures)
+      this.#progress(`${name}: ${JSON.stringify(figures)}`)
+    }
+    pipeline.stopProducing()
+    await this.#until('the last copies', async () => {
+      pipeline.checkRunning()
+      return pipeline.isDrained ? null : 'some are missing'
+    })
+    this.#run.pipeline = await this.#within('the audit of the pipeline', pipeline.audit())
+  }
+
+  async audit(): Promise<void> {
+    this.#load.stopProducing()
+    await this.#until('the last acknowledgements', async () => (this.#load.isDrained ? null : 'some are missing'))
+    this.#run.audit = await this.#within('the audit', this.#load.audit())
+    this.#progress(JSON.stringify(this.#run.audit))
+  }
+
   /**
    * An event lasts until the cluster has its original shape again. `cause` resolves with the time that the recovery
    * took.
@@ -127,6 +172,26 @@ class Drill {
     await this.#settle()
     this.#run.events[name] = { recoveredMs, ...this.#load.takeFigures(), ...(await this.#cluster.takeFigures()) }
     this.#progress(`${name}: ${JSON.stringify(this.#run.events[name])}`)
+  }
+
+  async #third(pipeline: Pipeline, durationMs: number): Promise<ThirdFigures> {
+    const samples: Usage[][] = []
+    for (const { id, how } of RESTARTS) {
+      const endMs = nowMs() + durationMs / RESTARTS.length
+      await (how === 'kill' ? this.#kill(id) : this.#restart(id))
+      await this.#settle()
+      do {
+        await systemTimers.sleep(USAGE_INTERVAL_MS, { signal: interruption.signal })
+        for (const part of [this.#cluster, this.#load, pipeline]) part.checkRunning()
+        samples.push(this.#cluster.usage)
+      } while (nowMs() < endMs)
+    }
+    const usage = BROKER_IDS.map((_, index) => {
+      const mean = (name: keyof Usage) => samples.reduce((sum, all) => sum + all[index]![name], 0) / samples.length
+      return { megabytes: mean('megabytes'), descriptors: mean('descriptors') }
+    })
+    const delays = { p50Ms: this.#load.delayMs(50), p99Ms: this.#load.delayMs(99) }
+    return { ...delays, usage, ...this.#load.takeFigures(), ...(await this.#cluster.takeFigures()) }
   }
 
   async #controllerId(): Promise<number> {
@@ -163,12 +228,14 @@ class Drill {
   async #roll(): Promise<number> {
     const controllerId = await this.#controllerId()
     const startMs = nowMs()
-    for (const id of [...BROKER_IDS.filter((one) => one !== controllerId), controllerId]) {
-      await this.#within(`the shutdown of broker ${id}`, this.#cluster.end(id, 'stop'))
-      this.#progress(`broker ${id} has stopped`)
-      await this.#bringBack(id)
-    }
+    for (const id of [...BROKER_IDS.filter((one) => one !== controllerId), controllerId]) await this.#restart(id)
     return nowMs() - startMs
+  }
+
+  async #restart(id: number): Promise<void> {
+    await this.#within(`the shutdown of broker ${id}`, this.#cluster.end(id, 'stop'))
+    this.#progress(`broker ${id} has stopped`)
+    await this.#bringBack(id)
   }
 
   async #reconnect(): Promise<number> {

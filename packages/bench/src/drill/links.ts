@@ -7,6 +7,7 @@ import { NodeNetwork } from '@ottla/base/network'
 import { exponentialBackoffMs, retry, systemClock, systemTimers } from '@ottla/base/time'
 import { clientTls, securedNetwork } from '@ottla/base/tls'
 import { BrokerConnection } from '@ottla/client/connection'
+import type { KafkaOptions } from '@ottla/client/kafka'
 import { errorName } from '@ottla/protocol'
 import { ScramClient, saltedPassword } from '@ottla/protocol/sasl'
 import { DialQueue, type QueuedSpan } from './dial-queue.ts'
@@ -30,6 +31,15 @@ const COMMON = { host: HOST, clientId: 'drill', clock: systemClock, timers: syst
 export function plaintextDial(ports: Nodes['ports']): Dial {
   const network = new NodeNetwork()
   return (id) => BrokerConnection.open({ ...COMMON, network, port: ports.get(id)!.plaintext })
+}
+
+/** The options with which Ottla's client uses the listener with TLS and SCRAM. */
+export function securedOptions(ports: Nodes['ports']): KafkaOptions {
+  return {
+    brokers: Array.from(ports.values(), ({ secured }) => `${HOST}:${secured}`),
+    ssl: { nodeOptions: { rejectUnauthorized: false } },
+    sasl: { mechanism: 'scram-sha-256', ...USER },
+  }
 }
 
 /**

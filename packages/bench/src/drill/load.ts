@@ -2,6 +2,7 @@
  * All clients of a drill, and what they have observed. Thousands of them share one thread, and the cores with the
  * brokers. So they are not Ottla's client, but do only what a broker can observe, and use no extension of the protocol.
  */
+import { createHistogram } from 'node:perf_hooks'
 import { errorMessageOf } from '@ottla/base'
 import type { Tally } from '../load/group-member.ts'
 import { auditTopic } from './audit.ts'
@@ -43,6 +44,7 @@ export class Load implements Disposable {
   readonly #tally: Tally = { heartbeats: 0, lost: 0, rejoins: 0, heartbeatMs: [] }
   readonly #errors = new Map<string, number>()
   readonly #retrying = { signal: this.#stop.signal, onError: (error: unknown) => this.#countError(error) }
+  readonly #delaysUs = createHistogram()
   #delays = noDelays()
   #failure: unknown = null
 
@@ -50,6 +52,7 @@ export class Load implements Disposable {
     this.#dial = dial
     const periodMs = (shape.partitions / shape.recordsPerSecond) * 1000
     const onAcknowledged = ({ delayMs, queuedMs, attempts }: Delivery): void => {
+      this.#delaysUs.record(Math.max(1, Math.round(delayMs * 1000)))
       const delays = this.#delays
       delays.unwritableWithoutQueueMs = Math.max(delays.unwritableWithoutQueueMs, delayMs - queuedMs)
       if (delayMs <= delays.unwritableMs) return
@@ -116,10 +119,16 @@ export class Load implements Disposable {
     for (const link of this.#links()) link.close()
   }
 
+  /** A percentile of the time from when a batch was due until it was acknowledged, since the figures were last taken. */
+  delayMs(percentile: number): number {
+    return this.#delaysUs.percentile(percentile) / 1000
+  }
+
   /** Returns the figures since the previous call. */
   takeFigures(): LoadFigures {
     const figures = { ...this.#delays, expiredMembers: this.#tally.lost }
     this.#delays = noDelays()
+    this.#delaysUs.reset()
     this.#tally.lost = 0
     this.#tally.heartbeatMs.length = 0
     this.#errors.clear()

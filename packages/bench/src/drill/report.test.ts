@@ -29,6 +29,35 @@ test('a run misses a requirement by a loss or a failure, and not by its times', 
   ])
 })
 
+test('a long run misses a requirement by growth in its last third, by a wrong copy, or without background work', () => {
+  const third = (p99Ms: number, megabytes: number, descriptors: number) => ({
+    ...figures,
+    p50Ms: 1,
+    p99Ms,
+    usage: [
+      { megabytes, descriptors: 500 },
+      { megabytes: 200, descriptors },
+    ],
+  })
+  const harmless = { lost: 0, repeated: 0, staleKeys: 0, deleted: 9, compacted: 9 }
+  const pipeline = { ...harmless, acknowledged: 10, transactions: 2, members: 2 }
+  const earlier = [third(1, 100, 100), third(10, 200, 500)]
+  assert.deepEqual(violationsOf({ ...good, thirds: [...earlier, third(12, 240, 600)], pipeline }), [])
+  const thirds = [...earlier, { ...third(13, 250, 1000), expiredBrokers: 4 }]
+  const harmed = { ...pipeline, lost: 1, repeated: 2, staleKeys: 3, deleted: 0, compacted: 0 }
+  assert.deepEqual(violationsOf({ ...good, thirds, pipeline: harmed }), [
+    'copies lost: 1',
+    'copies repeated or out of order: 2',
+    'compacted keys without their latest value: 3',
+    'sessions of healthy brokers lost in "last third": 4',
+    'retention has deleted nothing',
+    'compaction has removed nothing',
+    'the p99 grew by 30% in the last third',
+    'the memory of broker 1 grew by 25% in the last third',
+    'the file descriptors of broker 2 grew by 100% in the last third',
+  ])
+})
+
 test('the table has a column for each run, and names a run that did not finish', () => {
   const events = { 'kill a leader': { ...figures, longestTurnMs: null } }
   const failed = { system: 'Kafka', shape: shapeOf(10_000), events, failure: 'Broker 1 exited' }
