@@ -1,4 +1,4 @@
-/** The unit keeps the brokers of one machine running: after starts that fail, and when one of them is killed. */
+/** When the unit restarts the brokers of one machine: after one of them is killed, and after starts that fail. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -11,6 +11,7 @@ import { block, POLL, type SiteOptions } from './site.ts'
 const LATE_ADDRESS = '192.0.2.1'
 /** By default, systemd gives a service up after five. */
 const FAILED_STARTS = 7
+const OVERRIDE = '/etc/systemd/system/ottla.service.d/override.conf'
 
 export async function restarts(options: Omit<SiteOptions, 'store'>): Promise<void> {
   console.log('Restarts on one machine')
@@ -20,14 +21,25 @@ export async function restarts(options: Omit<SiteOptions, 'store'>): Promise<voi
   await machine.run(block('production', '.deb'))
   if (options.unit !== undefined)
     await machine.write('/etc/systemd/system/ottla.service', readFileSync(options.unit, 'utf8'))
-  await startBeforeAddress(machine)
-  await machine.run('systemctl stop ottla; rm -r /var/lib/ottla /var/lib/ottla-identity/*')
   await killOneBroker(machine)
+  await startWithoutData(machine)
+  await startBeforeAddress(machine)
+}
+
+/** A unit that kept trying would start the broker in the middle of a restore. */
+async function startWithoutData(machine: Machine): Promise<void> {
+  await machine.run(
+    `systemctl stop ottla; rm -r /var/lib/ottla ${OVERRIDE}; systemctl daemon-reload; systemctl start ottla`,
+  )
+  await waitUntil('the end of the restarts', async () => (await propertyOf(machine, 'ActiveState')) === 'failed', POLL)
+  console.log(`  no data: the broker stays down after ${await propertyOf(machine, 'NRestarts')} failed starts`)
+  await machine.run('rm -r /var/lib/ottla /var/lib/ottla-identity/*; systemctl reset-failed ottla')
 }
 
 async function startBeforeAddress(machine: Machine): Promise<void> {
   await machine.write('/etc/ottla/server.properties', `listeners=PLAINTEXT://${LATE_ADDRESS}:9092\n`)
-  await machine.run('systemctl enable --now ottla')
+  await machine.write(OVERRIDE, block('../../deploy/README', 'StartLimitIntervalSec'))
+  await machine.run('systemctl daemon-reload; systemctl enable --now ottla')
   const hasFailedOften = async (): Promise<boolean> => {
     assert.notEqual(await propertyOf(machine, 'ActiveState'), 'failed', 'systemd has given the broker up')
     return Number(await propertyOf(machine, 'NRestarts')) >= FAILED_STARTS
@@ -41,7 +53,7 @@ async function startBeforeAddress(machine: Machine): Promise<void> {
 async function killOneBroker(machine: Machine): Promise<void> {
   await machine.write('/etc/ottla/server.properties', '')
   const override = '[Service]\nEnvironment="OTTLA_OPTIONS=--brokers 2"\n'
-  await machine.write('/etc/systemd/system/ottla.service.d/override.conf', override)
+  await machine.write(OVERRIDE, override)
   await machine.run('systemctl daemon-reload; systemctl start ottla')
   await moveRecord(machine, '127.0.0.1:9092')
   const pidAt = async (port: number) => /pid=(\d+)/.exec(await machine.run(`ss -ltnp sport ${port}`))![1]
