@@ -93,7 +93,7 @@ test('one bad record of 1,024 costs two calls for each halving', (t) =>
 test('the other partitions get their turns while a batch is halved', (t) =>
   runApplication(async (application) => {
     warningsOf(t)
-    const { kafka, untilCommitted, deadLetters } = await filled(application, [16])
+    const { kafka, untilCommitted, deadLetters } = await filled(application, [128])
     const calls: number[] = []
     const handle = ({ partition }: FetchedBatch): void => {
       calls.push(partition)
@@ -101,20 +101,39 @@ test('the other partitions get their turns while a batch is halved', (t) =>
     }
     void (await kafka.consumer(GROUP)).forEachBatch(handle, { deadLetters })
     await untilCommitted()
-    assert.deepEqual(calls.slice(0, 6), [0, 1, 0, 1, 0, 1])
+    const turns = calls
+      .join('')
+      .match(/0+|1+/g)!
+      .map(({ length }) => length)
+    assert.equal(turns.length, 8)
+    assert.ok(Math.max(...turns) < 70, `${turns}`)
+  }))
+
+test('a few bad records cost their partition no turn', (t) =>
+  runApplication(async (application) => {
+    warningsOf(t)
+    const { kafka, untilCommitted, deadLetters } = await filled(application, [128])
+    let calls = ''
+    const handle = (batch: FetchedBatch): void => {
+      calls += batch.partition
+      assert.ok(batch.records().every(({ offset }) => offset % 50 !== 25))
+    }
+    void (await kafka.consumer(GROUP)).forEachBatch(handle, { deadLetters })
+    await untilCommitted()
+    assert.match(calls, /^0+1+$/)
   }))
 
 test('halving does not wait for the concurrent handler of another partition', (t) =>
   runApplication(async (application) => {
     warningsOf(t)
-    const { kafka, deadLetters } = await filled(application, [4])
+    const { kafka, deadLetters } = await filled(application, [64])
     const handle = async ({ partition }: FetchedBatch): Promise<void> => {
       await application.time.sleep(partition === 0 ? 10 : 20_000)
       assert.equal(partition, 1)
     }
     void (await kafka.consumer(GROUP)).forEachBatch(handle, { deadLetters, concurrency: 2 })
     await application.time.sleep(15_000)
-    assert.equal((await application.records('dead')).length, 4)
+    assert.equal((await application.records('dead')).length, 64)
   }))
 
 for (const way of ['forEachBatch', 'batches']) {

@@ -58,7 +58,7 @@ export class Delivery extends Work {
   #hasLeavingCall = false
   readonly #blocked = new Notifier()
   #hasEnded = false
-  /** Whether a handler has thrown. */
+  /** Whether a handler has thrown, and that ends the partition's turn. */
   hasFailed = false
   /** Whether the failed batch is delivered again in parts. */
   isHalved = false

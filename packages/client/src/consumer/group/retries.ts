@@ -6,7 +6,7 @@
  *
  * Only a record that has failed alone becomes a dead letter. After its last attempt, a batch is halved, and so is each
  * half that fails. A single record then gets all its attempts. None of these has a backoff, because the batch has
- * served them, but the other partitions get a turn after each failure.
+ * served them, but the other partitions get their turns in between.
  */
 import { getOrInsert, isError } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -55,11 +55,18 @@ interface Failures {
   readonly counts: Map<number, Counts>
   /** The ascending offsets at which the parts of a failed batch end. */
   splitOffsets: readonly number[]
+  /** The number of failures that were retried without a backoff. */
+  immediateRetries: number
 }
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
 /** A record that is retried after this many failures is reported. */
 const REPORTED_FAILURES_MIN = 3
+/**
+ * While batches are halved, the other partitions get a turn after this many failures. A turn after each would make a
+ * partition with a few bad records fall behind, and none would let a batch that fails entirely starve the others.
+ */
+const FAILURES_PER_TURN = 32
 
 export class Retries {
   readonly #client: Client
@@ -135,6 +142,7 @@ export class Retries {
     }
     if (records.length > 1 || hasAttempts) {
       delivery.isHalved = true
+      delivery.hasFailed = ++failures.immediateRetries % FAILURES_PER_TURN === 0
       return true
     }
     for (const record of records) await this.#sendDeadLetter(failed, { record, deadLetters })
@@ -145,7 +153,8 @@ export class Retries {
   #failuresOf({ progress, generation }: Delivery): Failures {
     this.#failures ??= new WeakMap()
     let failures = this.#failures.get(progress)
-    if (failures?.generation !== generation) failures = { generation, counts: new Map(), splitOffsets: [] }
+    if (failures?.generation !== generation)
+      failures = { generation, counts: new Map(), splitOffsets: [], immediateRetries: 0 }
     this.#failures.set(progress, failures)
     for (const offset of failures.counts.keys()) if (offset < (progress.doneOffset ?? 0)) failures.counts.delete(offset)
     return failures
