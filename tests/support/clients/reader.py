@@ -68,17 +68,42 @@ def run_librdkafka():
                 consumer.seek(TopicPartition(source, record.partition(), record.offset()))
 
 
+def survive_stopped_coordinator(producer):
+    """kafka-python 3.0 drops a transactional request, and waits for it forever, if it cannot connect to the coordinator. It does retry
+    the request if `await_ready` returns False."""
+    from kafka.errors import KafkaConnectionError
+
+    client = producer._sender._client
+    await_ready = client.await_ready
+
+    def is_ready(*arguments, **options):
+        try:
+            return await_ready(*arguments, **options)
+        except KafkaConnectionError:
+            return False
+
+    client.await_ready = is_ready
+
+
 def run_kafka_python():
     from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata
-    from kafka.errors import KafkaError
+    from kafka.errors import KafkaConnectionError, KafkaError
 
     consumer = KafkaConsumer(source, bootstrap_servers=bootstrap.split(","), **MEMBER, **metadata_age("metadata_max_age_ms"))
     if copying:
         producer = KafkaProducer(bootstrap_servers=bootstrap.split(","), transactional_id=transactional_id)
+        survive_stopped_coordinator(producer)
         producer.init_transactions()
+
+    def poll():
+        try:
+            # The timeout must outlast a rebalance, after which version 3 could otherwise fail every commit.
+            return consumer.poll(60_000)
+        except KafkaConnectionError as error:
+            return report_failure(error)
+
     while True:
-        # The timeout must outlast a rebalance, after which version 3 could otherwise fail every commit.
-        if not (batches := consumer.poll(60_000)):
+        if not (batches := poll()):
             continue
         keys = [record.key for records in batches.values() for record in records]
         report("read", keys)
