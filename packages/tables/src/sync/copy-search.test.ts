@@ -52,53 +52,31 @@ test('a table commits during a slow search, and is swept after it', async () => 
   await fixture.until(running)
 })
 
-test('a run ends during a slow search, and the next run deletes what it has left', async () => {
-  await using fixture = await SyncFixture.start({ kind: 'REST catalog' })
-  const { time } = fixture.cluster
-  const { keptLists, tablesWith } = await withGarbage(fixture)
-  for (const delayMs of [SLOW_MS, 500]) {
-    const beganMs = time.monotonicMs()
-    await fixture.sync({ tables: await tablesWith(delayMs) })
-    assert.ok(time.monotonicMs() - beganMs < Math.min(4_000, 4 * delayMs))
-    assert.deepEqual(await keptLists(), [true, delayMs === SLOW_MS])
-    assert.equal(fixture.events().filter((event) => event === 'table.sweep-postponed').length, 1)
-  }
-})
-
-test('periodic runs delete old files even if every search is slow', async (t) => {
+test('a run with --until commits its rows before a slow search, and deletes old files after it', async () => {
   await using fixture = await SyncFixture.start({ kind: 'REST catalog' })
   const { keptLists, tablesWith } = await withGarbage(fixture)
-  for (const n of [4, 5, 6]) {
-    fixture.log.append([{ n }])
-    await fixture.sync({ tables: await tablesWith(4_000) })
-    assert.equal((await fixture.rows()).length, n)
-    fixture.lake.nowMs += DAY_MS
-  }
-  const [hasListOfCopy, hasGarbage] = await keptLists()
-  assert.equal(hasListOfCopy, true)
-  t.todo('Periodic table syncs delete no old files in a large or slow namespace')
-  assert.equal(hasGarbage, false)
-})
-
-test('a continuous sync deletes what periodic runs have left, without new records', async () => {
-  await using fixture = await SyncFixture.start({ kind: 'REST catalog' })
-  const { keptLists, tablesWith } = await withGarbage(fixture)
-  for (let run = 0; run < 2; run++) await fixture.sync({ tables: await tablesWith(SLOW_MS) })
-  assert.deepEqual(await keptLists(), [true, true])
-  const running = (await fixture.tableSync({ tables: await tablesWith(SLOW_MS), endsCaughtUp: false })).run()
-  await fixture.cluster.time.run(2 * SLOW_MS)
+  fixture.log.append([{ n: 4 }])
+  const running = (await fixture.tableSync({ tables: await tablesWith(SLOW_MS), endsCaughtUp: true })).run()
+  await fixture.cluster.time.run(2_000)
+  assert.equal((await fixture.rows()).length, 4)
+  await fixture.cluster.time.until(running, { withinMs: 2 * SLOW_MS })
   assert.deepEqual(await keptLists(), [true, false])
-  fixture.stopping.abort()
-  await fixture.until(running)
 })
 
-test('a signal ends a sync during a slow search', async () => {
-  await using fixture = await SyncFixture.start({ kind: 'REST catalog' })
-  const { time } = fixture.cluster
-  const { keptLists, tablesWith } = await withGarbage(fixture)
-  const running = (await fixture.tableSync({ tables: await tablesWith(SLOW_MS), endsCaughtUp: false })).run()
-  await time.run(1_000)
-  fixture.stopping.abort()
-  await time.until(running, { withinMs: 100 })
-  assert.deepEqual(await keptLists(), [true, true])
-})
+for (const endsCaughtUp of [false, true]) {
+  test(`a signal ends a ${endsCaughtUp ? 'run with --until' : 'continuous sync'} during a slow search, and the next run deletes what it has left`, async () => {
+    await using fixture = await SyncFixture.start({ kind: 'REST catalog' })
+    const { time } = fixture.cluster
+    const { keptLists, tablesWith } = await withGarbage(fixture)
+    const stopping = new AbortController()
+    const running = (
+      await fixture.tableSync({ tables: await tablesWith(SLOW_MS), endsCaughtUp, signal: stopping.signal })
+    ).run()
+    await time.run(1_000)
+    stopping.abort()
+    await time.until(running, { withinMs: 100 })
+    assert.deepEqual(await keptLists(), [true, true])
+    await fixture.sync({ tables: await tablesWith(500) })
+    assert.deepEqual(await keptLists(), [true, false])
+  })
+}

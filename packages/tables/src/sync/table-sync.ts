@@ -23,11 +23,6 @@ const BACKOFF = { firstMs: 500, maxMs: 60_000 }
 /** With `--until`, the sync stops retrying a table after this many consecutive failures. */
 const FAILURES_MAX = 5
 const TOPICS_INTERVAL_MS_MAX = 30_000
-/**
- * With `--until`, a table that has caught up gives its search for registered copies this long. Otherwise short runs
- * would never delete a file.
- */
-const LAST_SEARCH_MS_MAX = 3_000
 
 export class TableSync {
   readonly #selection: Selection
@@ -112,7 +107,8 @@ export class TableSync {
         await maintain()
         if (!isCaughtUp) continue
         const idleMs = (): number => Math.max(0, beganMs + commitIntervalMs - clock.monotonicMs())
-        if (await sync.awaitSearches(endsCaughtUp ? LAST_SEARCH_MS_MAX : idleMs())) await maintain()
+        // With a timeout, periodic runs would never delete a file in a large namespace.
+        if (await sync.awaitSearches(endsCaughtUp ? null : idleMs())) await maintain()
         if (endsCaughtUp) return
         await pause(idleMs(), { timers, signal })
       } catch (error) {

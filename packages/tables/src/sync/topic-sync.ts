@@ -2,7 +2,7 @@
  * Copies one topic into its table, in cycles. A cycle loads the table, reads from its offsets, and commits. No records
  * or schemas outlive a cycle, so a failure, a conflict and a restart all have the same remedy: the next cycle.
  */
-import { errorMessageOf } from '@ottla/base'
+import { aborted, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -289,22 +289,17 @@ export class TopicSync {
 
   /**
    * Returns true if the maintenance has searched for registered copies, and can continue within this time. It is then
-   * due.
+   * due. Null waits until the search has ended.
    */
-  async awaitSearches(timeoutMs: number): Promise<boolean> {
-    const { client, signal, endsCaughtUp } = this.#options
+  async awaitSearches(timeoutMs: number | null): Promise<boolean> {
+    const { client, signal } = this.#options
     const searches = this.#table?.searches ?? []
     if (searches.length === 0) return false
     const ended = new AbortController()
     void Promise.all(searches).then(() => ended.abort())
-    await pause(timeoutMs, { timers: client.ports.timers, signal: AbortSignal.any([signal, ended.signal]) })
+    const either = AbortSignal.any([signal, ended.signal])
+    await (timeoutMs === null ? aborted(either) : pause(timeoutMs, { timers: client.ports.timers, signal: either }))
     if (ended.signal.aborted) this.#maintenanceDueMs = Number.NEGATIVE_INFINITY
-    else if (endsCaughtUp && !signal.aborted) {
-      this.#logger.warn(
-        'Left old files to a later run, because the search of the namespace for registered copies is slow. If this recurs, sync without --until from time to time',
-        { event: 'table.sweep-postponed' },
-      )
-    }
     return ended.signal.aborted
   }
 
