@@ -36,10 +36,10 @@ export interface OperatorNode extends Described {
   readonly writes?: string
   readonly usesTime?: boolean
   /**
-   * For a node that can emit results later: how far their event time can be after that of its newest record. Default:
-   * any distance if it uses time.
+   * For a node that can emit results later: how far their event time can be after that of its newest record. Null if
+   * it cannot. Default: any distance if it uses time.
    */
-  readonly delayMsMax?: number
+  readonly delayMsMax?: number | null
   readonly dropsLate?: boolean
   readonly isTable?: boolean
   /** Only for the writer of a repartition topic: adds a parent whose failures it passes to the reader. */

@@ -100,7 +100,7 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
     parents: [first.port, second.port],
     store: placed(store, first, second),
     usesTime: true,
-    delayMsMax: 0,
+    delayMsMax: kind === 'inner' ? null : 0,
     dropsLate: true,
     create(scope, [next, late]) {
       const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })

@@ -379,7 +379,7 @@ export function processed(
     parents: [keyed.port],
     store: placed(store, keyed),
     usesTime: true,
-    delayMsMax: handlers.onTimer === undefined ? 0 : Infinity,
+    delayMsMax: handlers.onTimer === undefined ? null : Infinity,
     needsSingleEvents: true,
     drainsAtBarrier: true,
     create: (scope, [next, failed]) => [

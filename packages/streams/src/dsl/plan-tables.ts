@@ -90,7 +90,7 @@ export function deduplicated(flow: Flow, { name, by, ttlMs }: { name: string; by
     label: `distinct ${name}`,
     store: placed(store, keyed),
     usesTime: ttlMs !== Infinity,
-    ...(ttlMs !== Infinity && { delayMsMax: 0 }),
+    delayMsMax: null,
     create: (scope, next) => deduplicating(scope, { name, ttlMs, next }),
   })
   if (idOf === null) return firsts

@@ -120,7 +120,10 @@ export function triggersOf(graph: Pick<Graph, 'tableJoins'>, last: Node): InputN
 /** The `delayMsMax` of each step up to a node that can emit results later, such as a window or a timer. */
 export function delaysBefore(graph: Graph, last: Node): number[] {
   const steps = stepsUpTo(graph, last).filter((step) => !graph.tableJoins.some(({ node }) => node === step))
-  return steps.flatMap((step) => (isInput(step) ? [] : (step.delayMsMax ?? (step.usesTime === true ? Infinity : []))))
+  return steps.flatMap((step) => {
+    if (isInput(step) || step.delayMsMax === null) return []
+    return step.delayMsMax ?? (step.usesTime === true ? Infinity : [])
+  })
 }
 
 function stepsUpTo({ tableJoins }: Pick<Graph, 'tableJoins'>, last: Node): Node[] {

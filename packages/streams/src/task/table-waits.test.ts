@@ -314,6 +314,32 @@ test('a join after steps without timers does not load the whole table first', as
   }
 })
 
+test('a periodic job keeps no versions for a quiet stream whose steps emit at once', async () => {
+  const entriesAfter = async (before: (typeof DELAYED)[string][0]): Promise<number> => {
+    const cluster = clusterOf({
+      define: (app) => before(app.stream(LEFT)).join('j', app.table('t', RIGHT, HISTORY), { combine: (_, row) => row }),
+      input: { l: 'a10 d10', r: Array.from({ length: 30 }, (_, at) => `a${at * 100} d${at * 100}`).join(' ') },
+    })
+    cluster.isBounded = true
+    cluster.stopsAtMs = cluster.nowMs
+    await cluster.settle()
+    assert.deepEqual(
+      cluster
+        .records(OUT.name)
+        .map(({ value }) => String(value))
+        .sort(),
+      ['a0', 'd0'],
+    )
+    return cluster.tasks.flatMap(({ stores }) => stores.get('t')!.range({ from: '', to: '~', limit: 1000 })).length
+  }
+  const plain = await entriesAfter((stream) => stream)
+  assert.equal(await entriesAfter((stream) => stream.distinct('d', { ttl: 1000 })), plain)
+  assert.equal(
+    await entriesAfter((stream) => stream.process<never, string>('p', { onRecord: (value, { emit }) => emit(value) })),
+    plain,
+  )
+})
+
 test('a join with a history warns if it cannot wait, and its remedy ends the warning', () => {
   for (const isRepartitioned of [false, true]) {
     const app = new StreamsApp({ id: 'app' })
