@@ -184,7 +184,7 @@ export class Client {
       backoff: this.backoff,
       events: this.events,
       // A failed refresh is ignored here, because the error is reported when the metadata is next needed.
-      onUnresponsive: () => void this.metadata.refresh().catch(() => undefined),
+      refreshMetadata: () => void this.metadata.refresh().catch(() => undefined),
       ...(sasl === undefined ? {} : { sasl }),
       ...(caller === undefined ? {} : { caller }),
       ...(findBrokers === undefined ? {} : { findBrokers }),

@@ -56,6 +56,8 @@ export class BrokerConnection {
   receivedBytes = 0
   /** Requests that have failed because the connection was closed. */
   lostRequestCount = 0
+  /** Whether `send` was called. The broker rejects such a request by closing the connection. */
+  hasSentWithoutResponse = false
   readonly #stream: Stream
   readonly #frames: FrameReader
   readonly #clock: Clock
@@ -196,6 +198,7 @@ export class BrokerConnection {
    */
   async send<A extends AnyApi>(api: A, value: RequestInputOf<A>, options: RequestOptions = {}): Promise<void> {
     const version = this.versionOf(api, options)
+    this.hasSentWithoutResponse = true
     await this.#enqueue({ api, version, value, options, expectsResponse: false })
   }
 

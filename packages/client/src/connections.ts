@@ -61,8 +61,8 @@ export interface ConnectionsOptions {
   readonly sasl?: AnySasl
   readonly caller?: Caller
   readonly events: ClientEvents
-  /** Called when a broker is unresponsive, so that the client refreshes its metadata from another broker. */
-  readonly onUnresponsive?: () => void
+  /** Called when leaders may have moved: a broker is unresponsive, or has closed a connection with `acks: 0`. */
+  readonly refreshMetadata?: () => void
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
@@ -329,6 +329,7 @@ export class Connections {
     void connection.closed.then((error) => {
       if (this.isDisposed || endpoint.isUnneeded) return
       events.emit({ type: 'connection-lost', broker, error, requestCount: connection.lostRequestCount })
+      if (connection.hasSentWithoutResponse) this.#options.refreshMetadata?.()
     })
   }
 
@@ -347,8 +348,8 @@ export class Connections {
    * connected or connecting.
    */
   #checkLater(): void {
-    const { timers, activeTime, onUnresponsive } = this.#options
-    if (this.#checkTimer !== null || onUnresponsive === undefined || this.isDisposed) return
+    const { timers, activeTime, refreshMetadata } = this.#options
+    if (this.#checkTimer !== null || refreshMetadata === undefined || this.isDisposed) return
     this.#checkTimer = timers.after(CHECK_INTERVAL_MS, () => {
       this.#checkTimer = null
       const endpoints = [...this.#endpoints.values()]
@@ -356,7 +357,7 @@ export class Connections {
       const isResponsive = (address: Address): boolean => !this.#isUnresponsive(address, nowMs)
       // Trigger a metadata refresh only if at least one responsive broker can serve the request.
       if (endpoints.some((endpoint) => endpoint.isUnresponsive(nowMs)) && this.#candidates().some(isResponsive))
-        onUnresponsive()
+        refreshMetadata()
       if (endpoints.some((endpoint) => endpoint.isOpen || endpoint.opening !== null)) this.#checkLater()
     })
   }

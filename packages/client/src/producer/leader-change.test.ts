@@ -86,6 +86,29 @@ test('an old leader that never responds delays sends to its partition by at most
   assert.deepEqual(log.values, ['a', 'b', 'c'])
 })
 
+test('with acks 0, each producer of a client finds the new leader after the old one has disconnected', async () => {
+  const { time, broker: first, network, open } = await fakeCluster()
+  const brokers = [first, await FakeBroker.start(network.join('next'), 9092)]
+  const leaders: number[] = []
+  let leaderId = 1
+  for (const broker of brokers) {
+    broker.on(Metadata, () => ledBy(leaderId))
+    broker.on(Produce, () => {
+      if (broker !== brokers[leaderId - 1]) return 'hang-up'
+      leaders.push(leaderId)
+      return null
+    })
+  }
+  const client = await open()
+  const producers = [new Producer(client, { acks: 0 }), new Producer(client, { acks: 0 })]
+  for (let count = 0; count < 6; count++) {
+    if (count === 2) leaderId = 2
+    await settled(time, producers[count % 2]!.send('t', { value: 'v' }), 500)
+    await time.run(500)
+  }
+  assert.deepEqual(leaders, [1, 1, 2, 2, 2])
+})
+
 test('records reach a recreated topic in order, even if the broker rejects the first batch', async () => {
   const { time, broker, open } = await fakeCluster()
   const log = new FakeLog()
