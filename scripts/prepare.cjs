@@ -26,9 +26,9 @@ if (basename(dirname(ROOT)) === 'node_modules') {
   )
   process.exit(1)
 }
-const { npm_command, npm_config_ignore_scripts, npm_lifecycle_event, npm_package_resolved } = process.env
-// npm 10 runs `prepare` even for `npm pack --ignore-scripts`.
-if (npm_command === 'pack' && npm_config_ignore_scripts === 'true') process.exit(0)
+const { npm_command, npm_lifecycle_event, npm_package_resolved, OTTLA_PACK_AS_BUILT } = process.env
+// A test packs the build that other tests are using. npm 10 would run `prepare` even with --ignore-scripts.
+if (OTTLA_PACK_AS_BUILT === 'true') process.exit(0)
 // For a git URL, npm runs only `prepare`, and sets npm_package_resolved when it packs; pnpm runs only `prepack`. `npm pack` runs both.
 const isPrepack = npm_lifecycle_event === 'prepack'
 if (isPrepack && ['pack', 'publish'].includes(npm_command)) process.exit(0)

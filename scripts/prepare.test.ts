@@ -59,15 +59,17 @@ test('the package is built once when npm or pnpm packs it, and not after an inst
     { command: 'install', event: 'prepare', resolved: 'git+file:///clone', output: 'built\n' },
     { command: 'pack', event: 'prepack', resolved: '', output: '' },
     { command: 'pack', event: 'prepare', resolved: '/clone', output: 'built\n' },
-    { command: 'pack', event: 'prepare', resolved: '/clone', ignore: 'true', output: '' },
+    { command: 'pack', event: 'prepare', resolved: '/clone', ignore: 'true', output: 'built\n' },
+    { command: 'pack', event: 'prepare', resolved: '/clone', asBuilt: 'true', output: '' },
     { command: 'run', event: 'prepack', resolved: '', output: 'built\n' },
   ]
-  for (const { command, event, resolved, ignore = '', output } of cases) {
+  for (const { command, event, resolved, ignore = '', asBuilt = '', output } of cases) {
     const env = {
       npm_command: command,
       npm_lifecycle_event: event,
       npm_package_resolved: resolved,
       npm_config_ignore_scripts: ignore,
+      OTTLA_PACK_AS_BUILT: asBuilt,
     }
     const finished = await run(process.execPath, [copy.of('scripts/prepare.cjs')], { env })
     assert.deepEqual([finished.exitCode, finished.output.toString()], [0, output], `${command}, ${event}`)

@@ -241,9 +241,9 @@ let packed: { filename: string; size: number; files: { path: string }[] }
 before(async () => {
   usersEnvironment()
   // Without this setting, npm would rebuild the package, and other tests could not use the existing build.
-  const asBuilt = OTTLA === BUILT_OTTLA ? ['--ignore-scripts'] : []
-  const args = ['pack', '--json', ...asBuilt, '--pack-destination', user.path]
-  const { output } = await succeed('npm', args, { cwd: REPOSITORY })
+  const env = { OTTLA_PACK_AS_BUILT: `${OTTLA === BUILT_OTTLA}` }
+  const args = ['pack', '--json', '--pack-destination', user.path]
+  const { output } = await succeed('npm', args, { cwd: REPOSITORY, env })
   packed = JSON.parse(output.toString().slice(output.indexOf('[\n')))[0]
   writeFileSync(user.of('package.json'), '{ "private": true, "type": "module" }')
   await succeed('npm', ['install', '--prefer-offline', user.of(packed.filename), ESBUILD], { cwd: user.path })
