@@ -25,8 +25,6 @@ import { CHECK_INTERVAL_MS, Stall } from './sync-meter.ts'
 const REPAIR_CHECKS = 10
 /** A hang is announced once in this many checks. */
 const ANNOUNCEMENT_CHECKS = 30
-/** A hung replica still has its records, so it leaves an ISR of this size only if it lags, or its session ends. */
-const COPIES_MIN = 2
 
 export interface DiskWatchOptions extends DiskPeersOptions {
   readonly partitions: Partitions
@@ -174,11 +172,10 @@ export function impairmentOf(
 ): Impairment | null {
   const stage = replica.reads.damage?.stage
   if (state === 'failed' || stage === 'replaceable') return 'failing'
-  const awaitsSyncs = !replica.log.settings.writeCaching
   // Where the ISR needs a hung replica, producers would wait for it under any leader.
-  const mayLeave = awaitsSyncs && isDispensable(replica) && replica.image.isr.length > COPIES_MIN
-  if (state === 'hung' && (!replica.isInIsr || mayLeave)) return 'failing'
+  if (state === 'hung' && (!replica.isInIsr || isDispensable(replica))) return 'failing'
   if (stage === 'local') return 'damaged'
+  const awaitsSyncs = !replica.log.settings.writeCaching
   return isDemoted && awaitsSyncs ? 'slow' : null
 }
 
