@@ -21,6 +21,8 @@ import type { Fold } from './windowed.ts'
 export const ROWS = 'v'
 const HISTORY = 'h'
 const EXPIRED_KEY = 'e'
+/** With more keys than this, the store's cache holds only a few tombstones of each. */
+const CLEARED_KEYS_MAX = 10_000
 /**
  * What remains of a number after a group's last row is subtracted is a rounding error if it is below this share of the
  * number.
@@ -108,12 +110,18 @@ export class VersionedTable extends TimedOperator implements Receiver, Versions 
   readonly #retainedTime = this.scope.combinedTime()
   readonly #next: Receiver
   readonly #versions = new Schedule(this.store, 'x')
+  /**
+   * Invariant: the history of each of these key ids has no version before its time. An expiry scans from there, because
+   * it would otherwise pass the tombstones of all earlier ones.
+   */
+  readonly #clearedToMs = new Map<string, number>()
 
   constructor(scope: Scope, { name, historyMs, next }: { name: string; historyMs: number; next: Receiver }) {
     super(scope, name, historyMs)
     this.#historyMs = historyMs
     this.#next = next
     scope.versions.set(name, this)
+    this.store.onUndo?.(() => this.#clearedToMs.clear())
   }
 
   get finalBeforeMs(): number {
@@ -128,14 +136,18 @@ export class VersionedTable extends TimedOperator implements Receiver, Versions 
     const latest = this.store.get(ROWS + id) as Row | undefined
     if (latest !== undefined || value === null) this.#versions.add(timestampMs, id)
     if (latest !== undefined && latest[1] > timestampMs) {
-      this.store.put(HISTORY + id + END + timeKey(timestampMs), [value])
+      this.#addToHistory(id, [value, timestampMs])
       this.#versions.add(latest[1], id)
       return
     }
-    if (latest !== undefined && latest[1] < timestampMs)
-      this.store.put(HISTORY + id + END + timeKey(latest[1]), [latest[0]])
+    if (latest !== undefined && latest[1] < timestampMs) this.#addToHistory(id, latest)
     this.store.put(ROWS + id, [value, timestampMs])
     this.#next.push(item)
+  }
+
+  #addToHistory(id: string, [value, timestampMs]: Row): void {
+    this.store.put(HISTORY + id + END + timeKey(timestampMs), [value])
+    if (timestampMs < (this.#clearedToMs.get(id) ?? -Infinity)) this.#clearedToMs.delete(id)
   }
 
   protected expire(): boolean {
@@ -153,8 +165,12 @@ export class VersionedTable extends TimedOperator implements Receiver, Versions 
   #expireBefore({ timeMs, subject: id }: Scheduled): void {
     this.expiredBeforeMs = Math.max(this.expiredBeforeMs, timeMs)
     this.store.put(EXPIRED_KEY, this.expiredBeforeMs)
-    const from = HISTORY + id + END
-    for (const [key] of scan(this.store, { from, to: from + timeKey(timeMs) })) this.store.delete(key)
+    const prefix = HISTORY + id + END
+    const clearedMs = this.#clearedToMs.get(id)
+    const from = clearedMs === undefined ? prefix : prefix + timeKey(Math.min(clearedMs, timeMs))
+    for (const [key] of scan(this.store, { from, to: prefix + timeKey(timeMs) })) this.store.delete(key)
+    if (this.#clearedToMs.size === CLEARED_KEYS_MAX) this.#clearedToMs.clear()
+    this.#clearedToMs.set(id, timeMs)
     const latest = this.store.get(ROWS + id) as Row | undefined
     if (latest?.[0] === null && latest[1] === timeMs) this.store.delete(ROWS + id)
   }

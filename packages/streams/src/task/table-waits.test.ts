@@ -340,6 +340,25 @@ test('a periodic job keeps no versions for a quiet stream whose steps emit at on
   )
 })
 
+test('the expiry of a backlog of versions does not scan those that it has already deleted', async (t) => {
+  const cluster = clusterOf({
+    define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT, HISTORY), { combine: (_, row) => row }),
+    input: {
+      l: 'a10 d10',
+      r: Array.from({ length: 30 }, (_, at) => `a${at * 100} b${at * 100} d${at * 100}`).join(' '),
+    },
+  })
+  const stores = cluster.tasks.map(({ stores }) => stores.get('t')!)
+  const spies = stores.map((store) => t.mock.method(store, 'range'))
+  await cluster.settle()
+  const ranges = spies.flatMap(({ mock }) => mock.calls.map((call) => call.arguments[0]))
+  const starts = ranges.filter(({ from, isReverse }) => from.startsWith('h') && !isReverse).map(({ from }) => from)
+  assert.ok(starts.length > 60)
+  assert.equal(new Set(starts).size, starts.length)
+  const kept = stores.flatMap((store) => store.range({ from: 'h', to: 'i', limit: 100 }).map(([, value]) => `${value}`))
+  assert.deepEqual(kept.sort(), ['a2700', 'a2800', 'b2700', 'b2800', 'd2700', 'd2800'])
+})
+
 test('a join with a history warns if it cannot wait, and its remedy ends the warning', () => {
   for (const isRepartitioned of [false, true]) {
     const app = new StreamsApp({ id: 'app' })
