@@ -4,6 +4,7 @@
  * compacted one. A reader checks the copies before retention deletes them.
  */
 import { randomBytes } from 'node:crypto'
+import { assert } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
 import { Kafka, type KafkaOptions } from '@ottla/client/kafka'
 import { Copies, keyOf } from './copies.ts'
@@ -156,7 +157,7 @@ export class Pipeline implements AsyncDisposable {
   async #readCopies(): Promise<void> {
     await using reader = await this.#kafka.reader({ assignments: fromBeginning('copies'), isolation: 'read_committed' })
     for await (const { partition, value } of reader.records({ signal: this.#stop.signal }))
-      this.#copies[partition]!.read(value!.readUInt32BE())
+      this.#copies[partition]!.read(numberOf(value!))
   }
 
   /**
@@ -169,7 +170,7 @@ export class Pipeline implements AsyncDisposable {
     await using reader = await this.#kafka.reader({ assignments, isolation: 'read_committed' })
     for await (const { offset, value } of reader.records({ signal: this.#stop.signal })) {
       if (offset === end.offset) return
-      this.#copies[partition]!.readLatest(value!.readUInt32BE())
+      this.#copies[partition]!.readLatest(numberOf(value!))
       onRecord()
     }
   }
@@ -179,6 +180,12 @@ function orderOf(number: number): { key: string; value: Buffer } {
   const value = Buffer.from(ORDERS.padding)
   value.writeUInt32BE(number)
   return { key: `${keyOf(number)}`, value }
+}
+
+function numberOf(value: Buffer): number {
+  const number = value.readUInt32BE()
+  assert(value.equals(orderOf(number).value), 'A copy must have the bytes of its order')
+  return number
 }
 
 function fromBeginning(topic: string) {
