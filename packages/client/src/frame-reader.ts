@@ -4,6 +4,7 @@
  * copied, because the socket reuses its buffer immediately. The buffer grows as bytes arrive, so a bogus size wastes no
  * memory.
  */
+import { allocateOffHeap } from '@ottla/base'
 
 /** Returns a frame buffer of at least the given size. The reader uses the buffer until the next call. */
 export type FrameMemory = (bytes: number) => Buffer
@@ -34,7 +35,7 @@ export class FrameReader {
   readonly #bytesMax: number
   readonly #onFrame: (frame: Buffer) => void
   readonly #memory: FrameMemory
-  readonly #head = Buffer.alloc(SIZE_BYTES)
+  readonly #head = allocateOffHeap(SIZE_BYTES)
   #headBytes = 0
   /** The size of the current frame, or −1 between frames. */
   #size = -1

@@ -3,7 +3,7 @@
  * has authorized the caller, with its own limit. Disposing of the body releases its memory.
  */
 import { gunzipSync } from 'node:zlib'
-import { decodeText, freeBuffer, jsonShape, textEncoding } from '@ottla/base'
+import { allocateOffHeap, decodeText, freeBuffer, jsonShape, textEncoding } from '@ottla/base'
 import { HttpError } from './http-error.ts'
 import type { RequestShare } from './request-memory.ts'
 import type { ServiceRequest } from './service-config.ts'
@@ -123,7 +123,7 @@ export function jsonCost(
 }
 
 function grown(buffer: Buffer, capacity: number): Buffer<ArrayBuffer> {
-  const larger = Buffer.allocUnsafeSlow(capacity)
+  const larger = allocateOffHeap(capacity)
   buffer.copy(larger)
   freeBuffer(buffer)
   return larger

@@ -8,7 +8,7 @@
  * high-priority frames, which other requests may depend on, do not wait when the budget is exhausted. Delivered frames
  * are views of the buffer, and are valid only during the callback.
  */
-import { assert, freeBuffer } from '@ottla/base'
+import { allocateOffHeap, assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 
@@ -276,7 +276,7 @@ export class FrameAssembler {
     if (size > 0 && size <= this.#frameBytesMax && !isOther(size, bytes, bodyAt)) return true
     this.#closed = true
     if (HTTP_PREFIXES.includes(size)) {
-      const begin = Buffer.alloc(SIZE_BYTES + bytes.length - bodyAt)
+      const begin = allocateOffHeap(SIZE_BYTES + bytes.length - bodyAt)
       begin.writeInt32BE(size)
       bytes.copy(begin, SIZE_BYTES, bodyAt)
       if (this.#options.http?.(begin)) return false

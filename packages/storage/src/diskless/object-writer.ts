@@ -7,7 +7,7 @@
  * stored first, because their owner appends them in that order. While the store is slow, objects grow in size rather
  * than in number.
  */
-import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
+import { allocateOffHeap, Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { ObjectSource } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
 import type { Uuid } from '@ottla/protocol'
@@ -233,7 +233,7 @@ export class ObjectWriter implements AsyncDisposable {
 function chunksOf(batches: readonly Waiting[]): Buffer[] {
   const bytes = batches.reduce((sum, { size }) => sum + size, 0)
   const chunks: Buffer[] = []
-  for (let at = 0; at < bytes; at += CHUNK_BYTES) chunks.push(Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, bytes - at)))
+  for (let at = 0; at < bytes; at += CHUNK_BYTES) chunks.push(allocateOffHeap(Math.min(CHUNK_BYTES, bytes - at)))
   let position = 0
   for (const batch of batches) {
     for (let done = 0; done < batch.size; ) {

@@ -6,7 +6,7 @@
  * loads the earlier entries from the file. An index can be rebuilt from its segment, so no append waits for the index
  * to be written.
  */
-import { assert } from '@ottla/base'
+import { allocateOffHeap, assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 
 /** The largest offset relative to a segment's base offset that fits into the 4 bytes of an index entry. */
@@ -78,7 +78,7 @@ export class IndexEntries {
   thinned(countMax: number): Buffer {
     assert(this.#heldFrom === 0, 'All index entries must be in memory')
     const step = Math.max(1, Math.ceil(this.#count / countMax))
-    const sampled = Buffer.alloc(Math.ceil(this.#count / step) * this.entryBytes)
+    const sampled = allocateOffHeap(Math.ceil(this.#count / step) * this.entryBytes)
     // Iterate backwards from the last entry.
     for (let index = this.#count - 1, to = sampled.length; index >= 0; index -= step) {
       to -= this.entryBytes

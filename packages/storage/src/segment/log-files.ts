@@ -1,6 +1,7 @@
 /**
  * Opens and fsyncs the files of one log. The log's segments share one instance, so that a segment needs little memory.
  */
+import { allocateOffHeap } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import type { Clock } from '@ottla/base/time'
 import type { OpenSegments } from './open-segments.ts'
@@ -81,7 +82,7 @@ export class LogFiles {
     if (!this.disk.exists(path)) return null
     const file = this.open(path, { readOnly: true })
     try {
-      const bytes = Buffer.allocUnsafeSlow(file.size())
+      const bytes = allocateOffHeap(file.size())
       return (await file.read(bytes, 0)) === bytes.length ? bytes : null
     } finally {
       file.close()

@@ -4,7 +4,7 @@
  * The counted fields must therefore be changed only through the methods of `Members`. `Members` also tracks pending
  * member ids, which were issued but not used yet (KIP-394), and the members that have not sent SyncGroup.
  */
-import { assert } from '@ottla/base'
+import { allocateOffHeap, assert } from '@ottla/base'
 import type { ErrorName, RequestOf, ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
@@ -274,7 +274,7 @@ export function metadataFor(member: ClassicMember, protocol: string | null): Buf
  */
 export function ownCopy(bytes: Buffer): Buffer {
   if (bytes.length === 0) return NO_BYTES
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  const copy = allocateOffHeap(bytes.length)
   bytes.copy(copy)
   return copy
 }
