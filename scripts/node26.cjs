@@ -9,6 +9,7 @@ const { existsSync } = require('node:fs')
 const { delimiter, dirname, join } = require('node:path')
 
 const ROOT = dirname(__dirname)
+const PARENT_CHECK_MS = 200
 
 /** Runs Node to completion, and returns its exit code. */
 function runNode26(args, { stdio = 'inherit' } = {}) {
@@ -31,6 +32,9 @@ function execNode26(args) {
   // The console of Windows sends signals to the child too. Windows kills the child when this process exits, so this process must outlive it.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGBREAK', 'SIGHUP']) process.on(signal, () => isWindows || child.kill(signal))
   child.on('exit', (code) => process.exit(code ?? 1))
+  // The child stops when its parent exits (npm-exit.ts), so this process must follow npm's shell.
+  const parent = process.ppid
+  setInterval(() => process.ppid === parent || process.exit(1), PARENT_CHECK_MS)
 }
 
 /**
