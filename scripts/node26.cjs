@@ -30,7 +30,8 @@ function execNode26(args) {
   if (!isWindows) process.execve?.(node, [node, ...args], env)
   const child = spawn(node, args, { env, stdio: 'inherit' })
   // The console of Windows sends signals to the child too. Windows kills the child when this process exits, so this process must outlive it.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGBREAK', 'SIGHUP']) process.on(signal, () => isWindows || child.kill(signal))
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGBREAK', 'SIGHUP'])
+    process.on(signal, () => isWindows || child.kill(signal))
   child.on('exit', (code) => process.exit(code ?? 1))
   // The child stops when its parent exits (npm-exit.ts), so this process must follow npm's shell.
   const parent = process.ppid
@@ -46,7 +47,9 @@ function findNode26() {
   if (major >= 26) return process.execPath
   const packages = Object.keys(require('../packages/cli/package.json').optionalDependencies)
   const file = process.platform === 'win32' ? 'node.exe' : 'node'
-  const downloaded = packages.map((name) => join(ROOT, 'node_modules', name, 'bin', file)).find((path) => existsSync(path))
+  const downloaded = packages
+    .map((name) => join(ROOT, 'node_modules', name, 'bin', file))
+    .find((path) => existsSync(path))
   if (downloaded !== undefined && !existsSync('/etc/alpine-release')) return downloaded
   console.error(`ottla: Node 26 or later is needed, this is ${major}; run npm install (with optional dependencies)`)
   process.exit(1)

@@ -34,8 +34,8 @@ const isPrepack = npm_lifecycle_event === 'prepack'
 if (isPrepack && ['pack', 'publish'].includes(npm_command)) process.exit(0)
 if (isPrepack || npm_package_resolved) execNode26([join(ROOT, 'packages/ottla/build.ts')])
 else {
-if (process.platform === 'win32') linkWindowsCommand()
-// Fill Node's compile cache, so that the first start is as fast as later ones. A failure here does not fail the install.
-if (Number.parseInt(process.versions.node, 10) >= 26)
-  runNode26([join(ROOT, 'packages/server/src/main.ts'), '--warm'], { stdio: 'ignore' })
+  if (process.platform === 'win32') linkWindowsCommand()
+  // Fill Node's compile cache, so that the first start is as fast as later ones. A failure here does not fail the install.
+  if (Number.parseInt(process.versions.node, 10) >= 26)
+    runNode26([join(ROOT, 'packages/server/src/main.ts'), '--warm'], { stdio: 'ignore' })
 }
