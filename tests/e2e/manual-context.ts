@@ -24,6 +24,7 @@ const NAMES: Readonly<Record<string, string>> = {
   consumer: "await kafka.consumer({ group: 'context', topics: ['orders'] }).then((one) => one.ready().then(() => one))",
   bill: HANDLER,
   handle: HANDLER,
+  insert: HANDLER,
   sendMail: HANDLER,
   setAside: HANDLER,
   databaseIsBack: 'async () => {}',
