@@ -22,6 +22,8 @@ const REJECTED: readonly [file: string | Buffer, cause: RegExp][] = [
   [`${MANY},Total,300000\n`, /"no time"/],
   [`${MANY}${TIME},DE,"9,49"\n`, /'9,49'/],
   [`${MANY}${TIME},DE,9,49\n`, /Line: 30002/],
+  // Two exports in one file. DuckDB would take the first for a preamble.
+  [`${HEADER}${TIME},DE,1\nplaced,country,cents,coupon\n${`${TIME},FR,2,\n`.repeat(100)}`, /"placed"|sniffing/],
   [Buffer.from(GERMAN, 'latin1'), /not utf-8 encoded/],
 ]
 
@@ -29,20 +31,19 @@ export async function readCsvFiles(page: ManualPage): Promise<void> {
   const guide = readFileSync(`${REPOSITORY}docs/develop/csv.md`, 'utf8')
   const command = /ottla sql "[^"]*orders\.csv[^|]*/.exec(guide)![0]
   const advised = (text: string): string => (guide.includes(`\`${text}\``) ? text : assert.fail(`No advice ${text}`))
-  const withOptions = (...options: string[]) => command.replace("'orders.csv'", `$&, ${options.map(advised)}`)
+  const withOption = (option: string) => command.replace("'orders.csv'", `$&, ${advised(option)}`)
   const read = async (file: string | Buffer, script: string) => {
     writeFileSync(page.directory.of('orders.csv'), file)
     const rows = (await page.shell(script)).trim().split('\n')
     const { placed, country, cents } = JSON.parse(rows.at(-1)!)
-    // Without a zone, `new Date` would take the reader's.
-    assert.match(placed, /(Z|\+00(:00)?)$/)
-    assert.equal(Date.parse(placed), Date.parse(TIME))
+    // Without a zone, `new Date` would take the reader's. A schema's timestamp needs ISO 8601.
+    assert.equal(placed, new Date(TIME).toISOString())
     return [rows.length, country, cents]
   }
   const odd = `\ufeff${MANY}${TIME},"Korea, ""South""",9.49\n\n`.replaceAll('\n', '\r\n')
   assert.deepEqual(await read(odd, command), [30_001, 'Korea, "South"', 9.49])
 
-  const inGerman = withOptions("encoding = 'latin-1'")
+  const inGerman = withOption("encoding = 'latin-1'")
     .replace(/%Y[^']+/, advised('%d.%m.%y %H:%M'))
     .replace('cents::double', advised(DECIMAL_COMMA))
   assert.deepEqual(await read(Buffer.from(GERMAN, 'latin1'), inGerman), [1, 'Österreich', 1209.49])
@@ -53,7 +54,9 @@ export async function readCsvFiles(page: ManualPage): Promise<void> {
   assert.deepEqual(await read(`${HEADER}${TIME},US,"1,001,209.49"\n`, inEnglish), [1, 'US', 1_001_209.49])
 
   const titled = `\ufeffOrders\nMarch\n${HEADER}2024-03-02 00:30:00+01:00,日本,\n`.replaceAll(',', '\t')
-  const inUtf16 = withOptions("encoding = 'utf-16'", 'skip = 2').replace(/%Y[^']+/, advised('%Y-%m-%d %H:%M:%S%z'))
+  const inUtf16 = withOption("encoding = 'utf-16'")
+    .replace('skip = 0', advised('skip = 2'))
+    .replace(/%Y[^']+/, advised('%Y-%m-%d %H:%M:%S%z'))
   assert.deepEqual(await read(Buffer.from(titled, 'utf16le'), inUtf16), [1, '日本', null])
 
   for (const [file, cause] of REJECTED) {
