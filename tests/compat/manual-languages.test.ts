@@ -3,7 +3,7 @@
  * Those in Java and Go are skipped unless their tools and libraries are installed.
  */
 import assert from 'node:assert/strict'
-import { copyFileSync, globSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, globSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { TestCluster } from '@ottla/testing'
@@ -83,6 +83,7 @@ const LANGUAGES: Readonly<Record<string, Language>> = {
 }
 
 const APPLICATIONS_PAGE = 'docs/develop/other-languages.md'
+const CLIENTS_PAGE = 'docs/reference/tested-clients.md'
 const FRANZ_MODULE = `${REPOSITORY}tests/compat/foreign/go-franz`
 
 interface Application extends Pick<Language, 'tools' | 'file'> {
@@ -134,7 +135,9 @@ for (const { place, language, code } of blocks.filter(({ page }) => page === APP
   })
 }
 
-for (const { place, language, code } of blocks.filter(({ page }) => page !== APPLICATIONS_PAGE)) {
+for (const { place, language, code } of blocks.filter(
+  ({ page }) => ![APPLICATIONS_PAGE, CLIENTS_PAGE].includes(page),
+)) {
   const { tools, file, beside, command, passed } = LANGUAGES[language]!
   test(`the test at ${place} passes`, tools, async () => {
     using user = new TempDirectory('manual')
@@ -146,5 +149,12 @@ for (const { place, language, code } of blocks.filter(({ page }) => page !== APP
     }
     const { output } = await succeed('sh', ['-c', command], { cwd: user.path, env })
     assert.match(output.toString(), passed)
+  })
+}
+
+for (const { place, code } of blocks.filter(({ page }) => page === CLIENTS_PAGE)) {
+  test(`the workaround at ${place} is that of the tested copier`, () => {
+    const copier = readFileSync(`${REPOSITORY}tests/support/clients/reader.py`, 'utf8')
+    for (const part of code.split(/(?<=^def .*\n)|\n\n/m)) assert.ok(copier.includes(part), part)
   })
 }
