@@ -1,6 +1,7 @@
 /** Serialization of record keys and values: text, JSON or a custom format, optionally validated by a schema. */
 import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
 import { jsonText } from './json-text.ts'
+import { warnOfRoundedIntegers } from './rounded-integers.ts'
 
 /**
  * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They
@@ -74,10 +75,13 @@ function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
 function json(schema?: StandardSchema): Format<unknown> {
   const validate = schema === undefined ? null : (value: unknown) => validated(schema, value)
+  let hasWarned = false
   return {
     encode: (value) => jsonText(value, validate),
     decode: (encoded) => {
-      const value: unknown = JSON.parse(UTF8.decode(encoded))
+      const source = UTF8.decode(encoded)
+      const value: unknown = JSON.parse(source)
+      if (!hasWarned) hasWarned = warnOfRoundedIntegers(value, source)
       return schema === undefined ? value : validated(schema, value)
     },
   }
@@ -90,6 +94,8 @@ function json(schema?: StandardSchema): Format<unknown> {
  *
  * `formats.json` rejects a `Map`, a `Set`, `NaN` and `Infinity`, and a value whose JSON the schema would reject. It omits the fields that
  * the schema strips, unless the schema's output contains a function or an instance of a class, which may depend on them.
+ *
+ * Like `JSON.parse`, it rounds integers beyond 2^53. Each format then emits the warning `OTTLA_ROUNDED_INTEGER` once.
  */
 export const formats = { bytes, text, json } as const
 
