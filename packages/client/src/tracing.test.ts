@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
+import { formats } from './formats.ts'
 import { Kafka } from './kafka.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
 import { fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
+import { runApplication } from './testing/queue-fixture.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
 /**
@@ -147,3 +150,50 @@ test('each iteration of a loop, and each call of a batch handler, gets one span 
   }
   await settled(it.time, run(), 5_000)
 })
+
+/** A fake API whose context is the content of the trace headers, and follows asynchronous calls. */
+function propagatingApi(): OpenTelemetryApi<object> {
+  const active = new AsyncLocalStorage<object>()
+  const span = { setAttributes() {}, recordException() {}, setStatus() {}, end() {} }
+  const context = { active: () => active.getStore() ?? {}, with: active.run.bind(active) }
+  return {
+    ...fakeApi().api,
+    trace: {
+      getTracer: () => ({
+        startActiveSpan: (...[, , parent, act]) => active.run({ traceparent: 'new', ...parent }, act, span),
+      }),
+    },
+    context,
+    propagation: {
+      inject: (from, carrier) => void Object.assign(carrier, from),
+      extract: (from, { traceparent, baggage }) => (traceparent === undefined ? from : { traceparent, baggage }),
+      fields: () => ['traceparent', 'baggage'],
+    },
+  }
+}
+
+for (const method of ['forEach', 'forEachBatch', 'work'] as const) {
+  test(`a dead letter of ${method} keeps the trace and the baggage of its own record`, async (t) => {
+    t.mock.method(process, 'emitWarning', () => {})
+    await runApplication(async ({ open, time, records }) => {
+      const [plain, kafka] = [open(), open({ tracing: new Tracing(propagatingApi()) as Tracing })]
+      await (await plain.admin()).createTopics([
+        { name: 't', partitions: 1 },
+        { name: 'dlq.t', partitions: 1 },
+      ])
+      const sent = ['a', 'b'].map((value) => ({ value, headers: { traceparent: value, baggage: `user=${value}` } }))
+      await (await plain.producer()).sendBatch('t', sent)
+      const fail = () => Promise.reject(new Error('bad'))
+      if (method === 'work') void kafka.queue('t', { value: formats.text }).work(fail, { attempts: 1 })
+      else {
+        const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+        void consumer[method](fail, { deadLetters: { producer: kafka, topic: 'dlq.t' } })
+      }
+      while ((await records('dlq.t')).length < sent.length) await time.sleep(1000)
+      const traces = (await records('dlq.t')).map(({ value, headers }) =>
+        [value, ...headers.filter(({ key }) => key in sent[0]!.headers).map((header) => header.value)].join(' '),
+      )
+      assert.deepEqual(traces.sort(), ['a a user=a', 'b b user=b'])
+    })
+  })
+}

@@ -128,6 +128,13 @@ export class Tracing<Context = unknown> {
     return traced
   }
 
+  /** Calls `act` with the trace context and the baggage of these headers. @internal */
+  continuing<T>(headers: Headers, act: () => T): T {
+    // `OpenTelemetryApi` does not require this method.
+    const context = this.#api.context as { with?(context: Context, act: () => T): T }
+    return context.with === undefined ? act() : context.with(this.#contextIn(headers), act)
+  }
+
   /** Wraps a `forEachBatch` handler. @internal */
   batchHandler<Rest extends unknown[]>(
     group: string | null,

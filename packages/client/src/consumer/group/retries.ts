@@ -185,8 +185,10 @@ export class Retries {
     }
     const name = typeof topic === 'string' ? topic : topic(record, error)
     const what = `the record at offset ${record.offset} of "${record.topic}-${record.partition}"`
+    const { tracing } = this.#client
+    const send = () => producer.send(name, deadLetterOf(record, failure))
     try {
-      await producer.send(name, deadLetterOf(record, failure))
+      await (tracing === null ? send() : tracing.continuing(record.headers, send))
     } catch (cause) {
       if (!isError(cause) || !(cause instanceof RecordTooLargeError || isTooLarge(cause))) throw cause
       const message =
