@@ -38,6 +38,7 @@ import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
+import { waitForAddresses } from './late-addresses.ts'
 import type { ServiceEntry } from './services.ts'
 import { servingBrokers } from './serving-brokers.ts'
 import {
@@ -183,7 +184,12 @@ interface StartContext extends Pick<StartArguments, 'values'> {
 
 /** Starts the brokers. Their code is imported lazily, because the supervisor process does not run a broker itself. */
 async function startBrokers(options: StartOptions, context: StartContext): Promise<Started> {
-  const { values, storeThread } = context
+  const { values, storeThread, stopping } = context
+  const seconds = process.env['OTTLA_BOOT_WAIT_SECONDS'] ?? ''
+  if (seconds !== '') {
+    const uptimeMs = process.getBuiltinModule('node:os').uptime() * 1000
+    await waitForAddresses(options, { seconds, uptimeMs, signal: stopping })
+  }
   if (options.storage === 'memory') return await startInMemory(options, context)
   const ofHost = values.brokers === undefined ? await hostBrokers(options) : null
   if (ofHost !== null) {

@@ -1,6 +1,7 @@
 /** When the unit restarts the brokers of one machine: after one of them is killed, and after starts that fail. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { uptime } from 'node:os'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { Hosts } from '../hosts/hosts.ts'
@@ -24,6 +25,7 @@ export async function restarts(options: Omit<SiteOptions, 'store'>): Promise<voi
   await killOneBroker(machine)
   await startWithoutData(machine)
   await startBeforeAddress(machine)
+  await waitForAddress(machine)
 }
 
 /** A unit that kept trying would start the broker in the middle of a restore. */
@@ -38,7 +40,7 @@ async function startWithoutData(machine: Machine): Promise<void> {
 
 async function startBeforeAddress(machine: Machine): Promise<void> {
   await machine.write('/etc/ottla/server.properties', `listeners=PLAINTEXT://${LATE_ADDRESS}:9092\n`)
-  await machine.write(OVERRIDE, block('../../deploy/README', 'StartLimitIntervalSec'))
+  await machine.write(OVERRIDE, `${block('../../deploy/README', 'StartLimitIntervalSec')}\n${bootWait(0)}`)
   await machine.run('systemctl daemon-reload; systemctl enable --now ottla')
   const hasFailedOften = async (): Promise<boolean> => {
     assert.notEqual(await propertyOf(machine, 'ActiveState'), 'failed', 'systemd has given the broker up')
@@ -48,6 +50,26 @@ async function startBeforeAddress(machine: Machine): Promise<void> {
   await machine.run(`ip address add ${LATE_ADDRESS}/32 dev lo`)
   await moveRecord(machine, `${LATE_ADDRESS}:9092`)
   console.log(`  a late address: the broker serves after ${await propertyOf(machine, 'NRestarts')} failed starts`)
+}
+
+async function waitForAddress(machine: Machine): Promise<void> {
+  assert.match(await machine.run('systemctl cat ottla'), /^Environment=OTTLA_BOOT_WAIT_SECONDS=180$/m)
+  await machine.write('/etc/ottla/server.properties', `listeners=PLAINTEXT://${LATE_ADDRESS}:9094\n`)
+  await machine.write(OVERRIDE, bootWait(Math.ceil(uptime()) + 180))
+  await machine.run(
+    `systemctl stop ottla; ip address del ${LATE_ADDRESS}/32 dev lo; systemctl daemon-reload; systemctl start ottla`,
+  )
+  const isWaiting = async () => (await machine.run('journalctl -u ottla')).includes('server.waiting-for-address')
+  await waitUntil('the wait for the address', isWaiting, POLL)
+  await machine.run(`ip address add ${LATE_ADDRESS}/32 dev lo`)
+  await moveRecord(machine, `${LATE_ADDRESS}:9094`)
+  assert.equal(await propertyOf(machine, 'NRestarts'), '0')
+  console.log('  a late address at boot: the broker serves at its first start')
+}
+
+/** The machine has the uptime of its host, so the unit's own limit may or may not have passed. */
+function bootWait(seconds: number): string {
+  return `[Service]\nEnvironment=OTTLA_BOOT_WAIT_SECONDS=${seconds}\n`
 }
 
 async function killOneBroker(machine: Machine): Promise<void> {
