@@ -3,7 +3,7 @@
  * partition and keeps running. In both cases it has every record that it acknowledged.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, symlinkSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, deleteTopics, listGroupOffsets } from '@ottla/client/admin'
@@ -33,6 +33,17 @@ const skip = 'skip' in disk ? { skip: disk.skip } : {}
 
 after(async () => {
   if (!('skip' in disk)) await disk[Symbol.asyncDispose]()
+})
+
+test('a broker that cannot start on a completely full disk says so, and starts once there is space', skip, async () => {
+  await using disks = new AsyncDisposableStack()
+  const dataDir = await dataDirectoryOn(disks, 1)
+  await (await BrokerProcess.start({ dataDir })).stop()
+  assert.throws(() => writeFileSync(`${dataDir}/other`, Buffer.alloc(ENLARGED_BYTES)), { code: 'ENOSPC' })
+  await assert.rejects(BrokerProcess.start({ dataDir }), /If the disk is full, free a few MiB/)
+  rmSync(`${dataDir}/other`)
+  await using broker = await BrokerProcess.start({ dataDir })
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })
 
 for (const brokers of [1, 3]) {

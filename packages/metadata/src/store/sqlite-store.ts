@@ -85,10 +85,15 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   } catch (error) {
     database?.close()
     const { message } = error as Error
-    const mayBeDenied = /unable to open|readonly/.test(message)
-    const remedy = mayBeDenied ? '. Check the owner and permissions of this file and its directory' : ''
-    throw new StoreBroken(`Cannot open the metadata store "${options.path}": ${message}${remedy}`)
+    throw new StoreBroken(`Cannot open the metadata store "${options.path}": ${message}${remedyFor(message)}`)
   }
+}
+
+function remedyFor(message: string): string {
+  if (/unable to open|readonly/.test(message)) return '. Check the owner and permissions of this file and its directory'
+  // SQLite reports an I/O error if there is no space for its shared-memory file.
+  const mayBeFull = /disk I\/O error|disk is full/.test(message)
+  return mayBeFull ? '. If the disk is full, free a few MiB outside the data directory' : ''
 }
 
 /**
