@@ -7,6 +7,8 @@ const kafka = new Kafka({ brokers: process.env['BROKERS'] ?? '127.0.0.1:9092', c
 const producer = await kafka.producer({ compression: 'lz4', deliveryTimeoutMs: 10_000 })
 
 const server = createServer(async (request, response) => {
+  // A connection that was busy at `server.close()` stays open, and a proxy would keep using it.
+  if (!server.listening) response.setHeader('connection', 'close')
   if (!producer.hasCapacity) return response.writeHead(503, { 'retry-after': '1' }).end()
   try {
     const { partition, offset } = await producer.send('orders', { value: await text(request) })

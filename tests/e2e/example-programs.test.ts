@@ -3,7 +3,9 @@
  * Their effects are verified on the broker.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { cpSync, existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { Agent, type ClientRequest, request } from 'node:http'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { type Admin, Kafka } from '@ottla/client/kafka'
@@ -11,6 +13,7 @@ import { Child } from '../support/child.ts'
 import { BUILT_OTTLA, NODE26, REPOSITORY, run, succeed } from '../support/processes.ts'
 import { initProject, READER_ZONE } from '../support/reader-project.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 const user = new TempDirectory('programs')
 let broker: Broker
@@ -56,8 +59,8 @@ async function valuesOf(topic: string): Promise<string[]> {
 
 /** A program that runs until it gets SIGTERM, as in a deployment. */
 class Service extends Child {
-  constructor(program: string) {
-    super([NODE26, program], { cwd: user.path, env, stdin: 'pipe', stderr: 'inherit' })
+  constructor(program: string, brokers = env.BROKERS) {
+    super([NODE26, program], { cwd: user.path, env: { ...env, BROKERS: brokers }, stdin: 'pipe', stderr: 'inherit' })
   }
 
   async stopCleanly(): Promise<void> {
@@ -114,6 +117,27 @@ test('web-server.ts responds once an order is stored, and exactly-once.ts create
 
   const { output } = await succeed(NODE26, ['replay.ts', 'orders', 'billing', '2020-01-01'], { cwd: user.path, env })
   assert.equal(output.toString().match(/^orders-\d 0$/gm)?.length, 3)
+})
+
+test('web-server.ts completes a request at SIGTERM, and exits although a proxy reuses its connection', async () => {
+  await using own = await Broker.start({ storage: 'memory', port: 0 })
+  await using server = new Service('web-server.ts', own.bootstrap)
+  await server.untilPrinted(/\n$/)
+  const url = `http://127.0.0.1:${JSON.parse(server.output).port}`
+  const proxy = { method: 'POST', agent: new Agent({ keepAlive: true, maxSockets: 1 }) }
+  const statusOf = (order: ClientRequest) =>
+    once(order.end('book'), 'response').then(
+      ([response]) => response.resume().statusCode,
+      () => null,
+    )
+  const inFlight = request(url, { ...proxy, headers: { expect: '100-continue' } })
+  await once(inFlight, 'continue')
+  const stopped = server.stopCleanly()
+  await waitUntil('the closed port', async () => (await statusOf(request(url, { ...proxy, agent: false }))) === null)
+  assert.equal(await statusOf(inFlight), 200)
+  await statusOf(request(url, proxy))
+  assert.equal(await statusOf(request(url, proxy)), null)
+  await stopped
 })
 
 test('parallel.ts handles every record, and sends invalid records to a dead-letter topic', async () => {
