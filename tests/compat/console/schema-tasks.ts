@@ -43,6 +43,30 @@ async function newSubject(page: Page, { subject, type }: { subject: string; type
 
 export function schemaTasks(kind: 'built-in' | 'external', started: () => Place): void {
   describe(`with the ${kind} registry`, () => {
+    test('"Send a record" warns of text where the topic has a schema, and still sends it', async () => {
+      const { console, origin } = started()
+      const topic = `${kind}-typed`
+      await createTopics(console.client, [{ name: topic, assignments: [[1]] }])
+      await console.addUser(topic, ['write', 'topic', topic], ['read', 'topic', topic])
+      const page = await console.open(topic, `${origin}/schemas`)
+      for (const part of ['key', 'value']) {
+        const editor = await newSubject(page, { subject: `${topic}-${part}`, type: 'Avro' })
+        await check(editor, order(), 'This will be the first version')
+        await confirm(editor, 'Register')
+      }
+      await goTo(page, `/topics/${topic}`)
+      const dialog = await dialogOf(page, 'Send a record')
+      const cautions = dialog.getByText('is sent as typed')
+      assert.match(`${await cautions.textContent()}`, /typed-value .* --schema latest/)
+      await dialog.getByRole('textbox', { name: 'Topic' }).fill(kind)
+      await cautions.waitFor({ state: 'detached' })
+      await dialog.getByRole('textbox', { name: 'Topic' }).fill(topic)
+      await dialog.getByText('Text', { exact: true }).first().click()
+      await dialog.getByText(/typed-key .* --key-schema latest/).waitFor()
+      await confirm(dialog, 'Send')
+      await page.context().close()
+    })
+
     test('the owner of a topic evolves its schema, sets its compatibility, and deletes it', async () => {
       const { console, origin } = started()
       const [topic, subject] = [`${kind}-orders`, `${kind}-orders-value`]

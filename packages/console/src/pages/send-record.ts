@@ -4,12 +4,13 @@
  */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Bytes, Content, NewRecord, RecordPlace, RecordRow } from '../api.ts'
+import type { Bytes, Content, NewRecord, RecordPlace, RecordRow, SubjectEntry } from '../api.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
+import { useData } from './data.ts'
 import { ottlaCommand, shellQuote } from './format.ts'
-import { Choice, Field, inputOf } from './parts.ts'
+import { Caution, Choice, Field, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { base64OfHex, bytesOfBase64, hexOf, type jsonContent } from './record-export.ts'
 
@@ -51,6 +52,12 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const [key, setKey] = useState<Draft>(record === undefined ? NULL : draftOf(record.key))
   const [value, setValue] = useState<Draft>(record === undefined ? { form: 'text', text: '' } : draftOf(record.value))
   const refusal = useRefusal({ operation: 'write', on: 'topic', name: target })
+  // Unlike a request for one subject, the list causes no denied request.
+  const { data: subjects } = useData<readonly SubjectEntry[]>('subjects')
+  const schemaCaution = ({ form }: Draft, subject: string, option: string): JSX.Element | null =>
+    form === 'text' && subjects?.some(({ name }) => name === subject)
+      ? h(Caution, {}, t.sentWithoutSchema(subject, ottlaCommand('produce', target, [option, 'latest'])))
+      : null
   const headers = record?.headers ?? []
   const own = record === undefined ? null : ownPartition(record, { topic, target, key: bytesOf(key) })
   const partition = chosen ?? own ?? ''
@@ -101,7 +108,9 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
       ),
     ),
     h(DraftField, { title: t.key, draft: key, change: setKey, rows: 1 }),
+    schemaCaution(key, `${target}-key`, '--key-schema'),
     h(DraftField, { title: t.value, draft: value, change: setValue, rows: 6, hint: t.tombstoneExplained }),
+    schemaCaution(value, `${target}-value`, '--schema'),
     headers.length === 0 ? null : h('p', { class: 'dim' }, t.headersStay(headers.length)),
   )
 }
