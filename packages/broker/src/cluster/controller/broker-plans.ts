@@ -149,15 +149,19 @@ function hasStaleData(image: MetadataImage, command: RegisterBroker): boolean {
   return image.brokers.get(command.id)?.staleData === true || outdatedDirectories(image, command).length > 0
 }
 
-/**
- * Whether the broker crashed and its machine may have rebooted since. The machine id is the boot id, if the system has
- * one.
- */
-function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: RegisterBroker): boolean {
-  const before = image.brokers.get(id)
+/** Whether the broker crashed and its machine may have rebooted since. */
+function hasLostPageCache(image: MetadataImage, command: RegisterBroker): boolean {
+  const before = image.brokers.get(command.id)
   if (before === undefined || !hasHistory(image.features)) return false
-  const isSameBoot = typeof machine === 'string' && machine === image.supports.get(id)?.machine
-  return before.lostPageCache === true || (stoppedEpoch !== before.epoch && !isSameBoot)
+  return before.lostPageCache === true || (command.stoppedEpoch !== before.epoch && !isSameBoot(image, command))
+}
+
+/**
+ * Whether the machine is known not to have rebooted since the broker last registered. The machine id is the boot id, if
+ * the system has one.
+ */
+export function isSameBoot(image: MetadataImage, { id, machine }: RegisterBroker): boolean {
+  return typeof machine === 'string' && machine === image.supports.get(id)?.machine
 }
 
 /**
