@@ -28,9 +28,9 @@ export class Recording {
   readonly #path: string
   readonly #cells: Map<string, RecordedCell>
 
-  constructor(name: RecordingName) {
+  constructor(name: RecordingName, directory = join(import.meta.dirname, 'recorded')) {
     this.#name = name
-    this.#path = join(import.meta.dirname, 'recorded', `${name}.ndjson`)
+    this.#path = join(directory, `${name}.ndjson`)
     const lines = readFileSync(this.#path, 'utf8').match(/^\{.*/gm) ?? []
     this.#cells = new Map(lines.map((line): RecordedCell => JSON.parse(line)).map((cell) => [keyOf(cell), cell]))
   }
@@ -42,23 +42,25 @@ export class Recording {
   get(name: CellName): RecordedCell {
     const cell = this.#cells.get(keyOf(name))
     if (cell !== undefined) return cell
-    const command = `npm run interop -- events ${name.event} --on ${this.#name} --record`
+    const command = `npm run interop -- events ${name.event} --on ${this.#name} --runs 3 --record`
     throw new Error(`Cannot find a recorded outcome of "${keyOf(name)}". Run: ${command}`)
   }
 
-  /** Adds the runs to their cells in the file. They replace those of another version. */
+  /** Whether the cell is recorded for the version that this recording must have. */
+  has(name: CellName): boolean {
+    return this.#cells.get(keyOf(name))?.version === RECORDED_VERSIONS[this.#name]
+  }
+
+  /**
+   * Writes the cells to the file, where they replace those of another version. A cell is recorded only once for a
+   * version, because enough further runs would show any harm, and so excuse it.
+   */
   add(cells: readonly (CellName & { readonly runs: readonly Outcome[] })[]): void {
     const version = RECORDED_VERSIONS[this.#name]
-    for (const { event, client, runs } of cells) {
-      const key = keyOf({ event, client })
-      const earlier = this.#cells.get(key)
-      this.#cells.set(key, {
-        event,
-        client,
-        version,
-        ...sumOf(earlier?.version === version ? [earlier, ...runs] : runs),
-      })
-    }
+    const recorded = cells.find((cell) => this.has(cell))
+    if (recorded !== undefined) throw new Error(`Cannot record "${keyOf(recorded)}" on ${version} a second time`)
+    for (const { event, client, runs } of cells)
+      this.#cells.set(keyOf({ event, client }), { event, client, version, ...sumOf(runs) })
     const lines = Array.from(this.#cells.values(), (cell) => `${JSON.stringify(cell)}\n`)
     writeFileSync(this.#path, lines.toSorted().join(''))
   }

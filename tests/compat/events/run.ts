@@ -7,9 +7,9 @@ import { parseArgs } from 'node:util'
 import { systemClock } from '@ottla/base/time'
 import { OTTLA } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
-import { CLIENTS } from './clients.ts'
+import { CLIENTS, type TestedClient } from './clients.ts'
 import type { System } from './cluster.ts'
-import { type ClusterEvent, EVENTS } from './events.ts'
+import { type ClusterEvent, clientsIn, EVENTS } from './events.ts'
 import { Lane } from './lane.ts'
 import { RECORDED_VERSIONS, Recording, type RecordingName } from './recording.ts'
 import { recordingsOf } from './references.ts'
@@ -30,11 +30,15 @@ if (values.on !== 'ottla' && !Object.hasOwn(RECORDED_VERSIONS, values.on))
   throw new Error(`Invalid --on "${values.on}": expected ottla, kafka, release or disks`)
 if (!/^[1-9]\d*$/.test(values.runs)) throw new Error(`Invalid --runs "${values.runs}": expected a positive integer`)
 const reference = values.on === 'ottla' ? null : (values.on as RecordingName)
-const events = select(EVENTS, positionals).filter(
-  (event) => !values.record || recordingsOf(event).some((name) => name === reference),
-)
-if (events.length === 0) throw new Error(`Cannot record these events: "${values.on}" is not their reference`)
 const clients = select(CLIENTS, values.client)
+const selected = select(EVENTS, positionals).filter((event) => clientsIn(event, clients).length > 0)
+if (selected.length === 0) throw new Error('Cannot run these events: none of these clients takes part in them')
+const referenced = selected.filter((event) => !values.record || recordingsOf(event).some((name) => name === reference))
+if (referenced.length === 0) throw new Error(`Cannot record these events: "${values.on}" is not their reference`)
+const recording = values.record ? new Recording(reference!) : null
+const events = referenced.filter((event) => clientsToRun(event).length > 0)
+if (events.length === 0)
+  throw new Error(`Cannot record these cells on "${values.on}" again: their number of runs is final (tests/README.md)`)
 const limits = values.record || reference === 'kafka' ? null : LIMITS
 
 // Exit handlers kill the processes and remove their directories.
@@ -49,6 +53,11 @@ console.log(
   [`${passed} cells ${limits === null ? 'ran' : 'passed'}, ${failures.length} failures`, ...failures].join('\n'),
 )
 if (failures.length > 0) process.exitCode = 1
+
+/** A recording gets only the cells that it lacks, so an interrupted one can be continued. */
+function clientsToRun(event: ClusterEvent): TestedClient[] {
+  return clientsIn(event, clients).filter(({ name }) => !recording?.has({ event: event.name, client: name }))
+}
 
 async function systemOf(name: RecordingName | null): Promise<System> {
   if (name === null) return { ottla: OTTLA }
@@ -75,13 +84,18 @@ async function runEvent(lane: Lane, event: ClusterEvent): Promise<void> {
     console.log([`${title} (${seconds} s)`, ...cells.map(cellText)].join('\n  '))
   }
   const onRepeat = (open: readonly Cell[]): void => print(`${event.name}, to be repeated`, open)
-  const cells = await runRow(lane, event, { clients, limits, runsMin: Number(values.runs), onRepeat })
+  const cells = await runRow(lane, event, {
+    clients: clientsToRun(event),
+    limits,
+    runsMin: Number(values.runs),
+    onRepeat,
+  })
   print(event.name, cells)
   for (const cell of cells) {
     if (cell.verdict.is === 'failed') failures.push(`${event.name}, ${cellText(cell)}`)
     else passed++
   }
-  if (values.record) new Recording(reference!).add(cells)
+  recording?.add(cells)
 }
 
 /** Returns the items whose names match one of the regular expressions, or all if there is none. */

@@ -5,7 +5,7 @@ import { type ClusterEvent, clientsIn } from './events.ts'
 import type { Lane } from './lane.ts'
 import type { CellName } from './recording.ts'
 import { evidenceOf } from './references.ts'
-import { harmText, type Limits, type Outcome, sumOf, type Verdict, verdictOf } from './verdict.ts'
+import { harmText, type Limits, type Outcome, type Verdict, verdictOf } from './verdict.ts'
 
 export interface Cell extends CellName {
   readonly runs: Outcome[]
@@ -57,12 +57,12 @@ export async function runRow(lane: Lane, event: ClusterEvent, options: RowOption
   }
 }
 
-/** The harm of each run, followed by the first errors that the application saw. */
+/** The records and the harm of each run, followed by the first errors that the application saw. */
 export function cellText({ client, runs, errors, verdict }: Cell): string {
-  const failure = verdict.is === 'failed' ? `. FAILED: ${verdict.harms.join(', ')}, unlike a reference` : ''
-  const harms = runs.map((run) => harmText(run) || 'no harm').join('; ')
+  const failure = verdict.is === 'failed' ? `. FAILED: ${verdict.faults.join(', ')}, unlike a reference` : ''
+  const harms = runs.map((run) => `${run.acknowledged} acknowledged, ${harmText(run) || 'no harm'}`).join('; ')
   const shown = [...new Set(errors)]
     .slice(0, SHOWN_ERRORS_MAX)
     .map((error) => `\n    ${error.slice(0, ERROR_CHARS_MAX)}`)
-  return `${client}: ${sumOf(runs).acknowledged} acknowledged; ${harms}${failure}${shown.join('')}`
+  return `${client}: ${harms}${failure}${shown.join('')}`
 }

@@ -18,6 +18,7 @@ import type { Result } from './verdict.ts'
  */
 const SEND: readonly string[] = Array(3).fill('v'.repeat(100))
 const BURST_SENDS = 20
+export const BURST_RECORDS = BURST_SENDS * SEND.length
 const LOAD_INTERVAL_MS = 100
 /** The readers get one record in this many intervals, because each costs every copier a transaction. */
 const FEED_INTERVALS = 4

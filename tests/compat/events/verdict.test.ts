@@ -12,15 +12,19 @@ import {
   verdictOf,
 } from './verdict.ts'
 
-const runWith = (...harms: Harm[]): Outcome => ({ ...NOTHING, ...Object.fromEntries(harms.map((harm) => [harm, 1])) })
+const runOf = (counts: Partial<Outcome>): Outcome => ({ ...NOTHING, runs: 1, acknowledged: 100, ...counts })
+const runWith = (...harms: Harm[]): Outcome => runOf(Object.fromEntries(harms.map((harm) => [harm, 1])))
 const CLEAN = runWith()
 const DOUBLED = runWith('doubled')
 const FAILED = runWith('failed')
+const STUCK = runWith('stuck')
+const times = (count: number, counts: Partial<Outcome>): Outcome[] => Array(count).fill(runOf(counts))
 const thrice = (...harms: Harm[]): Outcome[] => Array(3).fill(runWith(...harms))
 type Expectation = Evidence & Limits
 
 /** A reference on which the event did this to the cell's client. */
 const did = (...harms: Harm[]): Reference => ({ outcome: runWith(...harms), row: [] })
+const counted = (counts: Partial<Outcome>): Reference => ({ outcome: runOf(counts), row: [] })
 /** A reference on which the event harmed only another client, which has these races. */
 const didToOther = (races: Races, ...harms: Harm[]): Reference => ({
   outcome: CLEAN,
@@ -30,7 +34,9 @@ const PLAIN: Races = { reordered: 'overtaking', doubled: 'resend' }
 const ACKS_1: Races = { ...PLAIN, lost: 'acks=1' }
 const COPIER: Races = { failed: 'aborted transaction' }
 const RESENT = didToOther(PLAIN, 'doubled')
+const RARELY_STUCK = { references: [did('stuck'), counted({ runs: 9, stuck: 1 })] }
 const RETRYING: Expectation = {
+  acknowledgedMin: 60,
   references: [did(), did()],
   harmedRunsToFail: 3,
   racingRunsToFail: 3,
@@ -76,7 +82,7 @@ const CELLS: readonly [
   name: string,
   runs: Outcome[],
   Partial<Expectation>,
-  verdict: 'passed' | 'undecided' | Harm[],
+  verdict: 'passed' | 'undecided' | (Harm | 'idle')[],
 ][] = [
   ['a cell needs a run', [], {}, 'undecided'],
   ['one run without harm passes', [CLEAN], {}, 'passed'],
@@ -153,10 +159,57 @@ const CELLS: readonly [
     { races: {}, references: [did('doubled'), did()] },
     'undecided',
   ],
+  [
+    'an accepted harm may take half of the rest',
+    times(1, { lost: 60 }),
+    { references: [counted({ lost: 20 })] },
+    'passed',
+  ],
+  ['more of it is repeated', times(1, { lost: 61 }), { references: [counted({ lost: 20 })] }, 'undecided'],
+  ['more of it in each run fails', times(3, { lost: 61 }), { references: [counted({ lost: 20 })] }, ['lost']],
+  [
+    'more runs of a reference allow no larger share',
+    times(3, { lost: 61 }),
+    { references: [counted({ runs: 9, acknowledged: 900, lost: 180 })] },
+    ['lost'],
+  ],
+  ['the race of another client has an amount too', times(3, { doubled: 51 }), { references: [RESENT] }, ['doubled']],
+  ['so has the price of a demotion', times(3, { doubled: 51 }), { demotion: RESENT }, ['doubled']],
+  [
+    'a loss is compared with the best reference',
+    times(3, { lost: 70 }),
+    { races: ACKS_1, references: [counted({ lost: 90 }), did('lost')] },
+    ['lost'],
+  ],
+  [
+    'what grows on a slow machine is compared with the worst reference',
+    times(1, { lost: 70, reordered: 70, failed: 200 }),
+    {
+      races: { lost: 'acks=0' },
+      references: [counted({ lost: 50, reordered: 50, failed: 100 }), did('lost', 'reordered', 'failed')],
+    },
+    'passed',
+  ],
+  ['failures are a share of all attempts', times(1, { failed: 100 }), { references: [did('failed')] }, 'passed'],
+  ['a few failures do not excuse most', times(3, { failed: 110 }), { references: [did('failed')] }, ['failed']],
+  ['a client may be stuck as always', [STUCK], { references: [did('stuck'), did('stuck')] }, 'passed'],
+  ['one that was rarely stuck is repeated', times(5, { stuck: 1 }), RARELY_STUCK, 'undecided'],
+  ['it passes with its first good run', [...times(4, { stuck: 1 }), CLEAN], RARELY_STUCK, 'passed'],
+  ['it fails after six stuck runs', times(6, { stuck: 1 }), RARELY_STUCK, ['stuck']],
+  ['it may be stuck in half of many runs', [...times(5, {}), ...times(5, { stuck: 1 })], RARELY_STUCK, 'passed'],
+  ['it may not be stuck in most of them', [...times(4, {}), ...times(6, { stuck: 1 })], RARELY_STUCK, ['stuck']],
+  ['the least number of records passes', times(1, { acknowledged: 60 }), {}, 'passed'],
+  ['a run with fewer is repeated', times(1, { acknowledged: 59 }), {}, 'undecided'],
+  [
+    'a client that may be stuck must have worked before',
+    times(3, { acknowledged: 0, stuck: 1 }),
+    { references: [did('stuck')], racingRunsToFail: 6 },
+    ['idle'],
+  ],
 ]
 
 for (const [name, runs, expectation, verdict] of CELLS) {
-  const expected = typeof verdict === 'string' ? { is: verdict } : { is: 'failed', harms: verdict }
+  const expected = typeof verdict === 'string' ? { is: verdict } : { is: 'failed', faults: verdict }
   test(name, () => assert.deepEqual(verdictOf(runs, { ...RETRYING, ...expectation }), expected))
 }
 

@@ -63,6 +63,8 @@ export interface Reference {
 
 export interface Evidence {
   readonly races: Races
+  /** A run with fewer acknowledged records has tested nothing. */
+  readonly acknowledgedMin: number
   readonly references: readonly Reference[]
   /** If the event enables the demotion, which the references lack: the same event on the last release. */
   readonly demotion?: Reference
@@ -77,13 +79,19 @@ export interface Limits {
   readonly losingRunsToFail: number
 }
 
+/** `idle` is a run with too few acknowledged records. */
+type Fault = Harm | 'idle'
+
 export type Verdict =
   | { readonly is: 'passed' }
   | { readonly is: 'undecided'; readonly isLastChance?: true }
-  | { readonly is: 'failed'; readonly harms: readonly Harm[] }
+  | { readonly is: 'failed'; readonly faults: readonly Fault[] }
 
 /** A stall of the machine can make a client time out in any event, so a harmed cell is repeated. */
 const UNHARMED_RUNS_TO_PASS = 2
+
+/** A client that is stuck in every other run is stuck this often in a row once in 64 tables. */
+const STUCK_RUNS_TO_FAIL = 6
 
 /** A demotion must not cause these, although it did on 0.8.0. */
 const SPARED_BY_DEMOTION = new Set<Cause | undefined>(['acks=1', 'aborted transaction'])
@@ -108,29 +116,71 @@ export function sumOf(outcomes: readonly Outcome[]): Outcome {
   return sum
 }
 
-/** Judges the runs of one cell so far. A harm is accepted only if the same event did it on every reference. */
+/**
+ * Judges the runs of one cell so far. A harm is accepted only if the same event did it on every reference, and only up
+ * to an amount.
+ */
 export function verdictOf(runs: readonly Outcome[], expectation: Evidence & Limits): Verdict {
-  const { references, demotion, races, harmedRunsToFail, racingRunsToFail, losingRunsToFail } = expectation
-  const showsRace = ({ row }: Reference, harm: Harm): boolean =>
-    harm in races && row.some((cell) => cell.races[harm] === races[harm] && cell.outcome[harm] > 0)
-  const shows = (reference: Reference, harm: Harm): boolean => reference.outcome[harm] > 0 || showsRace(reference, harm)
-  // Whoever enables the demotion accepts the races of a leader change.
-  const isPrice = (harm: Harm): boolean =>
-    demotion !== undefined && !SPARED_BY_DEMOTION.has(races[harm]) && showsRace(demotion, harm)
-  const isAccepted = (harm: Harm): boolean => references.every((one) => shows(one, harm)) || isPrice(harm)
+  const { references, races, harmedRunsToFail, racingRunsToFail, losingRunsToFail } = expectation
+  const faultsOfRuns = runs.map((run) => faultsIn(run, expectation))
+  const faults = [...new Set(faultsOfRuns.flat())]
+  const harmed = faultsOfRuns.filter(({ length }) => length > 0).length
+  const isUnseen = (harm: Harm): boolean => faults.includes(harm) && !references.some((one) => shows(one, harm, races))
   // No timing explains wrong data from a client that withstands even a crash, unless a reference shows that it does not.
   const guaranteed: readonly Harm[] = 'lost' in races ? [] : ['lost', 'doubled', 'reordered']
-  const breaksGuarantee = (harm: Harm): boolean =>
-    guaranteed.includes(harm) && !(harm in races) && !references.some((one) => shows(one, harm))
-  const harms = HARMS.filter((harm) => runs.some((run) => run[harm] > 0) && !isAccepted(harm))
-  const harmed = runs.filter((run) => harms.some((harm) => run[harm] > 0)).length
-  const isRacing = harms.every((harm) => references.some((one) => showsRace(one, harm)))
-  const isLosing = harms.includes('lost') && races.lost === 'acks=1' && !references.some((one) => shows(one, 'lost'))
+  const breaksGuarantee = guaranteed.some((harm) => !(harm in races) && isUnseen(harm))
+  const isRacing = faults.every((fault) => fault !== 'idle' && references.some((one) => showsRace(one, fault, races)))
   const otherRunsToFail = isRacing ? racingRunsToFail : harmedRunsToFail
-  const runsToFail = isLosing ? losingRunsToFail : otherRunsToFail
-  if (harms.some(breaksGuarantee) || harmed >= runsToFail) return { is: 'failed', harms }
-  if (runs.length - harmed >= (harmed === 0 ? 1 : UNHARMED_RUNS_TO_PASS)) return { is: 'passed' }
+  const runsToFail = races.lost === 'acks=1' && isUnseen('lost') ? losingRunsToFail : otherRunsToFail
+  if (breaksGuarantee || harmed >= runsToFail) return { is: 'failed', faults }
+  // One run is either stuck or not, so only several runs have an amount.
+  const total = sumOf(runs)
+  const isOftenStuck = isExcessive(total, 'stuck', expectation)
+  if (isOftenStuck && runs.length >= STUCK_RUNS_TO_FAIL) return { is: 'failed', faults: ['stuck'] }
+  const needsMoreRuns = isOftenStuck && total.stuck === runs.length
+  if (!needsMoreRuns && runs.length - harmed >= (harmed === 0 ? 1 : UNHARMED_RUNS_TO_PASS)) return { is: 'passed' }
   return harmed === runsToFail - 1 ? { is: 'undecided', isLastChance: true } : { is: 'undecided' }
+}
+
+/** What the references do not excuse in one run. */
+function faultsIn(run: Outcome, evidence: Evidence): Fault[] {
+  const isExcused = (harm: Harm): boolean =>
+    isAccepted(harm, evidence) && (harm === 'stuck' || !isExcessive(run, harm, evidence))
+  const harms = HARMS.filter((harm) => run[harm] > 0 && !isExcused(harm))
+  return run.acknowledged < evidence.acknowledgedMin ? [...harms, 'idle'] : harms
+}
+
+function isAccepted(harm: Harm, { references, demotion, races }: Evidence): boolean {
+  if (references.every((one) => shows(one, harm, races))) return true
+  // Whoever enables the demotion accepts the races of a leader change.
+  return demotion !== undefined && !SPARED_BY_DEMOTION.has(races[harm]) && showsRace(demotion, harm, races)
+}
+
+function shows(reference: Reference, harm: Harm, races: Races): boolean {
+  return reference.outcome[harm] > 0 || showsRace(reference, harm, races)
+}
+
+function showsRace({ row }: Reference, harm: Harm, races: Races): boolean {
+  return harm in races && row.some((cell) => cell.races[harm] === races[harm] && cell.outcome[harm] > 0)
+}
+
+/**
+ * Whether a harm spares less than half of what it spares on the best reference. Shares vary widely between runs, so a
+ * closer bound would fail by chance. A harm that grows with the duration of the event, and so on a slow machine, is
+ * compared with the worst reference.
+ */
+function isExcessive(outcome: Outcome, harm: Harm, { references, races }: Evidence): boolean {
+  const growsWithTime = harm === 'failed' || harm === 'reordered' || races[harm] === 'acks=0'
+  const shares = references.map((one) => shareOf(one.outcome, harm))
+  const usual = growsWithTime ? Math.max(...shares) : Math.min(...shares)
+  return shareOf(outcome, harm) > (1 + usual) / 2
+}
+
+function shareOf(outcome: Outcome, harm: Harm): number {
+  const { runs, acknowledged, failed } = outcome
+  if (outcome[harm] === 0) return 0
+  if (harm === 'stuck') return outcome.stuck / runs
+  return outcome[harm] / (harm === 'failed' ? acknowledged + failed : acknowledged)
 }
 
 /** For example, "2 lost, 1 doubled". Empty if there is no harm. */
