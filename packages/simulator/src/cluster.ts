@@ -41,7 +41,7 @@ import {
 } from './machine.ts'
 import { NO_PACE, type Pace } from './pace.ts'
 import type { Trial } from './search/trial.ts'
-import { type Absence, StoreFaultState } from './session-store.ts'
+import { type Absence, type LeaseExpiry, StoreFaultState } from './session-store.ts'
 
 export interface ClusterOptions {
   readonly seed: string | number
@@ -67,6 +67,8 @@ export interface ClusterOptions {
    * Whether brokers doubt a clock that jumps, as in production. Default: false, so that `time.jumpWall` lets time pass.
    */
   readonly checksClocks?: boolean
+  /** Default: each lease ends exactly at its TTL. */
+  readonly leaseExpiry?: LeaseExpiry
   /** The baseline latencies. Default: no latency. */
   readonly pace?: Pace
   /** The trial that controls the brokers' probes and counts their hits. Probes are disabled if it is absent. */
@@ -133,7 +135,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.store = new MemoryStore({ content: this.#content })
     const delays = seededRandom(`store ${options.seed}`)
     const delayMs = () => (this.#storeDelayMsMax === 0 ? 0 : delays.below(this.#storeDelayMsMax + 1))
-    this.#storeFaults = new StoreFaultState(delayMs)
+    this.#storeFaults = new StoreFaultState(delayMs, options.leaseExpiry)
     const { distanceMs } = options.pace ?? NO_PACE
     const { time } = this
     const objects = { store: new MemoryObjectStore({ clock: time }), random: seededRandom(`objects ${options.seed}`) }
@@ -371,6 +373,25 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#endIncarnation(machine)
     machine.losePower()
     this.#deaths.push({ id, power: true })
+  }
+
+  /**
+   * Switches the machine off, with or without a process. Unlike after `crashBroker`, its address does not refuse
+   * connections, so nothing tells the other brokers that it is dead.
+   */
+  powerOff(id: number): void {
+    const machine = this.#machineOf(id)
+    if (machine.incarnation !== null) this.#endIncarnation(machine)
+    machine.losePower()
+    this.#deaths.push({ id, power: true })
+    this.network.cut(machine.host)
+  }
+
+  /** Boots the machine after `powerOff`, but does not start its broker. It may get a new address, as from DHCP. */
+  powerOn(id: number, { hasNewAddress }: { hasNewAddress: boolean }): void {
+    const machine = this.#machineOf(id)
+    if (hasNewAddress) machine.host = `broker-${id}-boot-${machine.boots}`
+    this.network.heal(machine.host)
   }
 
   /**

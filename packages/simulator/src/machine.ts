@@ -104,7 +104,7 @@ interface EarlierData {
 
 export class Machine {
   readonly id: number
-  readonly host: string
+  host: string
   readonly logger = new MemoryLogger()
   disk: MemoryDisk
   syncMsMax = SYNC_MS_MAX

@@ -4,7 +4,8 @@
  *
  * Leases behave as in etcd (packages/metadata/src/store/leases/leases.ts). A lease that is not renewed expires locally
  * first, and expires in the store after its full TTL. While the store is down, leases expire in all processes, but
- * their keys remain, because the store grants each lease another TTL when it recovers.
+ * their keys remain, because the store grants each lease another TTL when it recovers. `LeaseExpiry` has the rules in
+ * which etcd and PostgreSQL differ.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -19,18 +20,30 @@ import {
   type WatchEvent,
 } from '@ottla/metadata'
 
+/** How the store ends the leases that are no longer renewed. */
+export interface LeaseExpiry {
+  /** Whether the TTL runs only while a broker is connected. On PostgreSQL, the brokers end each other's leases. */
+  readonly needsBroker: boolean
+  /** How long a lease outlasts its TTL. Each lease ends in a commit of its own. */
+  readonly lateMs: () => number
+}
+
 /** Faults of the store itself, which affect all processes. */
 export class StoreFaultState {
+  readonly leaseExpiry: LeaseExpiry
   /** Delay of each request and of each response, in ms. */
   readonly delayMs: () => number
-  /** Called when `isDown` or `rollbacks` changes. */
+  /** Called when `isDown`, `expiresLeases` or `rollbacks` may have changed. */
   readonly observers = new Set<() => void>()
+  /** The processes that run and are not cut off from the store. */
+  readonly #connected = new Set<SessionStore>()
   /** The number of times that the store's revision has decreased. */
   #rollbacks = 0
   #isDown = false
 
-  constructor(delayMs: () => number = () => 0) {
+  constructor(delayMs: () => number = () => 0, leaseExpiry: LeaseExpiry = { needsBroker: false, lateMs: () => 0 }) {
     this.delayMs = delayMs
+    this.leaseExpiry = leaseExpiry
   }
 
   get rollbacks(): number {
@@ -40,7 +53,7 @@ export class StoreFaultState {
   /** Fails each open view of the store, as etcd's client does when it sees a lower revision. */
   rolledBack(): void {
     this.#rollbacks++
-    for (const observer of [...this.observers]) observer()
+    this.#notify()
   }
 
   /** Whether the store is down for all processes. */
@@ -50,6 +63,21 @@ export class StoreFaultState {
 
   set isDown(isDown: boolean) {
     this.#isDown = isDown
+    this.#notify()
+  }
+
+  /** Whether the TTLs are running. If they are interrupted, they start again from the beginning. */
+  get expiresLeases(): boolean {
+    return !this.#isDown && (!this.leaseExpiry.needsBroker || this.#connected.size > 0)
+  }
+
+  setConnected(process: SessionStore, isConnected: boolean): void {
+    if (isConnected) this.#connected.add(process)
+    else this.#connected.delete(process)
+    if (this.leaseExpiry.needsBroker) this.#notify()
+  }
+
+  #notify(): void {
     for (const observer of [...this.observers]) observer()
   }
 }
@@ -105,6 +133,7 @@ export class SessionStore implements MetadataStore {
     this.#faults.observers.add(() => {
       if (this.#isRolledBack) this.#disposed.abort()
     })
+    this.#updateConnection()
   }
 
   /** Called whenever the broker starts, which includes a restart within the process. */
@@ -129,20 +158,20 @@ export class SessionStore implements MetadataStore {
   end(): void {
     this.#isOver = true
     this.#disposed.abort()
-    this.#updateExpiries()
+    this.#updateConnection()
   }
 
   /** Disconnects the process from the store until `goOn` is called. Leases expire after their TTL. */
   interrupt(how: Absence): void {
     if (this.#absent !== null || this.#isOver) return
     this.#absent = { how, over: deferred<void>() }
-    this.#updateExpiries()
+    this.#updateConnection()
   }
 
   goOn(): void {
     this.#absent?.over.resolve()
     this.#absent = null
-    this.#updateExpiries()
+    this.#updateConnection()
   }
 
   /** Revokes all leases of a live process, and returns their number. */
@@ -235,6 +264,11 @@ export class SessionStore implements MetadataStore {
     return !this.#isOver && this.#absent === null && !this.#faults.isDown
   }
 
+  #updateConnection(): void {
+    this.#faults.setConnected(this, !this.#isOver && this.#absent === null)
+    this.#updateExpiries()
+  }
+
   /**
    * Starts the expiry timers of leases that are no longer renewed, and stops the timers of leases that are renewed
    * again.
@@ -250,8 +284,8 @@ export class SessionStore implements MetadataStore {
       held.localExpiry = keep(held.localExpiry, isExpiring && !this.#isOver, () => {
         return this.#timers.after(ttlMs * LOCAL_TTL_SHARE, () => held.lost.abort())
       })
-      held.storeExpiry = keep(held.storeExpiry, isExpiring && !this.#faults.isDown, () => {
-        return this.#timers.after(ttlMs, () => this.#lose(held))
+      held.storeExpiry = keep(held.storeExpiry, isExpiring && this.#faults.expiresLeases, () => {
+        return this.#timers.after(ttlMs + this.#faults.leaseExpiry.lateMs(), () => this.#lose(held))
       })
     }
   }

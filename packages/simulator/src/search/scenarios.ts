@@ -12,6 +12,7 @@ import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { SLOW_READERS_SCENARIO } from '../ranges/slow-readers-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
+import { SITE_OUTAGE_SCENARIO } from '../site-outage-scenario.ts'
 import { STRAYS_SCENARIO } from '../strays-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
 import { RESTORES_SCENARIO, SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
@@ -25,6 +26,7 @@ export const SCENARIOS: readonly Scenario[] = [
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   KILLS_SCENARIO,
+  SITE_OUTAGE_SCENARIO,
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
   SLOW_READERS_SCENARIO,
