@@ -157,7 +157,7 @@ class Site {
     const spreadMs = SESSION_MS * (1 + this.#random.below(3))
     const boot = async (id: number): Promise<void> => {
       await cluster.time.sleep(this.#random.below(spreadMs))
-      const hasNewAddress = this.#trial.has('new-addresses', 3) && this.#random.below(2) === 0
+      const hasNewAddress = this.#trial.has('new-addresses') && this.#random.below(2) === 0
       this.#trial.log(`host ${id} boots${hasNewAddress ? ' with a new address' : ''}`)
       cluster.powerOn(id, { hasNewAddress })
       // A real broker retries until it can open the store.

@@ -198,3 +198,16 @@ test('the timeout never elects an out-of-sync replica while the damaged sole can
   await cluster.startBroker(2)
   assert.deepEqual(await w.ends(), [RECORDS + 2, RECORDS + 2, RECORDS + 2])
 })
+
+for (const rebooted of [1, 2]) {
+  test(`a host that reboots in a live cluster serves again without waiting for a session to expire: ${rebooted}`, async () => {
+    await using cluster = await SimulatedCluster.start({ seed: 'one reboot' })
+    const { time, image } = cluster
+    assert.equal(image.controllerId, 1)
+    cluster.powerOff(rebooted)
+    cluster.powerOn(rebooted, { hasNewAddress: false })
+    const startMs = time.monotonicMs()
+    await cluster.startBroker(rebooted)
+    assert.ok(time.monotonicMs() - startMs < 1_000)
+  })
+}

@@ -20,6 +20,7 @@ import {
   scramUserKey,
 } from '@ottla/metadata'
 import { partitionsSharingHost } from '../cluster/controller/broker-hosts.ts'
+import { doubtedSessions } from '../cluster/controller/doubted-sessions.ts'
 import { tokenLimits } from '../cluster/controller/token-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import type { Expiry } from '../conditions/certificate-watch.ts'
@@ -108,6 +109,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
     await lifetime.step(parts.requests.preload(RESTART_APIS))
   const serving = await bind(parts, options, run)
   parts.audit?.checkLevel()
+  const doubted = doubtedSessions(parts.image(), { id: parts.brokerId, machine: ports.bootId() })
   const registration = await lifetime.step(register(parts, options))
   if (parts.remoteStorage !== null) await lifetime.step(parts.remoteStorage.start())
   await openLogs(parts)
@@ -115,7 +117,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   watchDisks(parts, registration)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would
   // block every other broker.
-  parts.controller.joinElection(options.isShuttingDown)
+  parts.controller.joinElection(options.isShuttingDown, doubted)
   await lifetime.step(registration.serve())
   // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A
   // hold leaves no broker to take over.

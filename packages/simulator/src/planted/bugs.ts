@@ -1003,6 +1003,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replaced leader, or a delayed duplicate of its request, overwrites its successor’s manifest',
     edits: [{ file: REMOTE_LOG, from: '{ ifMatch: version }', to: '{ onlyIfAbsent: false }' }],
   },
+  {
+    name: 'rebooted-broker-trusts-sessions',
+    focus: 'site-outage',
+    what: 'A rebooted broker becomes the controller while dead brokers still have sessions',
+    edits: [{ file: 'broker/src/cluster/controller/controller-election.ts', from: 'doubted.size > 0', to: 'false' }],
+  },
   ...BALANCER_BUGS,
   ...BUCKET_BUGS,
   ...CONSUMER_BUGS,

@@ -160,7 +160,7 @@ function hasLostPageCache(image: MetadataImage, command: RegisterBroker): boolea
  * Whether the machine is known not to have rebooted since the broker last registered. The machine id is the boot id, if
  * the system has one.
  */
-export function isSameBoot(image: MetadataImage, { id, machine }: RegisterBroker): boolean {
+export function isSameBoot(image: MetadataImage, { id, machine }: Pick<RegisterBroker, 'id' | 'machine'>): boolean {
   return typeof machine === 'string' && machine === image.supports.get(id)?.machine
 }
 

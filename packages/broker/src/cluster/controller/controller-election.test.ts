@@ -19,11 +19,13 @@ import {
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { FlakyStore } from '../../testing/flaky-store.ts'
 import { ControllerElection } from './controller-election.ts'
+import { doubtedSessions } from './doubted-sessions.ts'
 
 const PLAIN = loadConfig({ overrides: {} }).config
 const AUTHORIZING = loadConfig({
   overrides: { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' },
 }).config
+const REBOOTED = { id: 1, machine: 'second boot' }
 /** An election that reads its settings more often than this is in a loop. */
 const READS_MAX = 200
 
@@ -39,7 +41,10 @@ interface World {
 type Event = (world: World) => unknown
 
 /** Broker 1 joins the election after the events of time 0. Returns what it does in five seconds. */
-async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }, config = PLAIN): Promise<string[]> {
+async function candidacy(
+  timeline: { readonly [atMs: number]: readonly Event[] },
+  { config = PLAIN, hasRebooted = false } = {},
+): Promise<string[]> {
   const [store, timers, logger, stop] = [new FlakyStore(), new FakeTime(), new MemoryLogger(), new AbortController()]
   const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: assert.ifError })
   const startMs = timers.monotonicMs()
@@ -71,7 +76,7 @@ async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }
     await timers.settle()
     if (atMs === 0)
       election
-        .run(() => shutdown.signal.aborted)
+        .run(() => shutdown.signal.aborted, hasRebooted ? doubtedSessions(watcher.image, REBOOTED) : undefined)
         .then(
           () => note('left'),
           (error: Error) => note(error.name),
@@ -247,5 +252,29 @@ for (const [rule, timeline, expected] of CANDIDACIES) {
 }
 
 test('a broker with an authorizer runs beside another that has one', async () => {
-  assert.deepEqual(await candidacy({ 0: [serving(2, GUARDED)] }, AUTHORIZING), ELECTED)
+  assert.deepEqual(await candidacy({ 0: [serving(2, GUARDED)] }, { config: AUTHORIZING }), ELECTED)
 })
+
+const SITE = [serving(1, { fenced: true }), serving(2), serving(3)]
+const DOUBTED = 'controller.sessions-doubted'
+const threeDies: Event = ({ store }) => store.write({ [sessionKey(3)]: null })
+const electedAt = (atMs: number) => [`${atMs}: elected`, DOUBTED, '1 of 1 leases live']
+
+const REBOOTS: typeof CANDIDACIES = [
+  ['runs at once if no other broker has a session', { 0: [serving(1, { fenced: true })] }, ELECTED],
+  [
+    'runs when the last of the old sessions has ended',
+    { 0: SITE, 1000: [twoDies], 2000: [threeDies] },
+    electedAt(2000),
+  ],
+  ['does not wait for a session that began later', { 0: SITE, 1000: [serving(2), threeDies] }, electedAt(1000)],
+  ['runs once a controller has unfenced it', { 0: SITE, 2000: [serving(1)] }, electedAt(2000)],
+  ['waits for three session timeouts at most', { 0: SITE, 1000: [twoDies] }, electedAt(3600)],
+  ['can stop while it waits', { 0: SITE, 1000: [stops] }, ['1000: left', DOUBTED, '0 of 0 leases live']],
+]
+for (const [rule, timeline, expected] of REBOOTS) {
+  test(`a broker that has rebooted ${rule}`, async () => {
+    const { config } = loadConfig({ overrides: { 'broker.session.timeout.ms': '1200' } })
+    assert.deepEqual(await candidacy(timeline, { config, hasRebooted: true }), expected)
+  })
+}

@@ -7,10 +7,11 @@
  * for controller, and resigns if it is the controller, as long as any broker with an authorizer is serving.
  *
  * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host
- * usually stops as a whole.
+ * usually stops as a whole. A broker that has rebooted first waits until it can trust the other brokers' sessions
+ * (`doubted-sessions.ts`).
  */
 import type { Logger } from '@ottla/base/logging'
-import { pause, retry, type Timers } from '@ottla/base/time'
+import { pause, retry, type Timers, withTimeout } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import {
   CONTROLLER_KEY,
@@ -26,6 +27,7 @@ import {
   StoreUnavailable,
 } from '@ottla/metadata'
 import { hostOfBroker } from './broker-hosts.ts'
+import { type DoubtedSessions, isDoubtOver } from './doubted-sessions.ts'
 
 export interface ControllerElectionOptions {
   readonly store: MetadataStore
@@ -48,6 +50,11 @@ const UNKNOWN_PAUSE_MS = 200
 const GIVE_WAY_MS_MAX = 2000
 /** How often a broker whose disks hang checks whether it may run again. */
 const SUSPENDED_PAUSE_MS = 500
+/**
+ * The longest wait for doubted sessions, in session timeouts. It ends the wait for a live broker that cannot be the
+ * controller, and outlasts one more restart of the store, which renews the leases again.
+ */
+const DOUBT_TIMEOUTS_MAX = 3
 
 export class ControllerElection {
   readonly #options: ControllerElectionOptions
@@ -64,8 +71,9 @@ export class ControllerElection {
    * Takes part in each election until the broker stops. `isShuttingDown` returns whether the process has been asked to
    * stop, which precedes `stopping` by the controlled shutdown. Rejects if the store fails permanently.
    */
-  async run(isShuttingDown = this.#isShuttingDown): Promise<void> {
+  async run(isShuttingDown = this.#isShuttingDown, doubted: DoubtedSessions = new Map()): Promise<void> {
     this.#isShuttingDown = isShuttingDown
+    if (doubted.size > 0) await this.#outlast(doubted)
     const { stopping, logger, timers } = this.#options
     let reason: string | null = null
     const canRetry = (error: unknown): boolean => {
@@ -91,6 +99,16 @@ export class ControllerElection {
   setSuspended(isSuspended: boolean): void {
     this.#isSuspended = isSuspended
     if (isSuspended) this.resign()
+  }
+
+  async #outlast(doubted: DoubtedSessions): Promise<void> {
+    const { brokerId, config, timers, logger } = this.#options
+    logger.info(
+      'This machine has rebooted, so other brokers may have lost power too; waiting for a live controller, or for their sessions to end',
+      { event: 'controller.sessions-doubted', brokers: [...doubted.keys()] },
+    )
+    const timeoutMs = DOUBT_TIMEOUTS_MAX * config().int('broker.session.timeout.ms')
+    await withTimeout(() => this.#until((image) => isDoubtOver(image, brokerId, doubted)), { timers, timeoutMs })
   }
 
   /** Serves one term as controller, or waits until the current controller's term ends. */

@@ -59,6 +59,7 @@ import { planCreateAcls, planDeleteAcls } from './acl-plans.ts'
 import { planProducerIds } from './broker-plans.ts'
 import { planAlterConfig } from './config-plans.ts'
 import { ControllerElection } from './controller-election.ts'
+import type { DoubtedSessions } from './doubted-sessions.ts'
 import { planFailedLogs } from './failed-log-plans.ts'
 import { planUpdateFeatures } from './feature-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
@@ -144,8 +145,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
    * Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by
    * other brokers.
    */
-  joinElection(isShuttingDown?: () => boolean): void {
-    this.#electing = this.#election.run(isShuttingDown).catch((error) => this.#failed(error))
+  joinElection(isShuttingDown?: () => boolean, doubted?: DoubtedSessions): void {
+    this.#electing = this.#election.run(isShuttingDown, doubted).catch((error) => this.#failed(error))
   }
 
   /** Lets another broker become the controller. This broker takes part in later elections. */

@@ -9,7 +9,6 @@ import {
   type CommitRequest,
   encodeBroker,
   encodeSession,
-  encodeSupports,
   type Lease,
   MetadataWatcher,
   type PartitionImage,
@@ -18,7 +17,6 @@ import {
   StoreBroken,
   StoreUnavailable,
   sessionKey,
-  supportsKey,
 } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'
 import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
@@ -184,45 +182,6 @@ for (const [what, documents] of [
     timers.after(2 * SESSION_MS - 1, () => void store.write({ 'alive/2': null, 'alive/3': null }))
     await register()
     assert.deepEqual([timers.monotonicMs(), timers.pendingTimers, store.commits.length], [2 * SESSION_MS - 1, 0, 1])
-  })
-}
-
-const FENCED = encodeBroker({ ...processOf(), incarnation: 'other', fenced: true, epoch: null, lostData: false })
-const EXPIRIES: Documents[] = [{ 'alive/1': null }, { 'alive/2': null }, { 'alive/3': null }]
-
-/** The changes follow each other at intervals of one second. */
-const RESTARTS: [rule: string, boots: [string | null, string | null], changes: Documents[], afterMs: number][] = [
-  ['at once without a reboot', ['a', 'a'], [], 0],
-  ['after a reboot when all old sessions have ended', ['a', 'b'], EXPIRIES, 3_000],
-  ['without a boot id when all old sessions have ended', [null, null], EXPIRIES, 3_000],
-  [
-    'after a reboot when only its own old session is left',
-    ['a', 'b'],
-    [{ 'alive/1': sessionOf('new') }, { 'alive/3': null }],
-    2_000,
-  ],
-  ['after a reboot when a controller has fenced it', ['a', 'b'], [{ 'alive/2': null }, { 'brokers/2': FENCED }], 2_000],
-  [
-    'after a reboot even if the store keeps extending the old sessions',
-    ['a', 'b'],
-    [{ 'brokers/2': FENCED }],
-    2 * SESSION_MS,
-  ],
-]
-
-for (const [rule, [before, machine], changes, afterMs] of RESTARTS) {
-  test(`a broker that has crashed registers ${rule}`, async () => {
-    const supports = encodeSupports({
-      incarnation: 'other',
-      ranges: new Map(),
-      ...(before !== null && { machine: before }),
-    })
-    const brokers = [1, 2, 3].map((id) => live(processOf({ id, host: `host-${id}` })))
-    const documents = Object.assign({ [supportsKey(2)]: supports }, ...brokers)
-    const { store, timers, register } = await scripted(documents, { ...processOf(), machine })
-    for (const [index, change] of changes.entries()) timers.after((index + 1) * 1_000, () => void store.write(change))
-    await register()
-    assert.deepEqual([timers.monotonicMs(), timers.pendingTimers], [afterMs, 0])
   })
 }
 

@@ -31,7 +31,7 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import type { RegisterBroker } from '../commands/controller-client.ts'
-import { isSameBoot, planAdvertise, planRegisterBroker, planRetirement } from '../controller/broker-plans.ts'
+import { planAdvertise, planRegisterBroker, planRetirement } from '../controller/broker-plans.ts'
 import type { LeasedSession } from './broker-session.ts'
 import { planRevocation } from './session-revocation.ts'
 
@@ -115,7 +115,6 @@ export class Registration implements AsyncDisposable {
   /** Resolves once this broker's own image contains the registration. Rejects with DuplicateBrokerError. */
   static async register(options: RegistrationOptions): Promise<Registration> {
     const { watcher, broker, newClusterId } = options
-    await outlastStaleSessions(options)
     await endPredecessor(options)
     for (;;) {
       await untilIdIsFree(options)
@@ -405,24 +404,6 @@ export async function settled(
 }
 
 /**
- * If this broker's session has outlived a reboot, other hosts may have lost power too, and their sessions prove
- * nothing. Registering now would leave such a host as the sole candidate of its partitions, although it may never
- * return. So this waits until those sessions have ended, or until a surviving controller has fenced this broker.
- */
-async function outlastStaleSessions(options: RegistrationOptions): Promise<void> {
-  const { watcher, broker, timers, sessionMs } = options
-  const { image } = watcher
-  if (!image.sessions.has(broker.id) || !isSuccessor(image.brokers.get(broker.id), options)) return
-  const others = [...image.sessions].filter(([id]) => id !== broker.id)
-  if (others.length === 0 || isSameBoot(image, broker)) return
-  logIdInUse(options)
-  const isOver = ({ sessions, brokers }: MetadataImage): boolean =>
-    others.every(([id, { incarnation }]) => sessions.get(id)?.incarnation !== incarnation) ||
-    (!sessions.has(broker.id) && brokers.get(broker.id)?.fenced !== false)
-  await withTimeout(() => watcher.until(isOver), { timers, timeoutMs: sessionMs * 2 })
-}
-
-/**
  * Revokes the session of this broker's previous process if that process was killed. Otherwise the cluster would have to
  * wait until the session expires. The previous process is known to have exited, because this process holds the locks of
  * the same log directories and has the same address.
@@ -455,21 +436,17 @@ function isSuccessor(
 }
 
 async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
-  const { watcher, broker } = options
+  const { watcher, broker, logger } = options
   const isFree = (image: MetadataImage): boolean => {
     const session = image.sessions.get(broker.id)
     return session === undefined || session.incarnation === broker.incarnation
   }
   if (isFree(watcher.image)) return
-  logIdInUse(options)
-  await untilSessionEnds(options, isFree, () => duplicate(broker.id))
-}
-
-function logIdInUse({ broker, logger }: RegistrationOptions): void {
   logger.info('Another process still holds the session for this broker id; waiting for the session to end', {
     event: 'registration.id-in-use',
     brokerId: broker.id,
   })
+  await untilSessionEnds(options, isFree, () => duplicate(broker.id))
 }
 
 /**
