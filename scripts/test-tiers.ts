@@ -331,6 +331,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['tests/compat/interfaces/interfaces', 'tests/compat/interfaces/shape-breaks'] },
     { files: ['tests/compat/runbooks/releases', 'tests/mutation/run'] },
     { files: ['tests/e2e/hanging-exit'], cores: 0.4 },
+    { files: ['tests/chaos/hosts/real-addresses'], cores: 0.6 },
     { files: ['tests/chaos/objects/cloud-drills'], cores: 0.5 },
     { files: ['tests/compat/transactions/kills', 'tests/chaos/secured/secured'], cores: 0.8 },
   ],
