@@ -59,6 +59,16 @@ function isRunning(pid: number): boolean {
   }
 }
 
+test('with --no-skips a skipped test or suite fails, and a known issue does not', async (t) => {
+  const source = `test('early', { skip: 'needs java' }, () => {})
+    test('late', (t) => t.skip('needs bun'))
+    describe('suite', { skip: 'needs helm' }, () => {})
+    test('known', (t) => { t.todo('Issue'); t.assert.equal(1, 2) })`
+  const { text, last } = await run([testJob(t, source, ['--no-skips'])])
+  assert.equal(last, '0 passed, 3 failed, 1 skipped')
+  assert.match(text, /No test may be skipped: needs java/)
+})
+
 test('counts the tests, and lists the names of failed and skipped tests', async (t) => {
   const source = `
     test('good', () => {})

@@ -9,12 +9,14 @@
  *   run-tests.ts PATH...        these test files, and those below these folders, as their tiers run them, without the checks
  *   run-tests.ts TIER PATH...   those of them that the tier runs
  *
- * With OTTLA_TEST_BUILD=false, the tests use the package that an earlier run has built.
+ * With OTTLA_TEST_BUILD=false, the tests use the package that an earlier run has built. With
+ * OTTLA_TEST_SKIP=false, a skipped test fails.
  */
 import { setMaxListeners } from 'node:events'
 import { availableParallelism } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { installCommandFor, installMissing, TEST_TOOLS } from '../tests/support/debian.ts'
+import { maySkip } from '../tests/support/least-work.ts'
 import { CHECK_SCRIPTS, npmScript } from './check.ts'
 import { terminateWithNpm } from './npm-exit.ts'
 import { type Job, JobPool } from './test-jobs.ts'
@@ -63,14 +65,19 @@ const BUILT_PACKAGE = {
   PATH: dirname(process.execPath) + delimiter + process.env['PATH'],
 }
 
+/** CI=true alone does not forbid skips here, because .ci/run must pass with only npm's and Debian's packages. */
+const MAY_SKIP = maySkip({ OTTLA_TEST_SKIP: process.env['OTTLA_TEST_SKIP'] })
+
 function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
   const usesSources = tier === 'unit' || tier === 'simulation'
   const nodeFlags = usesSources ? HEAP_FLAGS : []
-  const flags = ['--timeout', `${TEST_MS_MAX[tier]}`, ...(tier === 'unit' ? ['--hermetic'] : [])]
+  const flags = ['--timeout', `${TEST_MS_MAX[tier]}`]
+  if (tier === 'unit') flags.push('--hermetic')
+  if (!MAY_SKIP) flags.push('--no-skips')
   return processesOf(tier, files).map(({ files, ...job }) => ({
     ...job,
     command: [process.execPath, ...nodeFlags, 'scripts/test-process.ts', ...flags, ...files],
-    env: { ...(!usesSources && BUILT_PACKAGE), TEST_NIGHTLY: `${tier === 'nightly'}` },
+    env: { ...(!usesSources && BUILT_PACKAGE), TEST_NIGHTLY: `${tier === 'nightly'}`, OTTLA_TEST_SKIP: `${MAY_SKIP}` },
     silenceMsMax: TEST_MS_MAX[tier] + BLOCKED_MS_MAX,
     after: usesSources || process.env['OTTLA_TEST_BUILD'] === 'false' ? [] : [BUILD],
   }))

@@ -2,7 +2,7 @@
  * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3.
  * run-tests.ts starts this script, and decides which files share a process.
  *
- *   test-process.ts [--hermetic] --timeout MS FILE...
+ *   test-process.ts [--hermetic] [--no-skips] --timeout MS FILE...
  */
 import { writeSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
@@ -48,8 +48,11 @@ function disablePromiseTracking(): void {
 
 function onPass({ name, file = '', skip, todo, details }: EventData.TestPass): void {
   const reason = skip ?? false
-  if (reason !== false) emit({ kind: 'skipped', name, file, detail: reason === true ? 'no reason given' : reason })
-  else if (todo !== undefined) {
+  if (reason !== false) {
+    const detail = reason === true ? 'no reason given' : reason
+    if (values['no-skips'] === true) emit({ kind: 'failed', name, file, detail: `No test may be skipped: ${detail}` })
+    else emit({ kind: 'skipped', name, file, detail })
+  } else if (todo !== undefined) {
     emit({
       kind: 'failed',
       name,
@@ -89,7 +92,7 @@ function rejectOnly(): never {
 }
 
 const { values, positionals } = parseArgs({
-  options: { hermetic: { type: 'boolean' }, timeout: { type: 'string' } },
+  options: { hermetic: { type: 'boolean' }, 'no-skips': { type: 'boolean' }, timeout: { type: 'string' } },
   allowPositionals: true,
 })
 disablePromiseTracking()

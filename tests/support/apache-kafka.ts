@@ -12,6 +12,7 @@ import { decodeResponse, encodeRequest } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { Child } from './child.ts'
 import { installOnce } from './install-once.ts'
+import { maySkip } from './least-work.ts'
 import { reservePort } from './ports.ts'
 import { type RunOptions, run, succeed } from './processes.ts'
 import { RawConnection } from './raw-connection.ts'
@@ -87,8 +88,12 @@ export async function kafkaJars(): Promise<string> {
   return jars
 }
 
-/** Returns the reason why Kafka's CLI tools cannot run on this machine, or null if they can. Downloads nothing. */
+/**
+ * Returns the reason to skip Kafka's clients and tools on this machine, or null. Downloads nothing. If nothing may be
+ * skipped, the test itself fetches the jars, or fails.
+ */
 export function kafkaObstacle(): string | null {
+  if (!maySkip()) return null
   const jars = process.env['OTTLA_KAFKA_JARS'] ?? join(cacheDirectory(), 'lib')
   if (!existsSync(jars)) return `there are no jars of Apache Kafka in "${jars}"`
   const { error } = spawnSync('java', ['--version'], { timeout: RESPONSE_MS_MAX })

@@ -18,8 +18,8 @@ test('a transcript contains an overview, and each command with its output and ex
 })
 
 test('a check that ran no commands is listed only in the transcript’s overview, unless it failed', () => {
-  const waiting = { name: 'groups', outcome: 'waiting', note: 'for groups' } as const
-  assert.doesNotMatch(transcriptText({ title, facts, parts: [waiting] }), /##/)
+  const skipped = { name: 'groups', outcome: 'skipped', note: 'needs go' } as const
+  assert.doesNotMatch(transcriptText({ title, facts, parts: [skipped] }), /##/)
   const failed = { name: 'topics', outcome: 'failed', note: 'two\nlines' } as const
   assert.match(
     transcriptText({ title, facts, parts: [failed] }),

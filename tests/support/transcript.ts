@@ -7,12 +7,12 @@ export interface Step {
   readonly output: string
 }
 
-export type Outcome = 'passed' | 'failed' | 'skipped' | 'waiting'
+export type Outcome = 'passed' | 'failed' | 'skipped'
 
 export interface Part {
   readonly name: string
   readonly outcome: Outcome
-  /** The reason why the part failed, was skipped or is waiting, or its findings if it passed. */
+  /** The reason why the part failed or was skipped, or its findings if it passed. */
   readonly note?: string
   readonly steps?: readonly Step[]
 }

@@ -4,11 +4,12 @@
  * (lifecycle.ts), and a group with a pattern subscription tracks topics that are created and deleted
  * (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table, and exits with 1 if anything failed.
  * Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need them are
- * skipped with a notice.
+ * skipped with a notice, except in CI.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
 import { needs } from '../../support/debian.ts'
+import { maySkip } from '../../support/least-work.ts'
 import { connect, createTopic } from '../../support/requests.ts'
 import { chosenParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -71,6 +72,7 @@ async function newerIfAny(): Promise<GroupClient[]> {
   try {
     return await fetchNewerClients()
   } catch (error) {
+    if (!maySkip()) throw error
     console.error(`Skipping the Java client and librdkafka 2.12: ${error instanceof Error ? error.message : error}`)
     return []
   }

@@ -3,7 +3,8 @@
  * `npm run interop -- logins [NAME…]`. Runs only the trials whose names contain a NAME. Prints a Markdown table. Exits
  * with 1 if a trial failed, or if a client reported its error more than a second after the broker rejected it.
  */
-import { chosenParts, SkipError } from '../../support/run-parts.ts'
+import { chosenParts, isSkip, verdictOf } from '../../support/run-parts.ts'
+import type { Outcome } from '../../support/transcript.ts'
 import { SASL_CLIENTS } from './login-clients.ts'
 import { nameOf, runTrial, type Trial, trialsOf } from './login-trial.ts'
 import { SaslFixture } from './sasl-fixture.ts'
@@ -19,13 +20,14 @@ async function main(wanted: readonly string[]): Promise<number> {
   await using broker = await SaslFixture.start()
   console.log('| client | mechanism | TLS | writes and reads | fails after | after the broker’s rejection | error |')
   console.log('| --- | --- | --- | --- | --- | --- | --- |')
-  let failed = 0
-  for (const { trial } of trials) failed += (await runOne(trial, broker)) ? 0 : 1
-  console.log(`\n${trials.length} trials, ${failed} failed`)
-  return failed === 0 ? 0 : 1
+  const outcomes: Outcome[] = []
+  for (const { trial } of trials) outcomes.push(await runOne(trial, broker))
+  const { text, exitCode } = verdictOf(outcomes)
+  console.log(`\n${text}`)
+  return exitCode
 }
 
-async function runOne(trial: Trial, broker: SaslFixture): Promise<boolean> {
+async function runOne(trial: Trial, broker: SaslFixture): Promise<Outcome> {
   const cells = [trial.client.name, trial.mechanism, trial.hasTls ? 'yes' : 'no']
   try {
     await trial.client.ready?.()
@@ -34,11 +36,11 @@ async function runOne(trial: Trial, broker: SaslFixture): Promise<boolean> {
     const times = [exchangeMs, rejectedMs, reportDelayMs].map((ms) => `${Math.round(ms)} ms`)
     const notes = [error.slice(0, ERROR_CHARS_MAX), ...faults, ...(isSlow ? ['late'] : [])].join('; ')
     console.log(`| ${[...cells, ...times, notes].join(' | ')} |`)
-    return faults.length === 0 && !isSlow
+    return faults.length === 0 && !isSlow ? 'passed' : 'failed'
   } catch (error) {
-    const isSkipped = error instanceof SkipError
-    console.log(`| ${[...cells, isSkipped ? 'skipped' : 'failed', '', '', String(error)].join(' | ')} |`)
-    return isSkipped
+    const outcome = isSkip(error) ? 'skipped' : 'failed'
+    console.log(`| ${[...cells, outcome, '', '', String(error)].join(' | ')} |`)
+    return outcome
   }
 }
 

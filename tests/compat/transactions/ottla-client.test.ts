@@ -13,6 +13,7 @@ import { ProducerFencedError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { ApacheKafka, kafkaObstacle } from '../../support/apache-kafka.ts'
+import { maySkip } from '../../support/least-work.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -21,7 +22,7 @@ const RECORDS = 600
 /** The fraction of transactions that are made to fail after all their sends. */
 const FAILING_SHARE = 0.3
 
-const isForKafkaToo = process.env['OTTLA_KAFKA_JARS'] !== undefined
+const isForKafkaToo = process.env['OTTLA_KAFKA_JARS'] !== undefined || !maySkip()
 const obstacle = isForKafkaToo ? kafkaObstacle() : 'OTTLA_KAFKA_JARS is not set'
 const stack = new AsyncDisposableStack()
 after(async () => await stack.disposeAsync())
