@@ -222,6 +222,7 @@ class ClusterRun {
     for (const end of ends) await time.until(end[Symbol.asyncDispose]() as Promise<void>)
     await cluster[Symbol.asyncDispose]()
     this.#trial.count('delivery failed', traffic.sent.filter(({ error }) => error !== null).length)
+    this.#trial.count('delivery acknowledged', traffic.sent.filter(({ ackedMs }) => (ackedMs ?? 0) > 0).length)
     const diskless = DISKLESS_PARTITIONS.filter(
       ({ topic }) => this.#cast.loads.has('diskless') && this.#topics.has(topic),
     )

@@ -32,6 +32,19 @@ test('coverage records the pairs of states that a broker reaches in quick succes
   assert.deepEqual(coverage.pairs, { met: 1, neverMet: [`${LOADING} + ${TRUNCATING}`, `${LOADING} + ${LEADING}`] })
 })
 
+test('a search has tested too little without a run, or if nearly all its sends have failed', () => {
+  const coverage = new Coverage([])
+  const add = (counts: Record<string, number>): void =>
+    coverage.add({ ...bareResult({ focus: 'a', seed: 1 }, { anomalies: [], cpuMs: 5 }), counts })
+  assert.equal(coverage.shortfall, 'no run has ended')
+  add({})
+  assert.equal(coverage.shortfall, null)
+  add({ 'delivery failed': 90, 'delivery acknowledged': 9 })
+  assert.equal(coverage.shortfall, '9 of 99 sends were acknowledged')
+  add({ 'delivery acknowledged': 2 })
+  assert.equal(coverage.shortfall, null)
+})
+
 test('rare code paths are forced only during fault injection, and only in some runs', () => {
   const taken = (seed: number, isBuggifying: boolean): boolean => {
     const probes = Object.assign(new ClusterProbes(new Trial({ seed, faultsMs: 0 }), new FakeTime()), { isBuggifying })

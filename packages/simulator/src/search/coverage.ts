@@ -7,6 +7,9 @@ import { isTestFile, type Result } from './case.ts'
 /** The name under which the runs of all test files are aggregated. */
 export const MODELS = 'models'
 
+/** The share of the clusters' sends that must succeed. A cluster that rejects every record loses none. */
+const ACKNOWLEDGED_SHARE_MIN = 0.1
+
 export interface Totals {
   runs: number
   failed: number
@@ -42,6 +45,14 @@ export class Coverage {
   totalsOf(focus: string): Totals {
     if (!this.totals.has(focus)) this.totals.set(focus, { runs: 0, failed: 0, cpuMs: 0 })
     return this.totals.get(focus)!
+  }
+
+  /** Says why the runs have tested too little, or is null. */
+  get shortfall(): string | null {
+    if (this.totals.values().every(({ runs }) => runs === 0)) return 'no run has ended'
+    const acknowledged = this.counts.get('delivery acknowledged') ?? 0
+    const sent = acknowledged + (this.counts.get('delivery failed') ?? 0)
+    return acknowledged < ACKNOWLEDGED_SHARE_MIN * sent ? `${acknowledged} of ${sent} sends were acknowledged` : null
   }
 
   neverReached(expected: readonly string[]): string[] {

@@ -30,7 +30,7 @@ const TRANSCRIPT_LINES_MAX = 40
 const ANOMALIES_MAX = 5
 const PAIRS_MAX = 10
 
-/** Resolves with true if no run failed. */
+/** Resolves with true if no run failed, and the runs have done their work. */
 export async function fuzz(options: FuzzOptions): Promise<boolean> {
   const { print, isFirst, isDryRun } = options
   const coverage = new Coverage(PROBE_TABLES.flatMap(({ states }) => states))
@@ -53,7 +53,9 @@ export async function fuzz(options: FuzzOptions): Promise<boolean> {
   print(`Searching ${options.focuses.join(', ')} from seed ${options.from} with ${options.jobs} processes`)
   await search({ ...options, coverage, onFailure })
   for (const line of summaryOf(coverage, options)) print(line)
-  return [...coverage.totals.values()].every(({ failed }) => failed === 0)
+  const { shortfall } = coverage
+  if (shortfall !== null) print(`FAILED, because too little was tested: ${shortfall}`)
+  return shortfall === null && [...coverage.totals.values()].every(({ failed }) => failed === 0)
 }
 
 function describe({ case: one, transcript, anomalies, features }: Result): string {
