@@ -8,6 +8,7 @@ import { encodeEvent, OCSF_VERSION, type Occurrence, untilAudited } from '@ottla
 import { AuditedCluster, administer, saslOf } from '@ottla/broker/testing/audited-apis.ts'
 import { listGroupOffsets } from '@ottla/client/admin'
 import { administerOverHttp, basic, send, startWithServices } from '@ottla/server/testing/audited-routes.ts'
+import { assertAtLeast } from '../support/least-work.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const VALIDATE = `
@@ -89,6 +90,7 @@ const encoded = others.map((what) =>
 
 const { counts, errors } = validate([...real, ...encoded])
 assert.deepEqual(errors, [])
+assertAtLeast(10, { 'stored events': real.length })
 const broken = [
   { ...real[0], extra: 1 },
   { ...real[0], time: undefined },

@@ -12,11 +12,14 @@
  */
 import { parseArgs } from 'node:util'
 import { needs } from '../../support/debian.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { type CrashSummary, crashRun, PARTITIONS_DEFAULT, UP_MS_MAX_DEFAULT } from './crash-run.ts'
 
 const KILLS_DEFAULT = 200
 const REPORT_KILLS = 20
+/** Fewer kills may all come between an fsync and the next write. */
+const POWER_KILLS_MIN = 100
 const PRODUCERS = ['raw', 'confluent'] as const
 type ProducerName = (typeof PRODUCERS)[number]
 
@@ -57,6 +60,9 @@ try {
     losesPower: values.power,
     report: progress,
   })
+  const { acknowledged, bytesLost } = summary
+  for (const name of producers) assertAtLeast(kills, { [`acknowledged records of ${name}`]: acknowledged[name]! })
+  if (values.power && kills >= POWER_KILLS_MIN) assertAtLeast(1, { 'unsynced bytes dropped': bytesLost })
   process.stdout.write(`\nall guarantees held: ${described(summary)}\n`)
 } finally {
   if (!values.keep) directory[Symbol.dispose]()

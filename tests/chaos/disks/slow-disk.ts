@@ -9,6 +9,7 @@ import { systemClock } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { connect, createTopic, fetchOnce } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import type { Step } from '../../support/transcript.ts'
@@ -116,6 +117,8 @@ export async function slowDirectory(_steps: Step[]): Promise<string> {
     for (const load of [quickLoad, ...slowLoads]) await load.stop()
     for (const load of [quickLoad, ...slowLoads]) await load.checkStored(connection)
     const summary = `${slowLoads.length} partitions with syncs of ${SYNC_MS} ms, one of them: ${slowDuring.text}; in the other directory: ${during.text}`
+    assertAtLeast(SLOW_MS / PROMPT_MS_MAX, { 'acknowledgements in the other directory': during.acknowledged })
+    assert(slowDuring.slowestMs >= SYNC_MS, `The slow directory is slow; ${summary}`)
     assert(during.slowestMs < PROMPT_MS_MAX, `The other directory is not blocked; ${summary}`)
     return summary
   })

@@ -21,6 +21,8 @@ const RECORDS_A_TURN = 20
 const FAILS_ONE_IN = 2000
 const AGAIN_MS = 200
 const MEMBERS = 2
+/** Handlers finish before a handover. An aborted one would be repeated, with the later records of other keys. */
+const DRAIN_MS = 30_000
 
 interface Options {
   readonly cluster: FaultyCluster
@@ -77,6 +79,7 @@ export class Workload {
       topics: [TOPIC],
       from: 'beginning',
       autoCommit: { everyMs: 1000 },
+      drainTimeoutMs: DRAIN_MS,
       onLost: () => ledger.excuse(name),
     })
     const stop = new AbortController()
@@ -93,12 +96,10 @@ export class Workload {
     this.#options.print(`${member.name} has left`)
   }
 
-  async #end({ name, client, consumer, stop, reading }: Member): Promise<void> {
+  async #end({ client, consumer, stop, reading }: Member): Promise<void> {
     stop.abort(new Error('The member leaves'))
     await reading
     await consumer.leave()
-    // Allow redelivery, because the member's last commit may have failed.
-    this.#options.ledger.excuse(name)
     await client[Symbol.asyncDispose]()
   }
 

@@ -3,11 +3,12 @@
  * group members run continuously while brokers are killed and paused, partitions are reassigned, connections are
  * delayed or dropped in the middle of a request or response, members join and leave, and handlers fail. Fails if an
  * acknowledged record is lost or duplicated, a key is reordered, a record is redelivered without a reason, progress
- * stalls for too long, or a leaked handle keeps the process alive.
+ * stalls for too long, too few sends succeed, or a leaked handle keeps the process alive.
  */
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'
 import { pause, systemClock, systemTimers } from '@ottla/base/time'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { Workload } from './applications.ts'
 import { CLUSTERS, type ClusterKind } from './clusters.ts'
@@ -17,6 +18,8 @@ import { Ledger } from './ledger.ts'
 const MINUTE_MS = 60_000
 /** A permanently stalled member is removed after 45 s, and another member takes over. */
 const STALL_MS_MAX = 90_000
+/** The producer attempts about 50,000 records a minute. */
+const RECORDS_A_MINUTE_MIN = 5_000
 const FINISH_MS_MAX = 180_000
 const CHECK_INTERVAL_MS = 500
 const REST_MS_MAX = 4_000
@@ -83,6 +86,8 @@ print(`${storedCount} stored, ${failedSends} sends failed, ${handledCount} handl
 print(`longest stall of a partition with pending records: ${Math.round(longestStallMs)} ms`)
 for (const fault of ledger.faults) print(`WRONG: ${fault}`)
 process.exitCode = ledger.faults.length > 0 ? 1 : 0
+assertAtLeast(RECORDS_A_MINUTE_MIN * Number(values.minutes), { 'stored records': storedCount })
+assertAtLeast((storedCount + failedSends) / 2, { 'successful sends': storedCount })
 
 // The process exits on its own if no timer, socket or other handle is left.
 const guard = setTimeout(() => {

@@ -66,6 +66,7 @@ async function step(name: string, brokers: readonly number[], act: () => Promise
     isEven = hasShares && snapshot.running.length === 0 && `${loads.map(({ broker }) => broker)}` === `${brokers}`
   }
   await acting
+  await load.more(1)
   const latencies = load.latenciesMs.slice(sends).sort((a, b) => a - b)
   const p99 = latencies[Math.floor(0.99 * latencies.length)] ?? 0
   const seconds = (systemClock.monotonicMs() - startMs) / 1000

@@ -17,6 +17,7 @@ import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { type Seen, STEADY_KINDS, SteadyClient } from '../hosts/steady-client.ts'
@@ -41,6 +42,7 @@ async function finish(client: SteadyClient): Promise<void> {
   const { acked, read, failures } = client
   await client.finish()
   assert.deepEqual(failures, [])
+  assertAtLeast(PARTITIONS, { 'acknowledged records of librdkafka': acked.length })
   await waitUntil('the acknowledged records to be consumed', () => read.length >= acked.length)
   const byPartition = (records: readonly Seen[]) =>
     records.toSorted((a, b) => a.partition - b.partition).map(({ partition, number }) => [partition, number])
@@ -93,6 +95,7 @@ async function move(bootstrap: string, args: readonly string[]): Promise<void> {
     ([id, bytes]) => `${id}: ${(bytes / MEGABYTE).toFixed(1)} MB, ${(bytes / MEGABYTE / seconds).toFixed(2)} MB/s`,
   )
   print(`${args.join(' ')}: ${moves.length} moves, rounds ${rounds}, ${seconds.toFixed(1)} s; to ${rates.join('; ')}`)
+  assertAtLeast(MEGABYTE, { 'moved bytes': moves.reduce((sum, { bytes }) => sum + bytes, 0) })
   // At the start of each round, the throttle allows a burst of one second's worth of bytes.
   const allowed = parseRate(values.throttle) * 1.1
   if ([...into.values()].some((bytes) => bytes / (seconds + rounds) > allowed)) {

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { schemaOf, send } from './requests.ts'
@@ -58,9 +59,13 @@ for (const url of urls) await checkStored(url)
 
 console.log(`${acknowledged.length} acknowledged registrations,`, counts)
 if (failures.size > 0) console.log('Error responses:', failures)
-if (acknowledged.length < 10) violations.push('too few registrations were acknowledged')
 console.log(violations.length === 0 ? 'No violations' : violations.join('\n'))
 process.exitCode = violations.length === 0 ? 0 : 1
+assertAtLeast(10, {
+  'acknowledged registrations': acknowledged.length,
+  'reads at another broker': counts.readsElsewhere,
+})
+assertAtLeast(1, { faults: counts.pauses + counts.kills })
 
 async function runClient(broker: number, client: number): Promise<void> {
   for (let count = 0; !isOver; count++) await register(broker, `${broker}-${client}-${count}`)

@@ -22,6 +22,7 @@ import {
 import { ApacheKafka } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { Child } from '../../support/child.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -69,8 +70,9 @@ function startOttla(listen: string): Promise<BrokerProcess> {
 function startInstance(slot: number, version: string): Child {
   const args = [INSTANCE, broker.bootstrap, directory.of(`state-${slot}`), version]
   const child = new Child([process.execPath, ...args], { stderr: 'inherit', onLine: count })
-  void child.exited.then(({ exitCode }) => {
-    if (exitCode !== null && exitCode !== 0) failures.push(`Instance ${slot} exited with ${exitCode}`)
+  void child.exited.then(({ exitCode, signal }) => {
+    const isPlanned = exitCode === 0 || signal === 'SIGKILL' || signal === 'SIGTERM'
+    if (!isPlanned) failures.push(`Instance ${slot} exited with ${exitCode ?? signal}`)
   })
   return child
 }
@@ -118,6 +120,7 @@ async function check(kafka: Kafka): Promise<void> {
     }
   }
   await Promise.all([produce(), injectFaults(endMs)])
+  assertAtLeast((durationMs / BURST_PAUSE_MS / 10) * BURST_RECORDS, { 'input records': payments.all.length })
   await producer.sendBatch(INPUT, payments.closing())
   const expected = payments.expected()
   const compare = async () => compareOutput(await readOutput(client), expected)

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { OTTLA } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
 import { UpgradeFixture } from './upgrade-fixture.ts'
@@ -59,7 +60,9 @@ async function main(revision = releases().at(-1)!.commit): Promise<void> {
       await upgrade(mixed)
       await assertStartFails(mixed, other)
     }
-    print(`all ${await mixed.finish()} acknowledged records are stored once and in order`)
+    const count = await mixed.finish()
+    assertAtLeast(100, { 'acknowledged records of librdkafka': count - mixed.load.acknowledged.length })
+    print(`all ${count} acknowledged records are stored once and in order`)
   } catch (error) {
     throw new Error(`The brokers' logs are\n${mixed.cluster.logs}`, { cause: error })
   }

@@ -7,6 +7,7 @@
  */
 import { systemClock } from '@ottla/base/time'
 import { needs } from '../../support/debian.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { connect } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'
@@ -34,6 +35,7 @@ async function main(seconds: number, only: RegExp): Promise<number> {
     Object.keys(client.assignors).map((assignor) => ({ client, assignor })),
   )
   const wanted = kinds.filter(({ client, assignor }) => only.test(`${client.name} ${assignor}`))
+  assertAtLeast(1, { 'kinds of clients': wanted.length })
   const surroundings = { observer, bootstrap: broker.bootstrap }
   const runs = wanted.map(async (kind) => await runKind(kind, { ...surroundings, ...ends }))
   const failures = (await Promise.all(runs)).filter((isFine) => !isFine).length
@@ -68,10 +70,11 @@ async function runKind({ client, assignor }: Kind, options: Surroundings & { lif
 
 async function rest(lifecycle: GroupLifecycle, endMs: number): Promise<number> {
   let batches = 0
-  for (; systemClock.monotonicMs() < endMs; batches++) {
+  do {
     await lifecycle.getsRecords()
     await lifecycle.rests()
-  }
+    batches++
+  } while (systemClock.monotonicMs() < endMs)
   return batches
 }
 

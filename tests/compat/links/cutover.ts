@@ -18,12 +18,14 @@ import { OperatorShell } from '../../chaos/secured/operator-shell.ts'
 import { BROKER_IDS, SecurityFixture } from '../../chaos/secured/security-fixture.ts'
 import { untilIsr } from '../../support/broker-cluster.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { manualBlocks } from '../../support/manual-blocks.ts'
 import { writeKeyStore } from '../../support/secured-broker.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { startSecuredKafka } from './secured-kafka.ts'
 
 const MIGRATIONS = Number(process.argv[2] ?? 10)
+assertAtLeast(1, { migrations: MIGRATIONS })
 const IDLE_MS = 6000
 /** Kafka and Ottla look for idle connections only now and then. */
 const QUIET_MS = 2.5 * IDLE_MS
@@ -167,6 +169,7 @@ async function migrate(round: number): Promise<number> {
   before.isQuiet = false
   await waitUntil('the mirror', isCopying, POLL)
   await before.stop()
+  assertAtLeast(BURST_RECORDS, { 'records consumed in the source': before.consumed.length })
   assert.match(await follow('link promote'), new RegExp(`^Promoted ${topic}:`, 'm'))
   const after = new Shop(ottla.bootstrap, topic)
   await waitUntil('a record in the new cluster', () => after.firstAckMs !== null)

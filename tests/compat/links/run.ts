@@ -16,6 +16,7 @@ import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { ApacheKafka, kafkaJars } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { assertAtLeast, maySkip } from '../../support/least-work.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -32,6 +33,8 @@ const TOPICS = [
 ]
 /** The number of records that DeleteRecords removes from one source partition. */
 const DELETED = 3
+/** The least that each topic gets on each cluster, and that each group reads before the migration. */
+const RECORDS_MIN = 10
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const WAIT_MS = 120_000
 const TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 1_000, metadataAgeMs: 1_000 }
@@ -61,6 +64,7 @@ class Load {
   async stop(): Promise<number> {
     this.#stop.abort()
     await Promise.all(this.#running)
+    for (const [topic, { length }] of this.written) assertAtLeast(RECORDS_MIN, { [`records in ${topic}`]: length })
     return this.#next
   }
 
@@ -177,7 +181,11 @@ async function compareLogs(source: Client, own: Client, ends: ReadonlyMap<string
 
 async function clientsAtHand(): Promise<GroupClient[]> {
   const clients = [OTTLA_848, OTTLA_CLASSIC, KAFKAJS, CONFLUENT]
-  const jars = await kafkaJars().catch(() => null)
+  const jars = await kafkaJars().catch((error: Error) => {
+    if (!maySkip()) throw error
+    console.error(`Skipping the Java client: ${error.message}`)
+    return null
+  })
   const java = jars === null ? [] : newerClients({ python: PYTHON, jars }).filter(({ name }) => name === 'java')
   return [...clients, ...java]
 }
@@ -211,6 +219,7 @@ async function untilRead(wanted: readonly string[], before: Groups, after: Group
     left().length === 0 ? { found: true } : { missing: `${left().join('\n')}\n${after.failures}` }
   await waitUntil('each group to receive each record', isRead, { timeoutMs: WAIT_MS })
   for (const [group, values] of before.delivered) {
+    assertAtLeast(RECORDS_MIN, { [`records read by ${group} before the migration`]: values.length })
     const all = [...values, ...after.delivered.get(group)!]
     console.log(`${group}: ${all.length} records, ${all.length - new Set(all).size} of them twice`)
   }
@@ -250,7 +259,9 @@ async function main(): Promise<void> {
   const next = await first.stop()
   process.stdout.write(await ottla(['link', 'describe', 'move']))
   const ends = await untilCopied(there, here)
-  console.log(`${await compareLogs(there, here, ends)} batches are equal in both clusters`)
+  const batches = await compareLogs(there, here, ends)
+  assertAtLeast(RECORDS_MIN, { 'compared batches': batches })
+  console.log(`${batches} batches are equal in both clusters`)
 
   const beganMs = performance.now()
   process.stdout.write(await ottla(['link', 'promote', 'move']))

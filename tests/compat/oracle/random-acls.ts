@@ -17,6 +17,7 @@ import {
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { type Difference, differences } from './compare.ts'
 import { intendedFor } from './intended-differences.ts'
 import { Kafka } from './kafka.ts'
@@ -126,11 +127,13 @@ const random = seededRandom(values.seed)
 await using kafka = await Kafka.start('guarded')
 await using ottla = await Ottla.start('guarded')
 let failures = 0
+const rounds = { denied: 0, allowed: 0 }
 for (let round = 1; round <= Number(values.rounds); round++) {
   const { scenario: one, entries } = randomScenario(random, `${values.seed} round ${round}`)
   const version = pick(random, versionsOf(one))
   const theirs = await runScenario(one, version, kafka.target)
   const ours = JSON.parse(JSON.stringify(await runScenario(one, version, ottla.target))) as readonly unknown[]
+  rounds[JSON.stringify(theirs).includes('AUTHORIZATION_FAILED') ? 'denied' : 'allowed']++
   const found = differences(theirs, ours).filter(
     (difference) =>
       intendedFor({ api: one.api.name, scenario: one.name }, difference) === undefined &&
@@ -140,5 +143,6 @@ for (let round = 1; round <= Number(values.rounds); round++) {
   failures++
   console.log(`round ${round}: ${one.api.name} v${version}`, JSON.stringify({ entries, found }))
 }
-console.log(`${values.rounds} rounds, ${failures} with differences`)
+console.log(`${values.rounds} rounds, ${rounds.denied} with a denial, ${failures} with differences`)
 if (failures > 0) process.exitCode = 1
+assertAtLeast(Number(values.rounds) / 20, { 'rounds with a denial': rounds.denied, 'rounds without': rounds.allowed })

@@ -5,6 +5,7 @@
  * record is lost, finished twice, redelivered after it was finished, or held by two consumers at once, or if the queue
  * does not drain.
  */
+import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -15,6 +16,7 @@ import { Producer } from '@ottla/client/producer'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { CLUSTERS, type FaultyCluster } from '../../chaos/faults/clusters.ts'
 import { Child } from '../../support/child.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { NODE26 } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -39,6 +41,8 @@ const BROKER_SETTINGS = {
 
 const SEND_MS = 50
 const RECORDS_A_TURN = 10
+/** The producer attempts 200 records a second. */
+const RECORDS_A_SECOND_MIN = 20
 const POLL_MS = 250
 const KILL_REST_MS_MAX = 8_000
 const ABSENCE_MS_MAX = 2_000
@@ -87,6 +91,7 @@ class Workers {
   }
 
   async end(): Promise<void> {
+    assert.ok(this.#child.isRunning, `The process of ${this.#options.names[0]} has crashed`)
     await this.#child.kill()
   }
 
@@ -255,6 +260,10 @@ async function run(): Promise<readonly string[]> {
     `${log.length} records, ${ledger.deliveryCount} deliveries, ` +
       `${ledger.finishedCount} confirmed as accepted or rejected, ${letters.length} dead letters`,
   )
+  assertAtLeast(RECORDS_A_SECOND_MIN * Number(values.seconds), {
+    'acknowledged records': acknowledged.length,
+    'finished records': ledger.finishedCount,
+  })
   const inLog = new Set(log.map(({ partition, offset }) => `${partition}@${offset}`))
   const missing = acknowledged.filter(({ partition, offset }) => !inLog.has(`${partition}@${offset}`))
   const faults = ledger.faults({ log, letters })

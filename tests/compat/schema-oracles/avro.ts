@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'
 import { InvalidSchemaError, parseDefinition, type SchemaDefinition } from '@ottla/schemas/definition'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { succeed } from '../../support/processes.ts'
 import { mavenProgram } from '../foreign/toolchains.ts'
 import { AvroSamples } from './avro-samples.ts'
@@ -91,4 +92,5 @@ const unjudged = pairs.flatMap(([first, second], index) => {
 const accepted = unjudged.filter(([reader, writer]) => canRead(parse(reader!).definition, parse(writer!).definition))
 console.log(`Of the checks in which Java throws, Ottla reports ${accepted.length} as compatible`)
 console.log(`${differences.length} pairs differ from Java`)
-process.exitCode = differences.length === 0 && pairs.length > 0 ? 0 : 1
+process.exitCode = differences.length === 0 ? 0 : 1
+assertAtLeast(pairs.length / 20, { 'compatible checks': count(true), 'incompatible checks': count(false) })

@@ -5,6 +5,7 @@
 import { parseArgs } from 'node:util'
 import { checkResolution } from '@ottla/schemas/testing/json-references.ts'
 import { checkSoundness } from '@ottla/schemas/testing/json-soundness.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 
 const SHOWN_MAX = 10
 
@@ -20,4 +21,10 @@ console.log(`${checks.warned} are compatible with a warning; ajv rejected a docu
 console.log(`${checks.incompatible} are incompatible; ajv rejected a document in ${confirmed.incompatible}`)
 console.log(`${resolution.counts.compared} schemas with references were compared with the client's validation`)
 console.log(`${counterexamples.length} counterexamples`)
-process.exitCode = counterexamples.length === 0 && documents > 0 ? 0 : 1
+process.exitCode = counterexamples.length === 0 ? 0 : 1
+assertAtLeast(Number(values.pairs) / 100, {
+  'compatible checks': checks.compatible,
+  'validated documents': documents,
+  'confirmed incompatibilities': confirmed.incompatible,
+  'compared schemas with references': resolution.counts.compared,
+})

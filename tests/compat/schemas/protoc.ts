@@ -15,6 +15,7 @@ import {
 } from '@ottla/schemas/definition'
 import { mutated, RANDOM_REFERENCES, randomProto } from '@ottla/schemas/testing/random-proto.ts'
 import { INVALID_PROTOS, TOLERATED_PROTOS, VALID_PROTOS } from '@ottla/schemas/testing/written-protos.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { succeed } from '../../support/processes.ts'
 import { type Command, pythonProgram } from '../foreign/toolchains.ts'
 
@@ -100,6 +101,7 @@ async function compare(title: string, cases: readonly Case[], [program, ...args]
     `${title}: ${counts.equal} equal descriptors, ${counts.rejected} files rejected by both, ${counts.different} differences`,
   )
   if (counts.different > 0) process.exitCode = 1
+  assertAtLeast(cases.length / 50, { [`equal descriptors in "${title}"`]: counts.equal })
 }
 
 /** Returns the error or the first warning for a file that protoc should reject. */

@@ -1,7 +1,8 @@
 /**
  * Stalls real processes in ten ways, with Ottla's client, the adapter and kafkajs, and prints a table of the outcomes.
- * The warnings go to standard error. Fails if the client or the adapter loses, repeats or rejects more than kafkajs.
- * Repeats after an expired session are right. Arguments select rows by their numbers, from 1.
+ * The warnings go to standard error. Fails if the client or the adapter crashes, leaves a record unhandled or
+ * uncommitted, or loses, repeats or rejects more than kafkajs. Repeats after an expired session are right. Arguments
+ * select rows by their numbers, from 1.
  */
 import { mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,7 @@ import { deferred } from '@ottla/base'
 import { Kafka } from '@ottla/client/kafka'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { Child } from '../../support/child.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { LIBRARIES, LONG_MS, WAYS } from './ways.ts'
 
 const RUN_MS_MAX = LONG_MS + 110_000
@@ -27,6 +29,9 @@ interface Faults {
   readonly 'results stored twice': number
   readonly 'sends rejected': number
 }
+
+/** These hold whatever kafkajs does, because it may itself have crashed or hung. */
+const NEVER_ALLOWED: Partial<Faults> = { 'not handled': 0, 'not committed': 0 }
 
 class Application {
   readonly started = deferred<void>()
@@ -126,6 +131,7 @@ const producer = await kafka.producer()
 
 const numbers = process.argv.slice(2).map(Number)
 const ways = [...WAYS.entries()].filter(([index]) => numbers.length === 0 || numbers.includes(index + 1))
+assertAtLeast(new Set(numbers).size, { 'existing rows': ways.length })
 const rows: Promise<Outcome[]>[] = []
 for (const [index, { recordCount, partitions = 1 }] of ways) {
   const outcomes: Promise<Outcome>[] = []
@@ -150,6 +156,7 @@ console.log('| the process stalls | records | client | adapter | kafkajs |\n| --
 for (const [row, [, { title, recordCount, outlastsSession }]] of ways.entries()) {
   const [client, adapter, kafkajs] = table[row]!
   console.log(`| ${title} | ${recordCount} | ${table[row]!.map(cellOf).join(' | ')} |`)
-  const allowed = { ...kafkajs!.faults, ...(outlastsSession && { repeated: recordCount }) }
-  if (isWorse(client!.faults, allowed) || isWorse(adapter!.faults, allowed)) process.exitCode = 1
+  const allowed = { ...kafkajs!.faults, ...NEVER_ALLOWED, ...(outlastsSession && { repeated: recordCount }) }
+  for (const { hasCrashed, faults } of [client!, adapter!])
+    if (hasCrashed || isWorse(faults, allowed)) process.exitCode = 1
 }

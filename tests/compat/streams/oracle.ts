@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
 import { StreamsApp } from '@ottla/streams'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { succeed } from '../../support/processes.ts'
 import { mavenProgram } from '../foreign/toolchains.ts'
 import { LEFT, OPERATORS, type Operator, OUT, RIGHT, type Sizes } from './operators.ts'
@@ -157,6 +158,7 @@ async function report(operator: Operator, results: readonly { one: Case; kafka: 
   )
   for (const text of differences.sort((left, right) => left.length - right.length).slice(0, EXAMPLES_MAX))
     console.log(text)
+  assertAtLeast(results.length / 10, { [`results of ${operator.name}`]: resultCount })
   return differences.length
 }
 

@@ -12,6 +12,7 @@ import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
 import { type Client, openClient } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { icebergOracles } from './oracles.ts'
@@ -22,7 +23,7 @@ const DAY_MS = 86_400_000
 const READ_MS_MAX = 600_000
 
 const { values, positionals } = parseArgs({
-  options: { kills: { type: 'string', default: '50' } },
+  options: { kills: { type: 'string', default: '50' }, seed: { type: 'string', default: 'tables' } },
   allowPositionals: true,
 })
 const places = positionals.length > 0 ? positionals : ['directory', 'rest']
@@ -33,7 +34,7 @@ assert.ok(
 const kills = Number(values.kills)
 assert.ok(Number.isSafeInteger(kills) && kills > 0, '--kills must be a positive integer')
 
-const random = seededRandom('tables')
+const random = seededRandom(values.seed)
 const { python, classPath } = await icebergOracles()
 using directory = new TempDirectory('tables')
 const engine = await compiled('Engine', { classPath, folder: directory.path })
@@ -78,6 +79,7 @@ async function race(topic: string, place: string, flags: readonly string[]): Pro
   }
   const killing = Promise.all([killInTurn(), killInTurn(), killInTurn()]).finally(() => stopping.abort())
   const [expected] = await Promise.all([producing, killing])
+  assertAtLeast(10 * kills, { 'committed records': expected.length })
   java.child.stdin.end('\n')
   await java.ended
   const { output: last } = await succeed(OTTLA, [...sync, '--until', 'caught-up'])

@@ -5,6 +5,7 @@
  * and so on; otherwise the clients run one at a time. Exit code 1 if a round produces incorrect output.
  */
 import { parseArgs } from 'node:util'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { chosenParts } from '../../support/run-parts.ts'
 import { COPIERS, type CopierProgram } from './copiers.ts'
 import { copyUnderKills, isInTransaction, type KilledCopying } from './killed-copying.ts'
@@ -36,6 +37,7 @@ async function run(group: readonly CopierProgram[]): Promise<void> {
   const startMs = performance.now()
   try {
     const result = await copyUnderKills(group, { rounds, ...minutes, seed, only: values.kill, onProgress })
+    assertAtLeast(1, { kills: result.kills.length, transactions: result.transactions.length })
     const seconds = ((performance.now() - startMs) / 1000).toFixed()
     for (const event of result.events) onProgress(event)
     process.stdout.write(`passed   ${names}: ${result.records} records with seed ${seed} in ${seconds} s\n`)
