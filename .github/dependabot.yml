@@ -22,7 +22,7 @@ updates:
       - dependency-name: 'node-*64'
         update-types: ['version-update:semver-major']
   - package-ecosystem: github-actions
-    directory: /
+    directories: [/, /.github/actions/tools]
     schedule:
       interval: monthly
     groups:

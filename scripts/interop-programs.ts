@@ -15,11 +15,17 @@ export interface InteropProgram {
   readonly needs: readonly string[]
   /** The run time with the default arguments. It is omitted where it has not been measured. */
   readonly duration?: string
+  /** What it must have moved or compared, or else it fails. Each program that a workflow runs has this. */
+  readonly least?: string
+  /** Whether it only prints its figures, and passes whatever they are. */
+  readonly isMeasurement?: true
   /**
-   * Whether the nightly workflow runs it, without arguments. It omits measurements, recordings, and programs that need
-   * a special host.
+   * Whether the nightly workflow runs it, with a new `--seed` if it takes one. It omits measurements, recordings, and
+   * programs that need a special host.
    */
   readonly isNightly?: true
+  /** The arguments of a second nightly run. */
+  readonly nightlyVariant?: string
 }
 
 /** The prerequisites for running Apache Kafka. Maven downloads its jars on first use. */
@@ -42,6 +48,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'compat/audit-schema.ts',
     summary: 'Validates every kind of audit event against the JSON Schemas of OCSF',
     needs: [VENV],
+    least: '10 stored events, and three broken ones that the validator rejects',
     isNightly: true,
   },
   {
@@ -56,6 +63,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--pairs 10000] [--seed TEXT]',
     summary: 'Compares the validity, text and compatibility of random Avro schemas with Apache Avro’s Java library',
     needs: [KAFKA],
+    least: 'a compatible and an incompatible check for every 20 pairs',
     isNightly: true,
   },
   {
@@ -63,6 +71,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'compat/console/on-kafka.ts',
     summary: 'Performs the console’s tasks in Chromium on Apache Kafka, as users with and without the permission',
     needs: ['chromium-headless-shell', KAFKA],
+    least: 'each task, with its result on the page',
     isNightly: true,
   },
   {
@@ -77,6 +86,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[dev | start] [--tools DIRECTORY] [--packed FILE]',
     summary: "Runs the manual's recipe for Next.js, with hot reloads and a shutdown during a handler",
     needs: ['postgresql'],
+    least: 'a shipment and a committed offset for each order',
     isNightly: true,
   },
   {
@@ -86,6 +96,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Runs the client and the kafkajs adapter under webpack, Next.js, Jest and Vitest, and three tracers under npm, pnpm and Yarn',
     needs: [],
+    least: 'records with each codec, and the spans of each tracer',
     isNightly: true,
   },
   {
@@ -95,6 +106,8 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Compares the records that readers get with and without sendfile, while segments are deleted, compacted and truncated',
     needs: ['npm run build', 'etcd', 'kcat', KAFKA],
+    least: 'each kept record of 20,000, at each reader',
+    isNightly: true,
   },
   {
     name: 'keycloak',
@@ -102,6 +115,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Signs in to the console with Keycloak, behind nginx, and runs Confluent’s serializers with their OAuth settings',
     needs: [KAFKA, 'chromium-headless-shell', 'nginx', 'openssl', VENV],
+    least: 'each sign-in, and a record of Confluent’s serializer',
     isNightly: true,
   },
   {
@@ -110,12 +124,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Measures the time from starting a broker to the first record of a Python test, beside Apache Kafka. Build the package first',
     needs: [KAFKA, LIBRDKAFKA],
+    isMeasurement: true,
   },
   {
     name: 'dex',
     path: 'compat/sign-in/dex.ts',
     summary: 'Signs in to the console and out with Dex, whose access tokens are opaque in this version',
     needs: ['go', 'chromium-headless-shell'],
+    least: 'a rejected and an accepted sign-in, and a sign-out',
     isNightly: true,
   },
   {
@@ -125,6 +141,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Compares POSTs with the native client, and measures the cost of 1,000 followers and of a flood of POSTs',
     needs: ['wrk'],
     duration: '2 min',
+    isMeasurement: true,
   },
   {
     name: 'crash',
@@ -133,7 +150,9 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       '[--kills 200] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power] [--set NAME=VALUE] [--keep]',
     summary: 'Kills a broker under load, and checks every acknowledged record',
     needs: [LIBRDKAFKA, 'a C compiler for --power'],
+    least: 'a record of each producer for each kill; with --power and 100 kills, a dropped byte',
     isNightly: true,
+    nightlyVariant: '--power',
   },
   {
     name: 'debezium',
@@ -170,6 +189,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a broker with a read-only disk, a slow disk, or too many open files',
     needs: ['prlimit', 'root for the read-only part'],
     duration: '1 min',
+    least: 'acknowledgements beside each fault, and an error or a delay from it',
     isNightly: true,
   },
   {
@@ -178,6 +198,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]',
     summary: 'Measures the load that a large cluster puts on etcd or PostgreSQL',
     needs: ['etcd or PostgreSQL'],
+    isMeasurement: true,
   },
   {
     name: 'events',
@@ -186,6 +207,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Runs eight clients through ordinary events, and fails on harm that Kafka or the last release does not do',
     needs: ['etcd', 'gcc', 'Go', KAFKA, LIBRDKAFKA, 'python3-kafka', VENV],
     duration: '20 to 30 min',
+    least: 'what the verdict of each cell requires',
     isNightly: true,
   },
   {
@@ -195,6 +217,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests the client while brokers, connections and group members fail',
     needs: [`${KAFKA} for kafka`],
     duration: '10 min',
+    least: '5,000 records a minute, and half of all sends',
     isNightly: true,
   },
   {
@@ -204,6 +227,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[RECORDS [CODEC]]',
     summary: 'Checks that the client’s memory stays constant over 10,000,000 records',
     needs: [],
+    least: 'all records, produced and consumed',
     isNightly: true,
   },
   {
@@ -213,6 +237,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Clients in Java, Go, Rust, Python and JavaScript produce and consume',
     needs: ['each client’s toolchain'],
     duration: 'minutes for the first build',
+    least: '1,000 records of each client with each codec',
     isNightly: true,
   },
   {
@@ -221,6 +246,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[NAME…]',
     summary: 'Tests consumer groups with every client, protocol and assignor',
     needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
+    least: 'the records of each partition, in each group',
     isNightly: true,
   },
   {
@@ -238,6 +264,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests groups of every client while members join and leave, and then while they are idle',
     needs: ['kcat', LIBRDKAFKA],
     duration: '10 min',
+    least: 'a lifecycle and a batch of records for each client and assignor',
     isNightly: true,
   },
   {
@@ -253,6 +280,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--megabytes 120]',
     summary: 'With the balancer on and under load, three brokers grow to six, one is killed, and two are drained',
     needs: ['etcd'],
+    least: 'a record in each partition after each step, and even brokers',
     isNightly: true,
   },
   {
@@ -267,6 +295,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--megabytes 120] [--throttle 8MB]',
     summary: 'A cluster grows from two brokers to four and shrinks to three, under load',
     needs: ['etcd', LIBRDKAFKA],
+    least: '1 MB in each move, and 24 records of each client',
     isNightly: true,
   },
   {
@@ -274,6 +303,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'compat/keytool/run.ts',
     summary: 'Tests keytool’s keystores and renewed certificates on three brokers, with Java as the client',
     needs: [KAFKA, 'openssl', 'etcd'],
+    least: 'a record at each broker, and 12 handshakes for each keystore',
     isNightly: true,
   },
   {
@@ -282,6 +312,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Replaces the CA and all certificates of three brokers with kafka-configs.sh under load, and restarts them',
     needs: [KAFKA, 'openssl', 'kcat', 'etcd'],
+    least: 'a record of each producer, and three rounds of new connections',
     isNightly: true,
   },
   {
@@ -291,6 +322,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Blocks and freezes processes in ten ways, and compares the client, the kafkajs adapter and kafkajs',
     needs: [],
     duration: '5 minutes',
+    least: 'each record handled and committed by the client and the adapter',
     isNightly: true,
   },
   {
@@ -300,6 +332,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Tests stream processing while instances and the broker are killed and paused; --kafka needs Java and Maven',
     needs: [],
+    least: '100 input records a second, and all their output',
     isNightly: true,
   },
   {
@@ -309,6 +342,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Injects host and network failures into a cluster in network namespaces',
     needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
     duration: '30 to 60 s per scenario',
+    least: 'records of each client in each partition, before and after the fault',
     isNightly: true,
   },
   {
@@ -319,6 +353,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       'Follows the guides for several brokers on each host under load: a power failure, an upgrade, growth and going back',
     needs: ['root', 'iproute2', 'etcd', 'curl', 'openssl', LIBRDKAFKA],
     duration: '3 to 4 min per scenario',
+    least: 'records of each client in each partition after each step',
     isNightly: true,
   },
   {
@@ -326,6 +361,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/hosts/unresponsive-kafka.ts',
     summary: 'Measures how long clients wait for an unresponsive Apache Kafka leader',
     needs: [KAFKA, LIBRDKAFKA],
+    isMeasurement: true,
   },
   {
     name: 'links',
@@ -333,6 +369,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[SECONDS] [ottla] [kills]',
     summary: 'Migrates a cluster under load through a link, and promotes the mirrors',
     needs: [KAFKA, LIBRDKAFKA, VENV],
+    least: '10 compared batches, and 10 records of each topic and group',
     isNightly: true,
   },
   {
@@ -342,6 +379,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Follows docs/operate/migration.md ten times from a secured Apache Kafka, with load, restarts and quiet times',
     needs: [KAFKA, 'etcd', 'openssl'],
+    least: '20 records consumed before each migration, and a write after it',
     isNightly: true,
   },
   {
@@ -350,6 +388,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Follows docs/operate/migration.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
     needs: [KAFKA, 'etcd', 'openssl'],
+    least: '400 orders in each run of the application',
     isNightly: true,
   },
   {
@@ -358,12 +397,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[GB] [CLASSPATH]',
     summary: 'Compares the throughput of a link with that of a consumer and of MirrorMaker 2',
     needs: [KAFKA],
+    isMeasurement: true,
   },
   {
     name: 'kerberos',
     path: 'compat/kerberos/run.ts',
     summary: 'Java’s client authenticates with Kerberos, and a link migrates from a Kafka that has only Kerberos',
     needs: ['java', 'mvn', 'krb5-kdc'],
+    least: '300 records, with two tickets for each client',
     isNightly: true,
   },
   {
@@ -372,6 +413,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[NAME…]',
     summary: 'Every client authenticates with every SASL mechanism, with and without TLS',
     needs: ['openssl', 'each client’s toolchain'],
+    least: 'a record and a rejection in each trial',
     isNightly: true,
   },
   {
@@ -380,6 +422,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--seed N] [--rounds N]',
     summary: 'Compares the responses of Kafka and Ottla under random ACLs',
     needs: [KAFKA],
+    least: 'a round with a denial and one without, for every 20 rounds',
     isNightly: true,
   },
   {
@@ -388,6 +431,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Lists the rules of Kafka that no oracle scenario covers',
     needs: [],
     duration: 'seconds',
+    isMeasurement: true,
   },
   {
     name: 'oracle-record-removed',
@@ -416,6 +460,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--count 2000] [--seed TEXT] [--show] [IMPORT_ROOT…]',
     summary: 'Compares the registry’s Protobuf compiler with protoc',
     needs: [VENV, 'PyPI'],
+    least: 'an equal descriptor for every 50 files',
     isNightly: true,
   },
   {
@@ -425,6 +470,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Compares the throughput and latency of job queues on Ottla with BullMQ on Redis',
     needs: ['redis-server'],
     duration: '2 min',
+    isMeasurement: true,
   },
   {
     name: 'queues-compare',
@@ -432,6 +478,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME…]',
     summary: 'Compares the throughput of share groups on Ottla and Kafka with RabbitMQ',
     needs: [KAFKA, 'rabbitmq-server'],
+    isMeasurement: true,
   },
   {
     name: 'queues-delayed',
@@ -440,6 +487,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Measures memory, lateness and the pause after SIGKILL for delayed jobs in random order',
     needs: [],
     duration: '3 min',
+    isMeasurement: true,
   },
   {
     name: 'queues-kills',
@@ -448,6 +496,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a share group while its consumers and brokers are killed',
     needs: [],
     duration: '2 min',
+    least: '20 acknowledged and 20 finished records a second',
     isNightly: true,
   },
   {
@@ -464,6 +513,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '',
     summary: "Follows a trace through a record and a job into the exporter of OpenTelemetry's SDK",
     needs: [],
+    least: 'seven spans',
     isNightly: true,
   },
   {
@@ -473,6 +523,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'A producer is throttled to its quota, and another client is not affected',
     needs: [LIBRDKAFKA],
     duration: '4 min',
+    least: 'twice the quota without it, and 10 records a second of the other client',
     isNightly: true,
   },
   {
@@ -481,6 +532,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--seconds 60] [--seed TEXT]',
     summary: 'Registers schemas at three brokers while they are killed and paused, and checks every acknowledged id',
     needs: ['etcd'],
+    least: '10 registrations, 10 reads at another broker, and a fault',
     isNightly: true,
   },
   {
@@ -490,6 +542,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Measures startup, memory, lookups and registrations with many schemas, optionally against another registry',
     needs: [],
+    isMeasurement: true,
   },
   {
     name: 'fsyncs',
@@ -498,6 +551,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Observes the fsyncs of four brokers under faults: no record is acknowledged or read before its ISR has it',
     needs: ['etcd', 'a C compiler', 'root and iproute2 for --resets'],
+    least: 'a record of each topic, and an early one of the control',
     isNightly: true,
   },
   {
@@ -513,6 +567,8 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     nodeFlags: ['--test'],
     summary: 'Runs the object store tests and a tiered topic against a real S3 server',
     needs: ['versitygw'],
+    least: 'each test of the contract, and records read back from the bucket',
+    isNightly: true,
   },
   {
     name: 'json-schema-oracle',
@@ -520,6 +576,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--pairs 10000] [--seed TEXT]',
     summary: 'Checks with ajv that a compatible JSON Schema accepts the documents of the writer schema',
     needs: [],
+    least: 'a compatible check, a confirmed incompatibility and a schema with references for every 100 pairs',
     isNightly: true,
   },
   {
@@ -528,6 +585,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--record] [NAME…]',
     summary: 'Exchanges Avro, JSON and Protobuf records with four third-party clients, through the built-in registry',
     needs: [VENV, 'PyPI and npm', 'Go'],
+    least: 'each case in both directions',
     isNightly: true,
   },
   {
@@ -536,6 +594,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a cluster with TLS, SASL and ACLs while brokers are killed and the CA is rotated',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
     duration: '2 to 4 min',
+    least: 'records of each client in each partition after each step',
     isNightly: true,
   },
   {
@@ -545,6 +604,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Stops whole clusters during startup, when idle and under load, and checks that each process exits cleanly',
     needs: ['npm run build', 'etcd'],
+    least: 'an acknowledged record before each stop under load',
     isNightly: true,
   },
   {
@@ -555,6 +615,8 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       'Tests a secured cluster while its metadata store fails, loses commits, and is exchanged for the other one',
     needs: ['PostgreSQL', 'etcd', 'openssl', 'kcat', LIBRDKAFKA],
     duration: '4 min',
+    least: 'records of each client, an ACL and an offset after each step',
+    isNightly: true,
   },
   {
     name: 'postgres-size',
@@ -563,12 +625,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Measures the size of the tables in PostgreSQL during many commits',
     needs: ['PostgreSQL'],
     duration: '5 min',
+    isMeasurement: true,
   },
   {
     name: 'secured-migration',
     path: 'chaos/secured/migration.ts',
     summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
+    least: 'records of each client in each partition after each restart',
     isNightly: true,
   },
   {
@@ -576,6 +640,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/secured/pages.ts',
     summary: "Runs the commands of the operator's manual on three secured brokers, after a change of controller",
     needs: ['etcd', 'openssl', 'curl'],
+    least: 'each listed code block',
     isNightly: true,
   },
   {
@@ -583,6 +648,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/secured/parts.ts',
     summary: 'Tests each part that acts by itself on three secured brokers, from a broker that is not the controller',
     needs: ['etcd', 'openssl', 'curl'],
+    least: 'the result of each part, twice',
     isNightly: true,
   },
   {
@@ -598,15 +664,17 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Commits to a table each minute for a simulated week, and checks that its files level off',
     needs: [],
     duration: '5 min',
+    least: 'each row of the week',
     isNightly: true,
   },
   {
     name: 'tables',
     path: 'compat/tables/race.ts',
-    usage: '[directory] [rest] [--kills 50]',
+    usage: '[directory] [rest] [--kills 50] [--seed TEXT]',
     summary:
       'Kills racing table writers beside Iceberg’s Java library, and reads the table with that library and pyiceberg',
     needs: [KAFKA, VENV],
+    least: '10 records for each kill, and each of Java’s operations',
     isNightly: true,
   },
   {
@@ -623,6 +691,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Reads every type and schema change of a table with Iceberg’s Java library and pyiceberg, also with filters',
     needs: [KAFKA, VENV],
+    least: 'each row, in both readers',
     isNightly: true,
   },
   {
@@ -631,6 +700,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[ottla] [sink] [--records 1000000,10000000]',
     summary: 'Compares the CPU time and memory of ottla table sync with those of Iceberg’s Connect sink',
     needs: [KAFKA, '6 GB of disk'],
+    isMeasurement: true,
   },
   {
     name: 'streams-backlog',
@@ -646,6 +716,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[OPERATOR…] [--cases 1000] [--seed TEXT]',
     summary: 'Compares each operator of ottla/streams with Kafka Streams on random inputs',
     needs: [KAFKA],
+    least: 'a result for every 10 cases of each operator',
     isNightly: true,
   },
   {
@@ -665,6 +736,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       'prometheus',
       LIBRDKAFKA,
     ],
+    least: 'records of both clients in each step',
     isNightly: true,
   },
   {
@@ -691,6 +763,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       'Runs each action of Apache Kafka’s scripts on three secured brokers of Kafka and of Ottla, and compares them',
     needs: [KAFKA, 'openssl', 'etcd'],
     duration: '10 to 20 min',
+    least: 'the expected output of each command, on both clusters',
     isNightly: true,
   },
   {
@@ -699,6 +772,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: PARTS,
     summary: 'Tests transactions with the Java client, librdkafka, Streams, Connect and Spring',
     needs: [KAFKA, VENV],
+    least: 'each record of each application',
     isNightly: true,
   },
   {
@@ -707,6 +781,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--rounds 20 | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]',
     summary: 'Tests exactly-once copying while applications, leaders and coordinators are killed',
     needs: ['etcd', 'each client’s toolchain'],
+    least: 'a kill, a transaction, and 150 copied records in each round',
     isNightly: true,
   },
   {
@@ -730,6 +805,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: 'IMAGE [NAME…]',
     summary: "Runs the image in Docker, in our Compose files and in twenty that are written for Kafka's images",
     needs: ['a Docker engine in DOCKER_HOST', 'Compose 2.24', 'openssl'],
+    least: 'two records through each pattern that starts',
   },
   {
     name: 'scripts-record',
@@ -749,6 +825,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'compat/rehearsal.ts',
     summary: 'Publishes a release to registries on this machine, through two failures, and uses what they serve',
     needs: ['npm run release', '.ci/build-image', 'root', 'Helm', 'the packages in CONTRIBUTING.md'],
+    least: 'a record through each published package and image',
   },
   {
     name: 'chart',
@@ -764,6 +841,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '--kubeconfig FILE --image NAME:TAG --old-image NAME:TAG [--power-off COMMAND] [--librdkafka]',
     summary: 'Takes a release of the chart under load through an upgrade, a typo, a lost node and scaling',
     needs: ['Helm', 'kubectl', 'openssl', 'a Kubernetes cluster with three nodes'],
+    least: '500 records of each client after each step',
   },
   {
     name: 'chart-manifests',
@@ -777,6 +855,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[REVISION]',
     summary: 'Tests a rolling upgrade from the last release or a Git revision, and the rollback, under load',
     needs: ['etcd', LIBRDKAFKA, 'npm'],
+    least: '60 records of Ottla’s client for each restart, and 100 of librdkafka',
     isNightly: true,
   },
 ]

@@ -42,10 +42,28 @@ test('without arguments the runner lists every program', () => {
   for (const { name } of INTEROP_PROGRAMS) assert.match(stdout, new RegExp(`^${name} .*\n +needs: `, 'm'))
 })
 
-test('the nightly programs need no arguments', () => {
-  const names: string[] = JSON.parse(interop('--nightly').stdout)
-  assert.ok(names.includes('transactions-kills'))
-  for (const { name, usage = '' } of INTEROP_PROGRAMS) if (names.includes(name)) assert.match(usage, /^(\[|$)/, name)
+test('the nightly programs need no arguments, and each that has a seed gets the date', () => {
+  const runs: string[] = JSON.parse(interop('--nightly').stdout)
+  assert.ok(runs.some((run) => /^crash --seed \d{8} --power$/.test(run)))
+  for (const { name, path, usage = '' } of INTEROP_PROGRAMS.filter(({ isNightly }) => isNightly)) {
+    assert.match(usage, /^(\[|$)/, name)
+    const hasSeed = /\bseededRandom\(|\bseed: /.test(readFileSync(join(TESTS, path), 'utf8'))
+    const expected = new RegExp(`^${name}${hasSeed ? ' --seed \\d{8}' : ''}$`)
+    assert.equal(runs.filter((run) => expected.test(run)).length, 1, name)
+  }
+})
+
+test('each program that a workflow runs states the least that it must have done, and is no measurement', () => {
+  const workflows = globSync(join(TESTS, '../.github/workflows/*.yml')).map((path) => readFileSync(path, 'utf8'))
+  const named = workflows.flatMap((text) => [
+    ...Array.from(text.matchAll(/npm run interop -- (\w\S*)/g), ([, name]) => name),
+    ...JSON.parse(/programs: '(.*)'/.exec(text)?.[1] ?? '[]'),
+  ])
+  assert.ok(named.includes('foreign') && named.includes('rehearsal'))
+  for (const name of [...named, ...INTEROP_PROGRAMS.filter(({ isNightly }) => isNightly).map(({ name }) => name)]) {
+    const program = INTEROP_PROGRAMS.find((one) => one.name === name)
+    assert.ok(program?.least !== undefined && !program.isMeasurement, name)
+  }
 })
 
 test('rejects an unknown program name with an error that lists the known names', () => {

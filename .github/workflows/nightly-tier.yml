@@ -21,3 +21,5 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm ci
       - run: npm run test:nightly
+        env:
+          OTTLA_TEST_SKIP: 'false'

@@ -57,47 +57,23 @@ jobs:
           name: site
           path: site/dist
 
+  # Each program that takes a seed gets today's date, which the name of its job shows.
   programs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     outputs:
-      names: ${{ steps.list.outputs.names }}
+      programs: ${{ steps.list.outputs.programs }}
     steps:
       - uses: actions/checkout@v5
       - run: npm ci
       - id: list
-        run: echo "names=$(npm run --silent interop -- --nightly)" >> "$GITHUB_OUTPUT"
+        run: echo "programs=$(npm run --silent interop -- --nightly)" >> "$GITHUB_OUTPUT"
 
   interop:
     needs: programs
-    strategy:
-      fail-fast: false
-      matrix:
-        program: ${{ fromJSON(needs.programs.outputs.names) }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    container:
-      image: node:22-bookworm
-      options: --init --privileged
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-go@v6
-        with:
-          go-version: '1.26'
-          cache: false
-      - run: |
-          apt-get update
-          apt-get install --yes --no-install-recommends chromium-headless-shell default-jdk-headless etcd-server iproute2 iptables kcat \
-            librdkafka-dev maven nginx postgresql python3-confluent-kafka python3-kafka python3-venv
-      - if: matrix.program == 'manual-systemd'
-        run: apt-get install --yes --no-install-recommends etcd-client libnss-systemd prometheus systemd
-      - run: npm ci && npm run build
-      - run: npm run interop -- "$PROGRAM"
-        env:
-          PROGRAM: ${{ matrix.program }}
+    uses: ./.github/workflows/interop.yml
+    with:
+      programs: ${{ needs.programs.outputs.programs }}
 
   compose:
     runs-on: ubuntu-24.04

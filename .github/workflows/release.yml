@@ -15,8 +15,14 @@ jobs:
   nightly-tier:
     uses: ./.github/workflows/nightly-tier.yml
 
+  # The clients in Java, Go, Rust, Python and JavaScript.
+  clients:
+    uses: ./.github/workflows/interop.yml
+    with:
+      programs: '["foreign", "groups", "logins", "transactions"]'
+
   publish:
-    needs: [test, nightly-tier]
+    needs: [test, nightly-tier, clients]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container: node:26-bookworm

@@ -10,7 +10,8 @@ permissions:
   contents: read
 
 jobs:
-  # The checks and all tiers but the nightly one. The tests install Debian's packages, and some need root and network namespaces.
+  # The checks and all tiers but the nightly one, without a skipped test.
+  # The tests install Debian's packages, and some need root and network namespaces.
   linux:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -24,11 +25,10 @@ jobs:
           fetch-depth: 0
       # The workspace belongs to the runner's user, and the checkout's own exception ends with its step.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # Debian has no Helm, without which the chart's tests are skipped.
-      - uses: azure/setup-helm@v4
-        with:
-          version: v4.2.0
+      - uses: ./.github/actions/tools
       - run: .ci/run
+        env:
+          OTTLA_TEST_SKIP: 'false'
 
   # The README's commands in a clone.
   clone:
