@@ -10,7 +10,7 @@ const IMPORT = /\b(?:from |import ?\(?)'(\.[^']+)'/g
 /** Matches a string that ends with the name of a source file, such as the path of a child process. */
 const FILE_NAME = /['/]([\w-]+\.ts)['`]/g
 
-/** Returns the entry points: files that check `import.meta.main`, and files that no other file imports or starts. */
+/** Returns the entry points: files that no other one starts, and that check `import.meta.main` or are not imported. */
 function entryPoints(): string[] {
   // The folder mutation/ has its own command.
   const paths = globSync('**/*.ts', { cwd: TESTS, exclude: ['**/node_modules', 'mutation'] })
@@ -24,7 +24,7 @@ function entryPoints(): string[] {
   // The folder support/ is excluded: the packages' tests use it too, and the paths of some of its child processes are
   // computed.
   const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/'))
-  return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
+  return candidates.filter((path) => !started.has(basename(path)) && (mains.has(path) || !imported.has(path)))
 }
 
 function interop(...args: string[]) {
