@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, sep } from 'node:path'
 import { test } from 'node:test'
 import { buildProgram, type Command } from '@ottla/cli/testing/reference.ts'
 import { START_OPTIONS } from '@ottla/server/testing/reference.ts'
@@ -95,7 +95,22 @@ test('the ottla commands in the manual use only valid subcommands and options', 
 const REGISTRY_INSTALL =
   /\b(?:(?:npm|pnpm|yarn|bun|deno) (?:global )?(?:install|i|add|dlx)(?: [^\s#&;|]+)* (?:npm:)?ottla(?:@\S+)?|(?:npx|bunx) ottla@\S+)(?!\S)/
 
-test('no page installs the name ottla from a registry, where it is unpublished and could belong to anyone', () => {
+/** Returns the pages that call Ottla unpublished. `.ci/publish` looks for the same phrases. */
+function unpublishedPages(): string[] {
+  const phrases = readFileSync(join(ROOT, '.ci/unpublished.txt'), 'utf8').trim().split(/\r?\n/)
+  const pattern = new RegExp(phrases.join('|').replaceAll(' ', '\\s+'))
+  return globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] }).filter((page) =>
+    pattern.test(readFileSync(join(ROOT, page), 'utf8')),
+  )
+}
+
+test('the owner’s steps name each page that calls Ottla unpublished', () => {
+  const steps = readFileSync(join(ROOT, 'CONTRIBUTING.md'), 'utf8')
+  const unnamed = unpublishedPages().filter((page) => !steps.includes(`\`${page.replaceAll(sep, '/')}\``))
+  assert.deepEqual(unnamed, [])
+})
+
+test('while Ottla is unpublished, no page installs its name from a registry, where it could belong to anyone', () => {
   for (const line of ['npm install --global ottla', 'pnpm add zod ottla@1', 'deno add npm:ottla', 'npx ottla@latest'])
     assert.match(line, REGISTRY_INSTALL)
   const pages = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] })
@@ -104,7 +119,8 @@ test('no page installs the name ottla from a registry, where it is unpublished a
       .filter((line) => REGISTRY_INSTALL.test(line))
       .map((line) => `${page}: ${line}`),
   )
-  assert.deepEqual(installs, [])
+  const unpublished = unpublishedPages()
+  if (unpublished.length > 0) assert.deepEqual(installs, [], `Ottla is unpublished, according to ${unpublished}`)
 })
 
 test('detects invalid commands in inline code, in pipelines and on continuation lines', () => {

@@ -15,7 +15,7 @@ ipFamilyPolicy: ''
 serviceAnnotations: {}
 
 image:
-  # No image is published. Build deploy/Dockerfile, and push it to your registry or load it into a local cluster under this name.
+  # Build deploy/Dockerfile, and push it to your registry or load it into a local cluster under this name.
   repository: localhost/ottla
   # Empty means the chart's appVersion.
   tag: ''
