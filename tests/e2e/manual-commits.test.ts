@@ -111,6 +111,24 @@ for (const [name, consume] of Object.entries(FORMS)) {
   })
 }
 
+test('a loop that retries within its body commits no record before the database has it', async (t) => {
+  const { connect, database, insert, committed } = await start(t)
+  const options = { group: GROUP, topics: ['orders'], from: 'beginning', autoCommit: false } as const
+  const consumer = await connect().consumer(options)
+  let stored = 0
+  for await (const record of consumer.records()) {
+    database.beforeInsert = fail
+    await insert([record]).catch(async () => {
+      assert.equal(await committed(), stored)
+      database.beforeInsert = work
+      await insert([record])
+    })
+    await consumer.commit()
+    if (++stored === 8) break
+  }
+  assert.equal(await committed(), 8)
+})
+
 /** Runs the page's example until it has buffered the first records. Its timer fires when the test calls `tick`. */
 async function startBuffer(kafka: Kafka, insert: Insert) {
   const { code } = manualBlocks().find(({ page, code }) => page.endsWith('/consumers.md') && code.includes('flush()'))!
