@@ -74,7 +74,9 @@ export async function securedService(
     }
     assert.deepEqual(mismatches, [])
   }
-  return Object.assign(stack.move(), { admin, ok, assertPermissions })
+  const statusAs = async (user: string, request: RouteRequest): Promise<number> =>
+    (await send(runtime, { ...request, user })).status
+  return Object.assign(stack.move(), { admin, ok, statusAs, assertPermissions })
 }
 
 async function send(runtime: ServiceRuntime, { line, body, user }: RouteRequest & { readonly user: string }) {

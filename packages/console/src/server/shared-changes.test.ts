@@ -78,3 +78,25 @@ test('shared credentials change the settings of a broker, but those of its liste
     assert.equal((await console.request('/api/v1/brokers/1/settings', request)).status, status, JSON.stringify(body))
   }
 })
+
+test('a change that is locked or read-only leaves the cluster as it was', async () => {
+  const settings = {
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:ANONYMOUS',
+  }
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
+  await using open = new TestConsole(broker.bootstrap)
+  await using shared = new TestConsole(broker.bootstrap, { settings: { 'allow.anonymous': 'true' } })
+  await using readOnly = new TestConsole(broker.bootstrap, { settings: { 'read.only': 'true' } })
+  for (const [method, path, body] of [
+    ['POST', '/users', { name: 'eve', password: 'a-long-password' }],
+    ['PATCH', '/acls', { add: { principal: 'User:eve', allow: ['read'], topic: ['t'] } }],
+    ['PATCH', '/quotas', { names: { user: 'eve' }, limits: { producer_byte_rate: 1024 } }],
+  ] as const) {
+    for (const console of [shared, readOnly, open]) {
+      const { status } = await console.request(`/api/v1${path}`, { method, body })
+      const hasChanged = /\beve\b/.test((await open.request(`/api/v1${path}`)).text)
+      assert.deepEqual([status === 403, hasChanged], [console !== open, console === open], path)
+    }
+  }
+})
