@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { DAY_MS } from '@ottla/base/time'
 import type { Log } from '../log.ts'
 import { LogFixture, testBatch } from '../testing/log-fixture.ts'
+import { removeExpiredProducers } from './log-producers.ts'
 import { EARLY_EXPIRY_MS, ProducerBudget } from './producer-budget.ts'
 import { ProducerStates } from './producer-state.ts'
 
@@ -180,4 +182,22 @@ test('a large snapshot is loaded in slices when its log is opened, with or witho
       [true, 700, 1200],
     )
   }
+})
+
+test('a jump of the clock expires no more producers than the budget needs, until the deletion time follows it', async () => {
+  const { time, logs, write, check } = await brokerOf()
+  await write(0, 1)
+  await time.run(EARLY_EXPIRY_MS)
+  await write(10, 10)
+  await time.run(EARLY_EXPIRY_MS)
+  const trustedMs = time.wallMs()
+  Object.assign(time, { deletionMs: () => trustedMs })
+  time.jumpWall(30 * DAY_MS)
+  await check()
+  const { producers } = logs[0]!
+  removeExpiredProducers(producers, time)
+  assert.equal(producers.described().length, 10)
+  Object.assign(time, { deletionMs: undefined })
+  removeExpiredProducers(producers, time)
+  assert.equal(producers.described().length, 0)
 })

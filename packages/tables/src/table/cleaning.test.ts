@@ -215,6 +215,19 @@ test('runs that end before their search still expire old snapshots, and a later 
   assert.equal((await maintained(await lake.open())).deletedFiles, 30)
 })
 
+test('a long search permits only the expiry that was due when it began', async () => {
+  const { lake, table } = await filled(1, 'REST catalog')
+  lake.nowMs += DAY_MS
+  await lake.add(table, 2)
+  lake.nowMs += DAY_MS / 2
+  const cleaning = new Cleaning(await lake.table(), async () => {})
+  await cleaning.run()
+  lake.nowMs += DAY_MS
+  await cleaning.search
+  assert.equal((await cleaning.run()).expiredSnapshots, 1)
+  assert.equal((await lake.metadata()).snapshots.length, 2)
+})
+
 test('a copy that is registered after a search keeps its files, however late the sweep is', async () => {
   const { lake, table } = await filled(3, 'REST catalog')
   lake.nowMs += 2 * DAY_MS

@@ -23,11 +23,12 @@ class Groups {
   readonly groups = new Map<string, AnyGroup>()
   readonly offsets = new GroupOffsets()
   deletionMs = START_MS
+  retentionMs = RETENTION_MS
   readonly cleanup = new Cleanup({
     deletionMs: () => this.deletionMs,
     groups: this.groups,
     offsets: this.offsets,
-    retentionMs: () => RETENTION_MS,
+    retentionMs: () => this.retentionMs,
     checkIntervalMs: () => CHECK_INTERVAL_MS,
     removal: ({ groupId }) =>
       step({ records: [groupTombstone('groupMetadata', { group: groupId })], cancelled: [groupId] }),
@@ -93,6 +94,17 @@ test('an offset ages by the deletion time', () => {
   one.deletionMs = START_MS - 1
   one.run(one.pass())
   assert.equal(one.offsets.countOf('g'), 1)
+})
+
+test('a doubted clock delays an expiry only if the time that it counts from is over an hour old', () => {
+  const one = new Groups()
+  one.retentionMs = 60_000
+  one.deletionMs = START_MS - 1
+  for (const group of ['from the last member', 'from the commit']) one.add(group, emptyFor(60_000))
+  one.commit('from the last member', OLD)
+  one.commit('from the commit', { ...OLD, expiresInMs: 0 })
+  one.run(one.pass())
+  assert.deepEqual(one.offsets.groupIds(), ['from the commit'])
 })
 
 /** `removed` lists the partitions whose offsets expire, and then the group. */

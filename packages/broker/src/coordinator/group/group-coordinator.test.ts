@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
@@ -9,7 +10,7 @@ import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import { BrokerFixture } from '../../testing/broker-fixture.ts'
+import { BrokerFixture, NOW_MS } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
 
 const ROUNDS_MAX = 1000
@@ -120,4 +121,21 @@ test('an offset commit times out if its disk write stalls, and takes effect once
   fixture.disk.releaseSyncs()
   await fixture.time.settle()
   assert.equal(await fetched(client), 7)
+})
+
+test('offsets outlast a jump of the clock until the deletion time follows it', async () => {
+  await using fixture = await BrokerFixture.start({
+    settings: { 'offsets.topic.num.partitions': '1', 'offsets.retention.check.interval.ms': '1000' },
+  })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await loaded(fixture, client)
+  await commit(client, 7)
+  Object.assign(fixture.time, { deletionMs: () => NOW_MS })
+  fixture.time.jumpWall(30 * DAY_MS)
+  await fixture.time.run(2_000)
+  assert.equal(await fetched(client), 7)
+  Object.assign(fixture.time, { deletionMs: undefined })
+  await fixture.time.run(2_000)
+  assert.equal(await fetched(client), -1)
 })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import type { Probes, WithProbes } from '@ottla/base/probes'
+import { DAY_MS } from '@ottla/base/time'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import type { MarkersRequest, MarkersResponse } from './marker-delivery.ts'
@@ -100,4 +101,18 @@ test('a transaction completes when its last marker is written, even while the co
   isRejecting = false
   assert.equal(await stateOf(), 'CompleteCommit')
   await done(coordinator[Symbol.asyncDispose]())
+})
+
+test('a transactional id outlasts a jump of the clock until the deletion time follows it', async () => {
+  const { time, coordinator, done, stateOf } = await fixture()
+  await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
+  const trustedMs = time.wallMs()
+  const checkIntervalMs = 3_600_000
+  Object.assign(time, { deletionMs: () => trustedMs })
+  time.jumpWall(30 * DAY_MS)
+  await time.run(checkIntervalMs)
+  assert.equal(await stateOf(), 'Empty')
+  Object.assign(time, { deletionMs: undefined })
+  await time.run(checkIntervalMs)
+  assert.equal(await stateOf(), undefined)
 })

@@ -23,6 +23,8 @@ interface Case {
   readonly expiredBelow?: number
   /** The start of an uploaded segment whose timestamp is in the future. */
   readonly futureAt?: number
+  /** How far the wall clock is ahead of the deletion time. */
+  readonly jumpMs?: number
   readonly localTimes?: 'unread' | 'changing'
   readonly isRecovering?: boolean
   readonly confirmation?: 'refused' | 'deposed' | 'retention raised'
@@ -41,6 +43,7 @@ async function retain(given: Case): Promise<string[]> {
     Object.assign(Object.create({ retentionTimeMs: given.localTimes === undefined ? timeAt(endOf(at) - 1) : null }), {
       baseOffset,
       bytes: 10 * (endOf(at) - baseOffset),
+      unchangedSinceMs: 5000,
     }),
   )
   const retentionMs = expiredBelow === undefined ? -1 : NOW_MS - timeAt(expiredBelow)
@@ -76,7 +79,7 @@ async function retain(given: Case): Promise<string[]> {
     sizes: { ...one.sizes, log: 10 * (one.endOffset - (one.startOffset === 10 ? 0 : one.startOffset)) },
   }))
   const parts = {
-    clock: { wallMs: () => NOW_MS, monotonicMs: () => 5000 },
+    clock: { wallMs: () => NOW_MS + (given.jumpMs ?? 0), deletionMs: () => NOW_MS, monotonicMs: () => 5000 },
     advanceLogStart: (_: unknown, offset: number) => step(`start at ${offset}`),
   }
   const leads = (epoch: number): boolean => epoch === partition.leaderEpoch
@@ -92,6 +95,7 @@ const CASES: [rule: string, Case, expected: string[]][] = [
   ['deletes nothing without limits', {}, []],
   ['keeps a segment with one unexpired record', { expiredBelow: 19 }, []],
   ['deletes an expired remote segment', { expiredBelow: 20 }, startAt(20)],
+  ['deletes no more after a jump of the clock', { expiredBelow: 20, jumpMs: 7_200_000 }, startAt(20)],
   ['continues in the local log', { expiredBelow: 50 }, startAt(50)],
   ['rolls an expired active segment', { expiredBelow: 60 }, ['confirm', 'roll', 'start at 60']],
   ['keeps a partly uploaded segment with one unexpired record', { local: [25, 50], expiredBelow: 49 }, startAt(40)],

@@ -278,3 +278,20 @@ for (const isApplied of [false, true]) {
     assert.deepEqual([starts, await segmentCount()], [[0, 1, 2, 3, 4], 5])
   })
 }
+
+test('an uploaded segment ages from its newest record, or from its last write if it has no timestamps', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: -1 })
+  const { log } = remote.partition
+  const startMs = fixture.time.wallMs()
+  const timestampsMs = [startMs - 5_000, startMs + 5_000, -1, startMs]
+  for (const timestampMs of timestampsMs) fixture.append(log, { leaderEpoch: 1, timestampsMs: [timestampMs] })
+  await fixture.finished(log.whenSynced())
+  const writtenMs = fixture.time.wallMs()
+  fixture.time.jumpWall(60_000)
+  Object.assign(remote.partition, { lastStableOffset: 4, highWatermark: 4 })
+  await run()
+  const [older, newer, untimed] = (await manifestIn(objects)).segments.map(({ retentionTimeMs }) => retentionTimeMs)
+  assert.deepEqual([older, newer], timestampsMs.slice(0, 2))
+  assert.ok(untimed! >= startMs && untimed! <= writtenMs, `${untimed}`)
+})

@@ -327,3 +327,15 @@ test('uses the assignor that most members request, or the first configured assig
   scene.join('m3', ['t', 'u'], { serverAssignor: 'uniform' })
   assert.equal(scene.group.describe().assignorName, 'uniform')
 })
+
+test('offset retention starts when the last member leaves, even after a failover', () => {
+  const scene = new Scene({ t: 1 })
+  scene.join('m1', ['t'])
+  scene.transcript.advance(10_000)
+  const fromMs = scene.transcript.nowMs
+  scene.exchange('m1', { epoch: -1 })
+  scene.transcript.advance(10_000)
+  assert.deepEqual(scene.group.offsetAging(), { fromMs })
+  scene.failOver()
+  assert.deepEqual(scene.group.offsetAging(), { fromMs })
+})
