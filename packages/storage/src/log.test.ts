@@ -301,8 +301,10 @@ test('a truncation or close waits until a concurrent segment deletion is durable
       close: () => log[Symbol.asyncDispose](),
       abandon: () => log.abandon(),
     }
-    const ending = ended[end]()
+    let hasEnded = false
+    const ending = ended[end]().then(() => (hasEnded = true))
     await fixture.time.settle()
+    assert.equal(hasEnded, false, `${end} must wait for the removal, because another log may then take the paths`)
     fixture.disk.syncNames = syncNames
     disk.resolve()
     assert.equal((await fixture.finished(removed))?.baseOffset, end === 'abandon' ? undefined : 0)

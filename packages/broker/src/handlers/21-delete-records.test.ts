@@ -7,6 +7,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
+import { call } from '../testing/admin-fixture.ts'
 import {
   BrokerFixture,
   batchOf,
@@ -16,7 +17,7 @@ import {
   type Settings,
 } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { deletedEverywhere } from './21-delete-records.ts'
+import { deletedEverywhere, deleteRecords } from './21-delete-records.ts'
 
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {
   const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
@@ -192,4 +193,24 @@ test('a waiting DeleteRecords fails immediately if the log fails or the leader c
     await assert.rejects(deletion, { error })
     assert.equal(timers.monotonicMs(), new FakeTime().monotonicMs())
   }
+})
+
+test('a partition whose followers time out does not hide that the records of another are deleted', async () => {
+  const timers = new FakeTime()
+  const leaders = [50, 100].map((lowWatermark) =>
+    Object.assign(new Leader(), { leaderRole: { lowWatermark }, rules: { deletable: true } }),
+  )
+  const parts = {
+    timers,
+    image: () => ({ topicsByName: new Map([['t', { configs: new Map() }]]) }),
+    partitions: { find: (_: string, index: number) => leaders[index], deleteRecords: async () => {} },
+  }
+  const handler = deleteRecords(parts as unknown as Parameters<typeof deleteRecords>[0])
+  const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, offset: 100 }))
+  const request = { timeoutMs: 1000, topics: [{ name: 't', partitions }] }
+  const { topics } = await timers.until(call(handler, { version: 2, request }))
+  assert.deepEqual(
+    topics[0]!.partitions.map(({ errorCode }) => errorName(errorCode)),
+    ['REQUEST_TIMED_OUT', 'NONE'],
+  )
 })

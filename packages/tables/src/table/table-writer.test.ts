@@ -389,3 +389,18 @@ test("a snapshot adds the same to a table's metadata, however many partitions th
   const [few, many] = await Promise.all(sizes)
   assert.equal(many, few)
 })
+
+test('a superseded append fails if its rows or its rejected records cannot be deleted', async () => {
+  for (const folder of ['orders/', 'orders_rejected/']) {
+    const lake = new Lake()
+    const table = await lake.open()
+    const superseded = await lake.prepare(table, 4, isOdd)
+    await lake.add(await lake.open(), 1)
+    const remove = lake.store.delete.bind(lake.store)
+    lake.store.delete = async (keys) => {
+      if (keys[0]!.startsWith(folder)) throw new ObjectStoreError('Access denied', 'denied')
+      await remove(keys)
+    }
+    await assert.rejects(table.append(superseded), { failure: 'denied' }, folder)
+  }
+})

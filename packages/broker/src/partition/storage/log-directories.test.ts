@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { DiskError, MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { LogDirectory, LogDirectoryError, type Run, stoppedEpochOf } from './log-directories.ts'
 
 const PATH = '/srv/ottla/data'
@@ -172,6 +172,13 @@ test('two concurrent probes of a directory do not interfere with each other', as
     disk.list(PATH).filter(({ name }) => name.includes('probe')),
     [],
   )
+})
+
+test('a probe fails if its file cannot be removed', async () => {
+  const disk = new MemoryDisk()
+  const directory = open(disk)
+  disk.removeTree = () => Promise.reject(new DiskError('Cannot remove the file', 'EROFS'))
+  await assert.rejects(directory.probe(), { code: 'EROFS' })
 })
 
 test('reports a directory’s disk space as unknown if it cannot be measured', () => {
