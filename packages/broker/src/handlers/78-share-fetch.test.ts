@@ -459,3 +459,29 @@ test('a read_committed share group waits for open transactions, and skips aborte
   await a.acknowledge([2, 5, ACCEPT])
   assert.equal(fixture.states.of(ID)!.startOffset, 8, 'The start offset also advances past the transaction markers')
 })
+
+test('the outcome of an acknowledgement is reported for its own topic and partition', async () => {
+  const fixture = await ShareFixture.open(EARLIEST)
+  const consumer = fixture.consumer('a')
+  await fixture.produce({ count: 1 }, { count: 1 })
+  await consumer.fetch()
+  await consumer.acknowledge([1, 1, ACCEPT])
+  const acknowledgementBatches = [{ firstOffset: 1, lastOffset: 1, acknowledgeTypes: [ACCEPT] }]
+  const accepting = (...indexes: number[]) =>
+    indexes.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches }))
+  const topics = [
+    { topicId: TOPIC, partitions: accepting(0, 9) },
+    { topicId: 'BBBBBBBBBBBBBBBBBBBBBA', partitions: accepting(0) },
+  ]
+  const { responses } = await fixture.time.until(consumer.send({ topics }))
+  const outcomes = responses.flatMap(({ topicId, partitions }) =>
+    partitions.map(
+      (row) => `${topicId === TOPIC ? 't' : 'unknown'} ${row.partitionIndex} ${errorName(row.acknowledgeErrorCode)}`,
+    ),
+  )
+  assert.deepEqual(outcomes.toSorted(), [
+    't 0 INVALID_RECORD_STATE',
+    't 9 UNKNOWN_TOPIC_OR_PARTITION',
+    'unknown 0 UNKNOWN_TOPIC_ID',
+  ])
+})

@@ -434,3 +434,37 @@ test("reports Redpanda's records if they were copied to higher offsets", () => {
     [5, 6],
   )
 })
+
+test('a reference protects only that version of that subject', () => {
+  const references = [{ name: 'r', subject: 'a', version: 1 }]
+  const { state } = replay([
+    schemaRow('a', 1, { id: 1 }),
+    schemaRow('a', 2, { id: 2 }),
+    schemaRow('b', 1, { id: 3 }),
+    schemaRow('b', 2, { id: 4, references }),
+  ])
+  const versions = ['a', 'b'].flatMap((subject) => state.versionsOf(subject))
+  assert.deepEqual(
+    versions.map((version) => state.referrersOf(version).length),
+    [1, 0, 0, 0],
+  )
+})
+
+test('a removed id needs a repair only if it returns with another schema than its own', () => {
+  const removed = [schemaRow('a', 1, { id: 1 }), schemaRow('b', 1, { id: 2 })]
+  for (const [schema, isRepaired] of [
+    ['"t2"', false],
+    ['"t1"', true],
+  ] as const) {
+    const { state } = replay([
+      ...removed,
+      ...removed.map(([key]): Row => [key, null]),
+      schemaRow('c', 1, { id: 2, schema }),
+    ])
+    assert.equal(
+      state.repairs().some((entry) => entry.kind === 'version' && entry.subject === 'c'),
+      isRepaired,
+      schema,
+    )
+  }
+})

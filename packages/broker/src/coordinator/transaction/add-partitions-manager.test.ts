@@ -107,3 +107,10 @@ test('returns a retriable error to the producer if there is no coordinator or th
   responses[1]!.resolve({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), resultsByTransaction: [] })
   assert.equal(await again, 'CLUSTER_AUTHORIZATION_FAILED')
 })
+
+test('two producers with the same transactional id and epoch are verified separately', async () => {
+  const { addPartitionsManager, rows } = fixture()
+  for (const producerId of [9, 10]) void addPartitionsManager.send({ ...CHECK, producerId, index: producerId })
+  await time.settle()
+  assert.deepEqual(rows(), [['a [{"name":"t","partitions":[9]}]'], ['a [{"name":"t","partitions":[10]}]']])
+})

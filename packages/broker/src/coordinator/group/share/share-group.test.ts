@@ -225,6 +225,18 @@ test('partitions and topics created after the group are consumed from the beginn
   )
 })
 
+test('a new partition does not make an older one of its topic start from the beginning', () => {
+  const scene = new Scene({ t: 1 })
+  for (const partitions of [1, 2, 2]) {
+    scene.setTopics({ t: partitions })
+    scene.send('A', 0, ['t'])
+    scene.end(NO_PARTITIONS)
+  }
+  scene.send('A', 0, ['t'])
+  const { partitions, younger } = scene.asked.at(-1)!
+  assert.deepEqual([scene.text(toList(partitions)), scene.text(toList(younger))], ['t01', 't1'])
+})
+
 test('altering the offset of one partition does not change the start offsets of other partitions', () => {
   const scene = new Scene({ t: 2 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])

@@ -34,6 +34,8 @@ test('retries completing an offset change after a coordinator error if the broke
   const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
   const partitions = new Map([['t', new Set([0])]])
   offsets.initialize({ groupId: 'g', change: {}, stateEpoch: 2, partitions, younger: new Map() })
+  await time.settle()
+  assert.equal(attempts, 1, 'A retry waits for its backoff')
   await time.run(10_000)
   assert.equal(attempts, 3)
 })
@@ -69,4 +71,39 @@ test('an offset change that is fenced after a coordinator reload does not block 
     offsets.initialize({ groupId: 'g', change: {}, stateEpoch, partitions, younger: new Map() })
   await time.run(10_000)
   assert.deepEqual(epochs, [2, 3])
+})
+
+test('each partition of each topic gets its own start offset, outcome and description', async () => {
+  type Id = { topicId: string; partition: number }
+  const partitions = new Map(['t', 'u'].map((topicId) => [topicId, new Set([0, 1])]))
+  const stored = new Map<string, number>()
+  const states = {
+    initialize: async ({ topicId, partition }: Id, { startOffset }: { startOffset: number }) => {
+      if (topicId === 'u' && partition === 1) throw new ProtocolError('FENCED_STATE_EPOCH')
+      stored.set(topicId + partition, startOffset)
+    },
+    summary: async ({ topicId, partition }: Id) => ({
+      startOffset: stored.get(topicId + partition) ?? -1,
+      leaderEpoch: 0,
+      deliveryCompleteCount: 0,
+    }),
+  }
+  const groups = { submit: async () => ({ change: {}, stateEpoch: 2, partitions }) }
+  const leaders = { of: async () => () => 100 }
+  const offsets = new ShareOffsets({ groups, states, leaders } as unknown as ShareOffsetsOptions)
+  const startsFrom = (first: number) => new Map([0, 1].map((index) => [index, first + index]))
+  const outcomeOf = await offsets.alter(
+    'g',
+    new Map([
+      ['t', startsFrom(10)],
+      ['u', startsFrom(20)],
+    ]),
+  )
+  const shareOf = await offsets.describe('g', partitions)
+  assert.deepEqual(
+    ['t', 'u'].flatMap((topicId) =>
+      [0, 1].map((index) => `${outcomeOf(topicId, index)} ${shareOf(topicId, index).startOffset}`),
+    ),
+    ['NONE 10', 'NONE 11', 'NONE 20', 'FENCED_STATE_EPOCH -1'],
+  )
 })
