@@ -61,7 +61,7 @@ try {
     report: progress,
   })
   const { acknowledged, bytesLost } = summary
-  for (const name of producers) assertAtLeast(kills, { [`acknowledged records of ${name}`]: acknowledged[name]! })
+  for (const [name, count] of Object.entries(acknowledged)) assertAtLeast(kills, { [`records of ${name}`]: count })
   if (values.power && kills >= POWER_KILLS_MIN) assertAtLeast(1, { 'unsynced bytes dropped': bytesLost })
   process.stdout.write(`\nall guarantees held: ${described(summary)}\n`)
 } finally {
