@@ -211,3 +211,33 @@ for (const rebooted of [1, 2]) {
     assert.ok(time.monotonicMs() - startMs < 1_000)
   })
 }
+
+const SECOND_FAULTS: Record<string, (cluster: SimulatedCluster) => Promise<void>> = {
+  'the store stops again': async (cluster) => {
+    cluster.storeIsDown(true)
+    await cluster.time.run(30_000)
+    cluster.storeIsDown(false)
+  },
+  'one that had shut down cleanly is killed': async (cluster) => {
+    cluster.crashBroker(2, { power: false })
+    void cluster.launchBroker(2)
+  },
+}
+for (const [fault, inject] of Object.entries(SECOND_FAULTS)) {
+  test(`a host that stays down keeps no partition offline if, while the others wait for old sessions, ${fault}`, async () => {
+    await using cluster = await SimulatedCluster.start({ seed: 'second fault', settings: SETTINGS })
+    const { time } = cluster
+    const client = await cluster.client()
+    await time.until(createTopics(client, [{ name: 't', assignments: [[3, 1]] }]))
+    await time.until(client[Symbol.asyncDispose]())
+    await cluster.stopBroker(2)
+    for (const id of cluster.ids) cluster.powerOff(id)
+    for (const id of [1, 2]) {
+      cluster.powerOn(id, { hasNewAddress: false })
+      void cluster.launchBroker(id)
+    }
+    await time.run(2_000)
+    await inject(cluster)
+    await time.untilTrue(() => cluster.image.topicsByName.get('t')!.partitions[0]!.leader === 1, 2 * TIMEOUT_MS)
+  })
+}

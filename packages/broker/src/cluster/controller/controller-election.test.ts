@@ -269,12 +269,12 @@ const REBOOTS: typeof CANDIDACIES = [
   ],
   ['does not wait for a session that began later', { 0: SITE, 1000: [serving(2), threeDies] }, electedAt(1000)],
   ['runs once a controller has unfenced it', { 0: SITE, 2000: [serving(1)] }, electedAt(2000)],
-  ['waits for three session timeouts at most', { 0: SITE, 1000: [twoDies] }, electedAt(3600)],
+  ['waits for ten session timeouts at most', { 0: SITE, 1000: [twoDies] }, electedAt(4500)],
   ['can stop while it waits', { 0: SITE, 1000: [stops] }, ['1000: left', DOUBTED, '0 of 0 leases live']],
 ]
 for (const [rule, timeline, expected] of REBOOTS) {
   test(`a broker that has rebooted ${rule}`, async () => {
-    const { config } = loadConfig({ overrides: { 'broker.session.timeout.ms': '1200' } })
+    const { config } = loadConfig({ overrides: { 'broker.session.timeout.ms': '450' } })
     assert.deepEqual(await candidacy(timeline, { config, hasRebooted: true }), expected)
   })
 }

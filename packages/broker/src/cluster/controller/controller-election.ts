@@ -51,10 +51,10 @@ const GIVE_WAY_MS_MAX = 2000
 /** How often a broker whose disks hang checks whether it may run again. */
 const SUSPENDED_PAUSE_MS = 500
 /**
- * The longest wait for doubted sessions, in session timeouts. It ends the wait for a live broker that cannot be the
- * controller, and outlasts one more restart of the store, which renews the leases again.
+ * The longest wait for doubted sessions, in session timeouts. It ends the wait for a broker that keeps its session but
+ * does not run for controller. It leaves time for another outage of the store, which renews the leases again.
  */
-const DOUBT_TIMEOUTS_MAX = 3
+const DOUBT_TIMEOUTS_MAX = 10
 
 export class ControllerElection {
   readonly #options: ControllerElectionOptions

@@ -13,11 +13,11 @@ import { plaintext } from '../../testing/controller-fixture.ts'
 import { doubtedSessions } from './doubted-sessions.ts'
 
 /** The brokers 1 to 3 have sessions, whose revisions are 11 to 13. Only broker 1 is registered. */
-function imageAfter({ machine, lostPageCache = false }: { machine?: string; lostPageCache?: boolean }) {
+function imageAfter({ machine, hasServed = true }: { machine?: string; hasServed?: boolean }) {
   const { incarnation } = plaintext(1)
-  const past = { fenced: true, epoch: null, lostData: false, stoppedUncleanly: true, lostPageCache }
+  const past = { fenced: true, epoch: hasServed ? 1 : null, lostData: false }
   const entries = [
-    { key: brokerKey(1), value: encodeBroker({ ...plaintext(1), ...past }), revision: 1 },
+    { key: brokerKey(1), value: encodeBroker({ ...plaintext(1), ...past }), revision: 2 },
     {
       key: supportsKey(1),
       value: encodeSupports({ incarnation, ranges: new Map(), ...(machine && { machine }) }),
@@ -41,7 +41,7 @@ for (const [who, before, broker, expected] of [
   ['without a boot id doubts them', {}, { id: 1, machine: null }, OTHERS],
   [
     'whose first start after the reboot has failed still doubts them',
-    { machine: 'b', lostPageCache: true },
+    { machine: 'b', hasServed: false },
     { id: 1, machine: 'b' },
     OTHERS,
   ],

@@ -18,7 +18,10 @@ export type DoubtedSessions = ReadonlyMap<number, number>
  */
 export function doubtedSessions(image: MetadataImage, broker: Pick<RegisterBroker, 'id' | 'machine'>): DoubtedSessions {
   const before = image.brokers.get(broker.id)
-  if (before === undefined || (isSameBoot(image, broker) && before.lostPageCache !== true)) return new Map()
+  if (before === undefined) return new Map()
+  // A start that has ended before it was unfenced has recorded this boot, and may have been waiting too.
+  const hasServed = before.revision > before.epoch
+  if (hasServed && isSameBoot(image, broker)) return new Map()
   return new Map([...image.sessions].flatMap(([id, { revision }]) => (id === broker.id ? [] : [[id, revision]])))
 }
 
