@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     container:
       image: node:22-bookworm
-      options: --init --privileged
+      options: --init --privileged --volume /tmp
     steps:
       - uses: actions/checkout@v5
         with:

@@ -17,7 +17,8 @@ jobs:
     timeout-minutes: 90
     container:
       image: node:22-bookworm
-      options: --init --privileged
+      # The tests of syncfs skip on the container's overlay file system.
+      options: --init --privileged --volume /tmp
     steps:
       - uses: actions/checkout@v5
         with:

@@ -292,28 +292,29 @@ export function storeContract(name: string, fixture: StoreFixture): void {
     })
 
     const { loseNextResponse, endLease, settle } = fixture
-    const lossy = loseNextResponse === undefined ? { skip: 'its responses cannot be lost' } : {}
-    it('reports an unknown outcome for an applied commit whose response is lost', lossy, async () => {
-      await using store = await fixture.open()
-      const before = await committed(store, put('a', '1'))
-      await loseNextResponse?.(store)
-      const change = { ...put('a', '2'), ifRevision: [{ key: 'a', revision: before }] }
-      assert.deepEqual(await store.commit(change), { type: 'unknown' })
-      await until(async () => (await store.read('a')).entries[0]?.value === '2', settle)
-      assert.deepEqual(await store.commit(change), { type: 'conflict' }, 'the same change is not applied twice')
-    })
+    // An embedded store loses no response, and its leases last as long as it does.
+    if (loseNextResponse !== undefined)
+      it('reports an unknown outcome for an applied commit whose response is lost', async () => {
+        await using store = await fixture.open()
+        const before = await committed(store, put('a', '1'))
+        await loseNextResponse(store)
+        const change = { ...put('a', '2'), ifRevision: [{ key: 'a', revision: before }] }
+        assert.deepEqual(await store.commit(change), { type: 'unknown' })
+        await until(async () => (await store.read('a')).entries[0]?.value === '2', settle)
+        assert.deepEqual(await store.commit(change), { type: 'conflict' }, 'the same change is not applied twice')
+      })
 
-    const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
-    it('signals the loss of an expired lease only after its keys have been deleted', mortal, async () => {
-      await using store = await fixture.open()
-      const lease = await store.lease(leaseTtlMs)
-      await committed(store, { ...put('goes', '1'), lease })
-      await endLease?.(store, lease)
-      await until(() => lease.lost.aborted, settle)
-      assert.equal(lease.isLive(), false)
-      assert.equal((await store.read('goes')).entries.length, 0)
-      assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
-    })
+    if (endLease !== undefined)
+      it('signals the loss of an expired lease only after its keys have been deleted', async () => {
+        await using store = await fixture.open()
+        const lease = await store.lease(leaseTtlMs)
+        await committed(store, { ...put('goes', '1'), lease })
+        await endLease(store, lease)
+        await until(() => lease.lost.aborted, settle)
+        assert.equal(lease.isLive(), false)
+        assert.equal((await store.read('goes')).entries.length, 0)
+        assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
+      })
 
     it('retains commits across a crash, and drops the leases of the crashed process', async () => {
       const store = await fixture.open()
