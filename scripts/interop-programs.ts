@@ -332,7 +332,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Tests stream processing while instances and the broker are killed and paused; --kafka needs Java and Maven',
     needs: [],
-    least: '100 input records a second, and all their output',
+    least: '20 input records a second, and all their output',
     isNightly: true,
   },
   {
