@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { StreamsApp } from '../application.ts'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
-import type { Stream } from '../dsl/streams.ts'
+import type { Stream, Table } from '../dsl/streams.ts'
 import { tumbling } from '../dsl/windows.ts'
 import { LEFT, OUT, pair, RIGHT, textTopic } from '../testing/app-fixture.ts'
 import { END_RESEND_MS } from './packs.ts'
@@ -312,6 +313,138 @@ test('a join after steps without timers does not load the whole table first', as
     for (let step = 0; step < 12; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
     assert.equal(String(cluster.records(OUT.name)[0]?.value), 'a0')
   }
+})
+
+/** Joins each record, and a timer 250 ms after it. */
+const afterTimers = (stream: Stream<string | null, string>, table: Table<string, string>) =>
+  stream
+    .process<never, null>('p', {
+      onRecord(_, { timers, emit }) {
+        timers.after(250)
+        emit(null)
+      },
+      onTimer: ({ emit }) => emit(null),
+    })
+    .map((_, { timestampMs }) => timestampMs)
+    .leftJoin('j', table, { combine: (timeMs, row) => `${timeMs}+${row}` })
+
+test('with repartition() after its timers, a join does not load the whole table first', async () => {
+  const cluster = clusterOf({
+    define: (app) =>
+      DELAYED['timer']![0](app.stream(LEFT))
+        .repartition('due')
+        .join('j', app.table('t', RIGHT, HISTORY), { combine: (_, row) => row }),
+    input: { l: 'a10 a2900', r: Array.from({ length: 30 }, (_, at) => `a${at * 100}`).join(' ') },
+  })
+  cluster.isBounded = true
+  for (let step = 0; step < 15; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
+  assert.equal(String(cluster.records(OUT.name)[0]?.value), 'a700')
+})
+
+test('each timer finds the row of its time, whatever advances event time', async () => {
+  for (let seed = 0; seed < (IS_NIGHTLY ? 1000 : 40); seed++) {
+    const random = seededRandom(`timers ${seed}`)
+    const shape = (['source', 'source', 'merged', 'repartitioned'] as const)[random.below(4)]!
+    const [isBounded, isTableMoved] = [random.below(2) === 0, random.below(2) === 0]
+    const timesOf = (count: number, stepMsMax: number): number[] => {
+      let timeMs = 0
+      return Array.from({ length: count }, () => (timeMs += 1 + random.below(stepMsMax)))
+    }
+    const [records, versions] = [timesOf(1 + random.below(6), 600), timesOf(40, 150)]
+    // A version can arrive after a later one, within the history.
+    const arrivals = versions.map((timeMs) => ({ timeMs, atMs: timeMs + random.below(HISTORY.history) }))
+    const cluster = clusterOf({
+      define(app) {
+        const left = app.stream(LEFT)
+        const streams = {
+          source: () => left,
+          merged: () => left.merge(app.stream(textTopic('empty'))),
+          repartitioned: () => moved(left),
+        }
+        const table = isTableMoved ? moved(app.stream(RIGHT)).toTable('t', HISTORY) : app.table('t', RIGHT, HISTORY)
+        return afterTimers(streams[shape](), table)
+      },
+      input: {
+        l: records.map((timeMs) => `a${timeMs}`).join(' '),
+        r: arrivals
+          .toSorted((one, other) => one.atMs - other.atMs)
+          .map(({ timeMs }) => `a${timeMs}`)
+          .join(' '),
+      },
+    })
+    cluster.isBounded = isBounded
+    for (let step = 0; step < 60; step++) {
+      const task = cluster.tasks[random.below(cluster.tasks.length)]!
+      if (random.below(8) === 0) cluster.close(task)
+      await cluster.step(task, 1 + random.below(4))
+    }
+    cluster.nowMs += END_RESEND_MS
+    await cluster.settle()
+    const rowAt = (timeMs: number): string => {
+      const version = versions.findLast((one) => one <= timeMs)
+      return `${timeMs}+${version === undefined ? null : `a${version}`}`
+    }
+    const rows = cluster.records(OUT.name).map(({ value }) => String(value))
+    const times = rows.map((row) => Number.parseInt(row, 10))
+    assert.deepEqual(rows, times.map(rowAt), `seed ${seed}`)
+    if (isBounded) assert.equal(rows.length, 2 * records.length, `seed ${seed}`)
+    else assert.ok(rows.length >= records.length, `seed ${seed}`)
+  }
+})
+
+test('a timer finds a version that arrives as late as the history allows', async () => {
+  const cluster = clusterOf({
+    define: (app) => afterTimers(app.stream(LEFT), app.table('t', RIGHT, HISTORY)),
+    input: { l: 'a50 a300 a5000', r: 'a0 a400 a350 a300 a900' },
+  })
+  await cluster.settle()
+  assert.equal(String(cluster.records(OUT.name)[1]?.value), '300+a300')
+})
+
+test('a live record waits before it fires the timers of old records', async () => {
+  const cluster = clusterOf({
+    define: (app) => afterTimers(app.stream(LEFT), moved(app.stream(RIGHT)).toTable('t', HISTORY)),
+    input: {
+      l: 'a10 a10000',
+      r: Array.from({ length: 30 }, (_, at) => `a${at * 20} b${at * 20} d${at * 20}`).join(' '),
+    },
+  })
+  for (let step = 0; step < 60; step++) for (const task of cluster.tasks) await cluster.step(task, 2)
+  assert.deepEqual(
+    cluster.records(OUT.name).map(({ value }) => String(value)),
+    ['10+a0', '260+a260', '10000+a580'],
+  )
+})
+
+test('a timer that is due at once finds its row, if an earlier run has advanced event time', async () => {
+  for (const first of ['l', 'other']) {
+    const cluster = clusterOf({
+      define(app) {
+        const stream = first === 'l' ? app.stream(LEFT) : app.stream(LEFT).merge(app.stream(textTopic('other')))
+        return afterTimers(stream, app.table('t', RIGHT, HISTORY))
+      },
+      input: { [first]: 'a1000', r: 'a0' },
+    })
+    cluster.isBounded = true
+    await cluster.settle()
+    for (const task of cluster.tasks) cluster.close(task)
+    for (const timestampMs of [10, 20]) cluster.append('l', { key: 'a', value: 'a', timestampMs })
+    for (const timestampMs of [150, 200, 250, 300])
+      cluster.append('r', { key: 'a', value: `a${timestampMs}`, timestampMs })
+    await cluster.settle()
+    const rows = cluster.records(OUT.name).map(({ value }) => String(value))
+    assert.deepEqual([rows[3], rows[5]], ['260+a250', '270+a250'])
+  }
+})
+
+test('after timers, a record far in the future finds the last row of the backlog', async () => {
+  const cluster = clusterOf({
+    define: (app) => afterTimers(app.stream(LEFT), app.table('t', RIGHT, HISTORY)),
+    input: { l: 'a9000000000000 a10', r: 'a0 a200 a400 a600' },
+  })
+  cluster.hasArbitraryClock = false
+  await cluster.settle()
+  assert.equal(String(cluster.records(OUT.name)[0]?.value), '9000000000000+a600')
 })
 
 test('a periodic job keeps no versions for a quiet stream whose steps emit at once', async () => {
