@@ -59,7 +59,7 @@ async function waitForAddress(machine: Machine): Promise<void> {
   await machine.run(
     `systemctl stop ottla; ip address del ${LATE_ADDRESS}/32 dev lo; systemctl daemon-reload; systemctl start ottla`,
   )
-  const isWaiting = async () => (await machine.run('journalctl -u ottla')).includes('server.waiting-for-address')
+  const isWaiting = async () => (await machine.run('cat /var/log/ottla.log')).includes('server.waiting-for-address')
   await waitUntil('the wait for the address', isWaiting, POLL)
   await machine.run(`ip address add ${LATE_ADDRESS}/32 dev lo`)
   await moveRecord(machine, `${LATE_ADDRESS}:9094`)
