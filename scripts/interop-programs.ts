@@ -203,8 +203,9 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'events',
     path: 'compat/events/run.ts',
-    usage: '[EVENT…] [--client NAME]… [--on ottla|kafka|release|disks] [--runs 1] [--record]',
-    summary: 'Runs eight clients through ordinary events, and fails on harm that Kafka or the last release does not do',
+    usage: '[EVENT…] [--client NAME]… [--on ottla|kafka|release|baseline|disks] [--runs 1] [--record]',
+    summary:
+      'Runs eight clients through ordinary events, and fails on harm that Kafka or an earlier release does not do',
     needs: ['etcd', 'gcc', 'Go', KAFKA, LIBRDKAFKA, 'python3-kafka', VENV],
     duration: '20 to 30 min',
     least: 'what the verdict of each cell requires',

@@ -9,7 +9,7 @@ import { Lane } from './lane.ts'
 import { cellText, runRow } from './table.ts'
 
 /** A busy machine must not fail a test, so a cell gets more runs than in the command. */
-const limits = { harmedRunsToFail: 3, racingRunsToFail: 6, losingRunsToFail: 3 }
+const limits = { harmedRunsToFail: 3, racingRunsToFail: 6, losingRunsToFail: 3, acceptsRelapses: true } as const
 /** Whether the other readers see an error in a restart depends on the machine's load. */
 const clients = PACKAGED_CLIENTS.filter(({ role, name }) => role === 'sender' || name.startsWith('Ottla'))
 const events = EVENTS.filter(({ disk }) => disk === undefined)
@@ -18,7 +18,7 @@ const tools = await needs('etcd-server', 'gcc', 'python3-confluent-kafka', 'pyth
 // Each directory of a cluster has an exit handler.
 process.setMaxListeners(0)
 
-describe('real clients suffer no harm that Kafka or the last release spares them', {
+describe('real clients suffer no harm that Kafka or the baseline spares them', {
   ...tools,
   concurrency: true,
 }, () => {

@@ -10,6 +10,8 @@ export const RECORDED_VERSIONS = {
   kafka: KAFKA_VERSION,
   /** A release candidate is no reference. */
   release: releases().findLast(({ name }) => /^[\d.]+$/.test(name))!.name,
+  /** It stays when a release is recorded, so that what a busy machine did to those runs excuses nothing. */
+  baseline: '0.8.0',
   /** The yardstick for the events of disks. 0.8.0 lost records in them, where this release only waited. */
   disks: '0.7.0',
 }

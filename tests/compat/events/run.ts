@@ -27,7 +27,7 @@ const { values, positionals } = parseArgs({
   },
 })
 if (values.on !== 'ottla' && !Object.hasOwn(RECORDED_VERSIONS, values.on))
-  throw new Error(`Invalid --on "${values.on}": expected ottla, kafka, release or disks`)
+  throw new Error(`Invalid --on "${values.on}": expected ottla, kafka, release, baseline or disks`)
 if (!/^[1-9]\d*$/.test(values.runs)) throw new Error(`Invalid --runs "${values.runs}": expected a positive integer`)
 const reference = values.on === 'ottla' ? null : (values.on as RecordingName)
 const clients = select(CLIENTS, values.client)

@@ -35,6 +35,7 @@ const ACKS_1: Races = { ...PLAIN, lost: 'acks=1' }
 const COPIER: Races = { failed: 'aborted transaction' }
 const RESENT = didToOther(PLAIN, 'doubled')
 const RARELY_STUCK = { references: [did('stuck'), counted({ runs: 9, stuck: 1 })] }
+const CORRECTED = { references: [RESENT, RESENT], lastRelease: did() }
 const RETRYING: Expectation = {
   acknowledgedMin: 60,
   references: [did(), did()],
@@ -123,7 +124,7 @@ const CELLS: readonly [
     ['lost'],
   ],
   ['another stuck client is no evidence', thrice('stuck'), { references: [didToOther(PLAIN, 'stuck')] }, ['stuck']],
-  ['a demotion may cost a race that it cost on the last release', [DOUBLED], { demotion: RESENT }, 'passed'],
+  ['a demotion may cost a race that it cost on the baseline', [DOUBLED], { demotion: RESENT }, 'passed'],
   ['a demotion may cost no other race', thrice('reordered'), { demotion: RESENT }, ['reordered']],
   [
     'a demotion never excuses a loss with acks=1',
@@ -198,6 +199,18 @@ const CELLS: readonly [
   ['it fails after six stuck runs', times(6, { stuck: 1 }), RARELY_STUCK, ['stuck']],
   ['it may be stuck in half of many runs', [...times(5, {}), ...times(5, { stuck: 1 })], RARELY_STUCK, 'passed'],
   ['it may not be stuck in most of them', [...times(4, {}), ...times(6, { stuck: 1 })], RARELY_STUCK, ['stuck']],
+  ['the last release excuses nothing', thrice('doubled'), { lastRelease: RESENT, racingRunsToFail: 6 }, ['doubled']],
+  ['a harm that it still shows passes', [DOUBLED], { ...CORRECTED, lastRelease: RESENT }, 'passed'],
+  ['a harm that it has corrected is repeated', times(5, { doubled: 1 }), CORRECTED, 'undecided'],
+  ['a run without that harm passes', [...times(5, { doubled: 1 }), CLEAN], CORRECTED, 'passed'],
+  ['six runs with it fail', times(6, { doubled: 1 }), CORRECTED, ['doubled']],
+  [
+    'so does a corrected price of a demotion',
+    times(6, { doubled: 1 }),
+    { demotion: RESENT, lastRelease: did() },
+    ['doubled'],
+  ],
+  ['the limits can accept a relapse', [DOUBLED], { ...CORRECTED, acceptsRelapses: true }, 'passed'],
   ['the least number of records passes', times(1, { acknowledged: 60 }), {}, 'passed'],
   ['a run with fewer is repeated', times(1, { acknowledged: 59 }), {}, 'undecided'],
   [

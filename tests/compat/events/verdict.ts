@@ -66,8 +66,10 @@ export interface Evidence {
   /** A run with fewer acknowledged records has tested nothing. */
   readonly acknowledgedMin: number
   readonly references: readonly Reference[]
-  /** If the event enables the demotion, which the references lack: the same event on the last release. */
+  /** If the event enables the demotion, which the references lack: the same event on the baseline. */
   readonly demotion?: Reference
+  /** It excuses nothing. It only keeps a harm that it has corrected from coming back. */
+  readonly lastRelease?: Reference
 }
 
 export interface Limits {
@@ -77,6 +79,8 @@ export interface Limits {
   readonly racingRunsToFail: number
   /** The same for a loss with acks=1 that no reference shows. Its window is short, so a repeat can miss it. */
   readonly losingRunsToFail: number
+  /** Accepts a harm that the last release has not shown, which may only be due to the speed of its machine. */
+  readonly acceptsRelapses?: true
 }
 
 /** `idle` is a run with too few acknowledged records. */
@@ -90,8 +94,8 @@ export type Verdict =
 /** A stall of the machine can make a client time out in any event, so a harmed cell is repeated. */
 const UNHARMED_RUNS_TO_PASS = 2
 
-/** A client that is stuck in every other run is stuck this often in a row once in 64 tables. */
-const STUCK_RUNS_TO_FAIL = 6
+/** A harm that occurs in every other run occurs this often in a row once in 64 tables. */
+const PERSISTENT_RUNS_TO_FAIL = 6
 
 /** A demotion must not cause these, although it did on 0.8.0. */
 const SPARED_BY_DEMOTION = new Set<Cause | undefined>(['acks=1', 'aborted transaction'])
@@ -121,7 +125,8 @@ export function sumOf(outcomes: readonly Outcome[]): Outcome {
  * to an amount.
  */
 export function verdictOf(runs: readonly Outcome[], expectation: Evidence & Limits): Verdict {
-  const { references, races, harmedRunsToFail, racingRunsToFail, losingRunsToFail } = expectation
+  const { references, lastRelease, races } = expectation
+  const { harmedRunsToFail, racingRunsToFail, losingRunsToFail, acceptsRelapses } = expectation
   const faultsOfRuns = runs.map((run) => faultsIn(run, expectation))
   const faults = [...new Set(faultsOfRuns.flat())]
   const harmed = faultsOfRuns.filter(({ length }) => length > 0).length
@@ -133,11 +138,15 @@ export function verdictOf(runs: readonly Outcome[], expectation: Evidence & Limi
   const otherRunsToFail = isRacing ? racingRunsToFail : harmedRunsToFail
   const runsToFail = races.lost === 'acks=1' && isUnseen('lost') ? losingRunsToFail : otherRunsToFail
   if (breaksGuarantee || harmed >= runsToFail) return { is: 'failed', faults }
+  const isInEachRun = (harm: Harm): boolean => runs.every((run) => run[harm] > 0)
+  // The few runs of the last release can have missed a race, so only a harm in each run is a relapse.
+  const isRelapse = (harm: Harm): boolean =>
+    !acceptsRelapses && lastRelease !== undefined && !shows(lastRelease, harm, races) && isInEachRun(harm)
   // One run is either stuck or not, so only several runs have an amount.
-  const total = sumOf(runs)
-  const isOftenStuck = isExcessive(total, 'stuck', expectation)
-  if (isOftenStuck && runs.length >= STUCK_RUNS_TO_FAIL) return { is: 'failed', faults: ['stuck'] }
-  const needsMoreRuns = isOftenStuck && total.stuck === runs.length
+  const isOftenStuck = isExcessive(sumOf(runs), 'stuck', expectation)
+  const persistent = HARMS.filter((harm) => isRelapse(harm) || (harm === 'stuck' && isOftenStuck))
+  if (persistent.length > 0 && runs.length >= PERSISTENT_RUNS_TO_FAIL) return { is: 'failed', faults: persistent }
+  const needsMoreRuns = persistent.some(isInEachRun)
   if (!needsMoreRuns && runs.length - harmed >= (harmed === 0 ? 1 : UNHARMED_RUNS_TO_PASS)) return { is: 'passed' }
   return harmed === runsToFail - 1 ? { is: 'undecided', isLastChance: true } : { is: 'undecided' }
 }
