@@ -1,6 +1,7 @@
 /** Serialization of record keys and values: text, JSON or a custom format, optionally validated by a schema. */
 import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
-import { jsonText } from './json-text.ts'
+import { EXACT_JSON } from './exact-json.ts'
+import { jsonText, type Validate } from './json-text.ts'
 import { warnOfRoundedIntegers } from './rounded-integers.ts'
 
 /**
@@ -74,7 +75,7 @@ const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8
 function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
 function json(schema?: StandardSchema): Format<unknown> {
-  const validate = schema === undefined ? null : (value: unknown) => validated(schema, value)
+  const validate = validatorOf(schema)
   let hasWarned = false
   return {
     encode: (value) => jsonText(value, validate),
@@ -88,16 +89,39 @@ function json(schema?: StandardSchema): Format<unknown> {
 }
 
 /**
+ * Like `json`, but reads an integer beyond 2^53 as a bigint, and writes a bigint as its digits. Smaller integers are
+ * read as numbers.
+ */
+function exactJson<T = unknown>(): Format<T>
+function exactJson<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
+function exactJson(schema?: StandardSchema): Format<unknown> {
+  const validate = validatorOf(schema)
+  return {
+    encode: (value) => jsonText(value, validate, { json: EXACT_JSON }),
+    decode: (encoded) => {
+      const value = EXACT_JSON.parse(UTF8.decode(encoded))
+      return schema === undefined ? value : validated(schema, value)
+    },
+  }
+}
+
+/**
  * - `formats.json<T>()` is JSON, without validation. `formats.json(schema)` validates values when they are sent and when they are read.
+ * - `formats.exactJson` is the same, but reads an integer beyond 2^53 as a `bigint`, and writes a `bigint` as its digits.
  * - `formats.text` is UTF-8.
  * - `formats.bytes` leaves the bytes as they are.
  *
  * `formats.json` rejects a `Map`, a `Set`, `NaN` and `Infinity`, and a value whose JSON the schema would reject. It omits the fields that
  * the schema strips, unless the schema's output contains a function or an instance of a class, which may depend on them.
  *
- * Like `JSON.parse`, it rounds integers beyond 2^53. Each format then emits the warning `OTTLA_ROUNDED_INTEGER` once.
+ * Like `JSON.parse`, it rounds integers beyond 2^53. Each format then emits the warning `OTTLA_ROUNDED_INTEGER` once. `formats.exactJson`
+ * keeps them. It reads smaller integers as numbers, and so a number with a fraction or an exponent, which keeps a double's precision.
  */
-export const formats = { bytes, text, json } as const
+export const formats = { bytes, text, json, exactJson } as const
+
+function validatorOf(schema: StandardSchema | undefined): Validate | null {
+  return schema === undefined ? null : (value) => validated(schema, value)
+}
 
 function validated<Out>(schema: StandardSchema<unknown, Out>, value: unknown): Out {
   const result = schema['~standard'].validate(value)

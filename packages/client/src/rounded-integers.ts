@@ -14,7 +14,7 @@ export function warnOfRoundedIntegers(value: unknown, text: string): boolean {
   if (fields.length === 0) return false
   const message =
     `formats.json() has rounded an integer beyond 2^53 in ${fields.join(', ')}, so different ids can become equal. ` +
-    'Write such integers as strings, or read them as bigint with a custom format. This format will not warn again'
+    'Use formats.exactJson(), which reads them as bigint, or write them as strings. This format will not warn again'
   process.emitWarning(message, 'OttlaWarning', 'OTTLA_ROUNDED_INTEGER')
   return true
 }

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { formats, type StandardSchema } from './formats.ts'
+
+const ID = 1800000000004194305n
+const format = formats.exactJson()
+
+test('integers beyond 2^53 are read as bigints, and written back with the same digits', (t) => {
+  const { mock } = t.mock.method(process, 'emitWarning')
+  const cases: [string, unknown][] = [
+    [`{"id":${ID},"cents":5,"note":null,"text":"${ID}"}`, { id: ID, cents: 5, note: null, text: `${ID}` }],
+    [`[-${ID},{"${ID}":[${2n ** 64n - 1n}]}]`, [-ID, { [`${ID}`]: [2n ** 64n - 1n] }]],
+    [`${ID}`, ID],
+    ['[9007199254740991,9007199254740992,-9007199254740993]', [2 ** 53 - 1, 2n ** 53n, -(2n ** 53n) - 1n]],
+    ['[6.02e+23,0.1234567890123456,1]', [6.02e23, 0.1234567890123456, 1]],
+    ['9'.repeat(400), 10n ** 400n - 1n],
+    [`{"__proto__":${ID}}`, Object.fromEntries([['__proto__', ID]])],
+  ]
+  for (const [text, value] of cases) {
+    assert.deepEqual(format.decode(Buffer.from(text)), value)
+    assert.equal(format.encode(value), text)
+  }
+  assert.equal(format.decode(Buffer.from(`${ID}.5`)), Number(ID))
+  assert.equal(mock.callCount(), 0)
+})
+
+test('what JSON would lose is rejected, as by formats.json', () => {
+  for (const lost of [Number.NaN, new Map(), new Set()])
+    assert.throws(() => format.encode({ id: ID, lost }), /Cannot encode lost as JSON/)
+  assert.throws(() => format.encode(undefined), /type undefined/)
+  assert.throws(() => format.decode(Buffer.from(`{"id":${ID}`)), SyntaxError)
+})
+
+test("an application's BigInt.prototype.toJSON does not turn ids into strings", (t) => {
+  Object.assign(BigInt.prototype, { toJSON: () => 'text' })
+  t.after(() => Reflect.deleteProperty(BigInt.prototype, 'toJSON'))
+  assert.equal(format.encode({ id: ID, ids: [5n], name: 'a' }), `{"id":${ID},"ids":[5],"name":"a"}`)
+})
+
+test('a schema sees the exact ids, and the fields that it strips are omitted', () => {
+  const schemaOf = (convert: (id: unknown) => unknown): StandardSchema<object, { id: unknown }> => ({
+    '~standard': {
+      version: 1,
+      vendor: 'test',
+      validate: (value) => {
+        const id = convert((value as { id: unknown }).id)
+        return typeof id === 'bigint' ? { value: { id } } : { issues: [{ message: 'expected a bigint', path: ['id'] }] }
+      },
+    },
+  })
+  const strict = formats.exactJson(schemaOf((id) => id))
+  assert.equal(strict.encode({ id: ID, secret: ID }), `{"id":${ID}}`)
+  assert.deepEqual(strict.decode(Buffer.from(`{"id":${ID}}`)), { id: ID })
+  assert.throws(() => strict.decode(Buffer.from('{"id":"1"}')), /id: expected a bigint/)
+  assert.throws(() => strict.encode({ id: 5n }), /z\.coerce\.bigint\(\)/)
+  const coercing = formats.exactJson(schemaOf((id) => BigInt(id as number)))
+  assert.deepEqual(coercing.decode(Buffer.from(coercing.encode({ id: 5n }) as string)), { id: 5n })
+})
