@@ -4,12 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type KafkaContext, RpcException } from '@nestjs/microservices'
+import { Controller, Module } from '@nestjs/common'
+import { type AbstractHttpAdapter, NestFactory } from '@nestjs/core'
+import { EventPattern, type KafkaContext, RpcException } from '@nestjs/microservices'
 import { deferred } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 import { Kafka } from '@ottla/client/kafka'
 import { firstValueFrom, from, lastValueFrom, toArray } from 'rxjs'
-import type { OttlaTransportOptions } from './index.ts'
+import { OttlaServer, type OttlaTransportOptions } from './index.ts'
 import { calling, type Library, listening } from './testing/transport-fixture.ts'
 
 let broker: Broker
@@ -195,4 +197,39 @@ test('a client closes its connection even if its producer could not be created',
   await assert.rejects(firstValueFrom(client.emit('no-producer', 'order')), /transactionalId/)
   await client.close()
   assert.ok(connections.disposed.aborted)
+})
+
+test('a hybrid application finishes and commits its handlers before onApplicationShutdown, but after the other hooks', async () => {
+  const order: string[] = []
+  const [began, mayEnd] = [deferred<void>(), deferred<void>()]
+  class Billing {
+    async bill(): Promise<void> {
+      began.resolve()
+      await mayEnd.promise
+      order.push('handler')
+    }
+    onModuleDestroy = () => order.push('onModuleDestroy')
+    beforeApplicationShutdown = () => order.push('beforeApplicationShutdown')
+    async onApplicationShutdown(): Promise<void> {
+      const [committed] = await (await kafka.admin()).listGroupOffsets('hybrid-server')
+      order.push(`onApplicationShutdown at ${committed?.offset}`)
+    }
+  }
+  EventPattern('hybrid')(Billing.prototype, 'bill', Object.getOwnPropertyDescriptor(Billing.prototype, 'bill')!)
+  Controller()(Billing)
+  class Root {}
+  Module({ controllers: [Billing] })(Root)
+  // An HTTP adapter that serves nothing. NestJS closes it after the first two hooks, and before the transport.
+  const methodOf = (name: PropertyKey) => () => void (name === 'close' && mayEnd.resolve())
+  const http = new Proxy({}, { get: (_, name) => (name === 'then' ? undefined : methodOf(name)) })
+  const app = await NestFactory.create(Root, http as unknown as AbstractHttpAdapter, {
+    logger: false,
+    abortOnError: false,
+  })
+  app.connectMicroservice({ strategy: new OttlaServer(options('hybrid')) })
+  await app.startAllMicroservices()
+  await kafka.send('hybrid', { value: 'v' })
+  await began.promise
+  await app.close()
+  assert.deepEqual(order, ['onModuleDestroy', 'beforeApplicationShutdown', 'handler', 'onApplicationShutdown at 1'])
 })
