@@ -187,7 +187,7 @@ export class OwnedPartitions {
     owned.abortedWork = null
     const { client, coordinator } = this.#options
     const { firstOffset, lastOffset } = abortedWork
-    const outcome = `has returned or committed, so its records from offset ${firstOffset} to ${lastOffset} can count as processed even if it stopped early`
+    const outcome = `has returned or committed, so its records from offset ${firstOffset} to ${lastOffset} can count as processed even if it stopped early. If it had finished them, nothing is lost`
     client.events.warn(ABORTED_HANDLER, `Group "${coordinator.key}": ${abortedText(owned, outcome)}`)
   }
 
@@ -400,8 +400,8 @@ function rotated(positions: readonly PartitionPosition[], epoch: number): Partit
 
 function abortedText({ topic, partition }: GroupPartition, outcome: string): string {
   return (
-    `an aborted handler of "${topic}-${partition}" ${outcome}. Set drainTimeoutMs above your slowest handler, ` +
-    'and call signal.throwIfAborted() in each catch, and before the handler stores or commits anything'
+    `an aborted handler of "${topic}-${partition}" ${outcome}. To avoid the abort and this warning, set drainTimeoutMs ` +
+    'above your slowest handler. A handler that stops early must throw, also in a catch: signal.throwIfAborted()'
   )
 }
 
