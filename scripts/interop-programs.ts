@@ -67,6 +67,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'bulk',
+    path: 'chaos/bulk/run.ts',
+    usage: '[ottla] [kafka]',
+    summary: 'Writes a topic to PostgreSQL with bulk consumers through stops, kills and outages, also on Apache Kafka',
+    needs: ['postgresql', KAFKA],
+    isNightly: true,
+  },
+  {
     name: 'console',
     path: 'compat/console/on-kafka.ts',
     summary: 'Performs the console’s tasks in Chromium on Apache Kafka, as users with and without the permission',

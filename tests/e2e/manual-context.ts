@@ -41,6 +41,11 @@ export const MODULES: Readonly<Record<string, string>> = {
     class AppModule {}
     exports.AppModule = AppModule
     Module({ controllers: [Billing] })(AppModule)`,
+  'node_modules/pg/index.js': `
+    exports.Pool = class { on() { return this } async query() { console.log('${HANDLED}') } async end() {} }`,
+  'node_modules/prom-client/index.js': `
+    exports.Gauge = class {}
+    exports.register = {}`,
   // A no-op, like the real package without an SDK.
   'node_modules/@opentelemetry/api/index.js': `
     const span = { setAttributes() {}, recordException() {}, setStatus() {}, end() {} }

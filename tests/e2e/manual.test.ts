@@ -78,7 +78,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
   // Unset NODE_TEST_CONTEXT, or an example that calls `test` would report its results to this test runner.
-  const env = { NODE_TEST_CONTEXT: undefined, TZ: READER_ZONE }
+  const env = { NODE_TEST_CONTEXT: undefined, TZ: READER_ZONE, HOST: '127.0.0.1', PORT: '0' }
   const options = { cwd: user.path, env, stdin: 'pipe', timeoutMs: HANG_MS } as const
   await using child = new Child([process.execPath, await writeProgram(block, cluster)], options)
   if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !/'node:test'|app\.test\(/.test(block.code)) {

@@ -10,6 +10,8 @@ import * as operations from './admin.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import { type Client, type ClientOptions, type ClientPart, openClient } from './client.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
+import { BulkConsumer } from './consumer/bulk/bulk-consumer.ts'
+import type { BulkConsumerOptions } from './consumer/bulk/bulk-consumer-options.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
@@ -140,6 +142,11 @@ export class Kafka {
     return await GroupConsumer.join(await this.#clientToConsume(), options, abort)
   }
 
+  /** Joins a group, to handle many records of all assigned partitions in each call: see BulkConsumer. */
+  async bulkConsumer(options: BulkConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<BulkConsumer> {
+    return await BulkConsumer.join(await this.#clientToConsume(), options, abort)
+  }
+
   /**
    * Joins a share group, which delivers each record to one member: see ShareConsumer.join. Resolves when the group's
    * start offsets are initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not
@@ -203,9 +210,9 @@ export class Kafka {
    * abort at once, and those of a group's handlers after `drainTimeoutMs`. Handlers can use the client until they end.
    * Idempotent.
    *
-   * By default, a consumer waits `drainTimeoutMs` plus 5 s for its handlers, and a queue 20 s.
-   * With `timeoutMs` or `signal`, both wait until that deadline, and
-   * the call resolves at most 2 s after it. Records that are not delivered by then fail with DisposedError.
+   * By default, a consumer waits `drainTimeoutMs` plus 5 s for its handlers, and a bulk consumer or a queue 20 s. With
+   * `timeoutMs` or `signal`, all wait until that deadline, and the call resolves at most 2 s after it. Records that are
+   * not delivered by then fail with DisposedError.
    */
   async close(options: WaitOptions = {}): Promise<void> {
     // `process.once('SIGTERM', kafka.close.bind(kafka))` passes the signal's name.

@@ -91,7 +91,7 @@ const SHARE_FOR_EACH = { signal: true, concurrency: true, backoffMs: true }
 const ASSIGNED = { ...FETCH, assignments: true, addedPartitionsOf: true }
 
 const { onOutOfRange: _ofAssignedConsumers, ...GROUP_FETCH } = FETCH
-const GROUP = {
+const MEMBER = {
   ...GROUP_FETCH,
   group: true,
   topics: true,
@@ -106,13 +106,11 @@ const GROUP = {
   rebalanceTimeoutMs: true,
   processingTimeoutMs: true,
   drainTimeoutMs: true,
-  batchRecordsMax: true,
   from: true,
-  autoCommit: true,
-  onAssigned: true,
-  onRevoked: true,
-  onLost: true,
 }
+const GROUP = { ...MEMBER, batchRecordsMax: true, autoCommit: true, onAssigned: true, onRevoked: true, onLost: true }
+const BULK = { ...MEMBER, recordsMax: true, bytesMax: true, waitMs: true }
+const BULK_FOR_EACH = { signal: true, attempts: true, backoff: true, deadLetters: true }
 
 const FOR_EACH = {
   signal: true,
@@ -156,6 +154,8 @@ export const OPTION_NAMES = {
   'AssignedConsumer.open': ASSIGNED,
   'GroupConsumer.join': GROUP,
   forEach: FOR_EACH,
+  'BulkConsumer.join': BULK,
+  'BulkConsumer.forEach': BULK_FOR_EACH,
   'ShareConsumer.join': SHARE,
   'ShareConsumer.forEach': SHARE_FOR_EACH,
   Queue: QUEUE,
@@ -237,12 +237,13 @@ const PREFIX_LENGTH_MIN = 3
  * Throws TypeError for an unknown option, even if its value is undefined, and RangeError for a value that is not one of
  * an option's choices, or that the protocol cannot carry.
  *
- * A name that does not resemble any option is ignored, except by `Kafka` and queues: applications written before this
- * check may pass an object with additional fields. Returns these names, so that the caller can warn about them.
+ * A name that does not resemble any option is ignored, except by `Kafka`, queues and bulk consumers: applications
+ * written before this check may pass an object with additional fields. Returns these names, so that the caller can
+ * warn about them.
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): string[] {
   const ignored: string[] = []
-  const isStrict = of === 'Kafka' || of.startsWith('Queue')
+  const isStrict = of === 'Kafka' || of.startsWith('Queue') || of.startsWith('Bulk')
   for (const [name, value] of Object.entries(options)) {
     if (Object.hasOwn(OPTION_NAMES[of], name)) {
       checkChoice(name, value)

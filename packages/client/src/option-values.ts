@@ -30,6 +30,13 @@ const int32: Check = (value) => (value === (numberOf(value) | 0) ? null : EXPECT
 const text: Check = (value) => (typeof value === 'string' ? null : EXPECTED['string']!)
 const texts: Check = (value) =>
   !Array.isArray(value) || value.every((item) => typeof item === 'string') ? null : "an array of strings: ['NAME', …]"
+const count: Check = (value) => (Number.isSafeInteger(value) && Number(value) >= 1 ? null : 'a positive integer')
+const duration: Check = (value) =>
+  typeof value === 'number' && value >= 0 && value <= DRAIN_MS_MAX ? null : 'a number from 0 ms to 24 days'
+const drainTimeoutMs: Check = (value, options) =>
+  value === Number.POSITIVE_INFINITY || duration(value, options) === null
+    ? null
+    : 'a number from 0 ms to 24 days, or Infinity'
 
 const CLIENT = { clientId: text }
 const FETCH: Readonly<Record<string, Check>> = {
@@ -59,11 +66,9 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     rebalanceTimeoutMs: int32,
     batchRecordsMax: (value) =>
       typeof value === 'number' && value >= 1 && value === Math.floor(value) ? null : 'a positive integer',
-    drainTimeoutMs: (value) =>
-      typeof value === 'number' && value >= 0 && (value <= DRAIN_MS_MAX || value === Number.POSITIVE_INFINITY)
-        ? null
-        : 'a number from 0 ms to 24 days, or Infinity',
+    drainTimeoutMs,
   },
+  'BulkConsumer.join': { recordsMax: count, bytesMax: count, waitMs: duration, drainTimeoutMs },
   'ShareConsumer.join': {
     topics: texts,
     recordsMax: (value, options) => (numberOf(value) > INT32_MAX ? int32(value, options) : null),

@@ -172,7 +172,7 @@ function propagatingApi(): OpenTelemetryApi<object> {
   }
 }
 
-for (const method of ['forEach', 'forEachBatch', 'work'] as const) {
+for (const method of ['forEach', 'forEachBatch', 'work', 'bulk'] as const) {
   test(`a dead letter of ${method} keeps the trace and the baggage of its own record`, async (t) => {
     t.mock.method(process, 'emitWarning', () => {})
     await runApplication(async ({ open, time, records }) => {
@@ -184,11 +184,11 @@ for (const method of ['forEach', 'forEachBatch', 'work'] as const) {
       const sent = ['a', 'b'].map((value) => ({ value, headers: { traceparent: value, baggage: `user=${value}` } }))
       await (await plain.producer()).sendBatch('t', sent)
       const fail = () => Promise.reject(new Error('bad'))
+      const member = { group: 'g', topics: ['t'], from: 'beginning' } as const
+      const deadLetters = { producer: kafka, topic: 'dlq.t' }
       if (method === 'work') void kafka.queue('t', { value: formats.text }).work(fail, { attempts: 1 })
-      else {
-        const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
-        void consumer[method](fail, { deadLetters: { producer: kafka, topic: 'dlq.t' } })
-      }
+      else if (method === 'bulk') void (await kafka.bulkConsumer(member)).forEach(fail, { deadLetters })
+      else void (await kafka.consumer(member))[method](fail, { deadLetters })
       while ((await records('dlq.t')).length < sent.length) await time.sleep(1000)
       const traces = (await records('dlq.t')).map(({ value, headers }) =>
         [value, ...headers.filter(({ key }) => key in sent[0]!.headers).map((header) => header.value)].join(' '),
@@ -197,3 +197,59 @@ for (const method of ['forEach', 'forEachBatch', 'work'] as const) {
     })
   })
 }
+
+/** A fake API whose context is a trace's name. The application has started its consumers within the trace `boot`. */
+function bootingApi() {
+  const { api, spans } = fakeApi()
+  const links: unknown[] = []
+  const tracer = api.trace.getTracer('test')
+  const startActiveSpan: typeof tracer.startActiveSpan = (name, options, ...rest) => {
+    links.push(...((options as { links?: { context: unknown }[] }).links ?? []).map(({ context }) => context))
+    return tracer.startActiveSpan(name, options, ...rest)
+  }
+  const trace = { getTracer: () => ({ startActiveSpan }), deleteSpan: () => 'root', getSpanContext: (of: string) => of }
+  const extract = (from: string, carrier: Record<string, string>) => carrier['traceparent'] ?? from
+  const booting = { ...api, trace, context: { active: () => 'boot' }, propagation: { ...api.propagation, extract } }
+  return { tracing: new Tracing(booting) as Tracing, spans, links }
+}
+
+test("a member's untraced records do not join the trace in which it was started, but a reader's do", () =>
+  runApplication(async ({ open, time }) => {
+    const { tracing, spans } = bootingApi()
+    const [plain, kafka] = [open(), open({ tracing })]
+    await (await plain.admin()).createTopics([{ name: 't', partitions: 1 }])
+    await (await plain.producer()).sendBatch('t', [{ value: 'a' }, { value: 'b', headers: { traceparent: 'b' } }])
+    for (const method of ['forEach', 'forEachBatch'] as const) {
+      void (await kafka.consumer({ group: method, topics: ['t'], from: 'beginning' }))[method](() => {})
+      await time.sleep(5000)
+    }
+    const reader = await kafka.reader({ assignments: [{ topic: 't', partition: 0, from: 'beginning', until: 'end' }] })
+    await reader.forEach(() => {})
+    assert.deepEqual(
+      spans.map(({ parent }) => parent),
+      ['root', 'b', 'root', 'boot', 'b'],
+    )
+  }))
+
+test('a call of a bulk consumer has one span, which links to the traces of its records', () =>
+  runApplication(async ({ open, time }) => {
+    const { tracing, spans, links } = bootingApi()
+    const plain = open()
+    await (await plain.admin()).createTopics(['t', 'u'].map((name) => ({ name, partitions: 1 })))
+    const consumer = await open({ tracing }).bulkConsumer({ group: 'g', topics: ['t', 'u'], from: 'beginning' })
+    void consumer.forEach(() => {})
+    await consumer.ready()
+    for (const topics of [
+      ['t', 't'],
+      ['t', 'u'],
+    ]) {
+      for (const topic of topics) await plain.send(topic, { value: '', headers: { traceparent: topic } })
+      await time.sleep(5000)
+    }
+    const described = spans.map((span) => [span['name'], span['parent'], span['messaging.batch.message_count']])
+    assert.deepEqual(described, [
+      ['process t', 'root', 2],
+      ['process', 'root', 2],
+    ])
+    assert.deepEqual(links, ['t', 't', 't', 'u'])
+  }))

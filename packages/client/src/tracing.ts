@@ -25,7 +25,8 @@ interface Span {
 
 /** What the span of a handler call or a loop iteration describes. */
 interface Processing<Context> {
-  readonly topic: string
+  /** Null for records of several topics. */
+  readonly topic: string | null
   readonly group: string | null
   readonly attributes: Attributes
   readonly parent: Context
@@ -60,14 +61,16 @@ const LINKS_MAX = 128
 /**
  * Creates OpenTelemetry spans for sent and processed records. Pass it to `Kafka` as the option `tracing`.
  *
- * The span of a `forEachBatch` call links to the traces of its records. A stream adds a span for each traced input
- * record, and one for each output record that carries its headers; operators run outside these spans.
+ * The span of a batch or of a bulk consumer's call links to the traces of its records. In a group or a queue, a record
+ * without a trace begins a new one. A stream adds a span for each traced input record, and one for each output record
+ * that carries its headers; operators run outside these spans.
  */
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
   /** The records and handlers that already have a span, so that the deprecated methods do not add a second one. */
   readonly #traced = new WeakSet<object>()
+  readonly #exempt = new WeakSet<object>()
   /**
    * The span of each record that the body of a `for await` loop is processing, and the context in which it is active.
    */
@@ -132,7 +135,7 @@ export class Tracing<Context = unknown> {
   continuing<T>(headers: Headers, act: () => T): T {
     // `OpenTelemetryApi` does not require this method.
     const context = this.#api.context as { with?(context: Context, act: () => T): T }
-    return context.with === undefined ? act() : context.with(this.#contextIn(headers), act)
+    return context.with === undefined ? act() : context.with(this.#contextIn(headers, this.#withoutSpan()), act)
   }
 
   /** Wraps a `forEachBatch` handler. @internal */
@@ -140,7 +143,25 @@ export class Tracing<Context = unknown> {
     group: string | null,
     handler: (batch: FetchedBatch, ...rest: Rest) => unknown,
   ): (batch: FetchedBatch, ...rest: Rest) => unknown {
+    if (this.#exempt.has(handler)) return handler
     return (batch, ...rest) => this.#process(this.#ofBatch(group, batch), () => handler(batch, ...rest))
+  }
+
+  /** Gives a `forEachBatch` handler no spans, because it only passes its records on. @internal */
+  exempt(handler: object): void {
+    this.#exempt.add(handler)
+  }
+
+  /** Wraps the handler of a bulk consumer. @internal */
+  bulkHandler<Rest extends unknown[]>(
+    group: string,
+    handler: (records: ConsumerRecord[], ...rest: Rest) => unknown,
+  ): (records: ConsumerRecord[], ...rest: Rest) => unknown {
+    return (records, ...rest) => {
+      const { topic } = records[0]!
+      const of = { topic: records.every((one) => one.topic === topic) ? topic : null, group }
+      return this.#process(this.#ofRecords(records, of), () => handler(records, ...rest))
+    }
   }
 
   /**
@@ -245,21 +266,38 @@ export class Tracing<Context = unknown> {
 
   #ofRecord(group: string | null, record: Processed): Processing<Context> {
     const attributes = { ...keyAttribute(record.key), ...partitionAttributes(record) }
-    return { topic: record.topic, group, attributes, parent: this.#contextIn(record.headers) }
+    return { topic: record.topic, group, attributes, parent: this.#contextIn(record.headers, this.#parentIn(group)) }
   }
 
-  /** A span has one parent, so the span of a batch links to the traces of its records. */
   #ofBatch(group: string | null, batch: FetchedBatch): Processing<Context> {
-    const { trace, context } = this.#api
-    const { getSpanContext } = trace as { getSpanContext?: (context: Context) => object | undefined }
-    const records = batch.records()
+    const of = this.#ofRecords(batch.records(), { topic: batch.topic, group })
+    return { ...of, attributes: { 'messaging.destination.partition.id': String(batch.partition), ...of.attributes } }
+  }
+
+  /** A span has one parent, so the span of several records links to their traces. */
+  #ofRecords(
+    records: readonly ConsumerRecord[],
+    { topic, group }: Pick<Processing<Context>, 'topic' | 'group'>,
+  ): Processing<Context> {
+    const { getSpanContext } = this.#api.trace as { getSpanContext?: (context: Context) => object | undefined }
+    const parent = this.#parentIn(group)
     const traced = records.filter(({ headers }) => this.#hasContext(headers)).slice(0, LINKS_MAX)
-    const links = traced.flatMap(({ headers }) => getSpanContext?.(this.#contextIn(headers)) ?? [])
-    const attributes = {
-      'messaging.destination.partition.id': String(batch.partition),
-      'messaging.batch.message_count': records.length,
-    }
-    return { topic: batch.topic, group, attributes, parent: context.active(), links }
+    const links = traced.flatMap(({ headers }) => getSpanContext?.(this.#contextIn(headers, parent)) ?? [])
+    return { topic, group, attributes: { 'messaging.batch.message_count': records.length }, parent, links }
+  }
+
+  /**
+   * A member of a group outlives the span in which it was started, whose trace would otherwise grow without limit. A
+   * reader without a group does its caller's work, and stays in that trace.
+   */
+  #parentIn(group: string | null): Context {
+    return group === null ? this.#api.context.active() : this.#withoutSpan()
+  }
+
+  #withoutSpan(): Context {
+    const active = this.#api.context.active()
+    // `OpenTelemetryApi` does not require this method.
+    return (this.#api.trace as { deleteSpan?(context: Context): Context }).deleteSpan?.(active) ?? active
   }
 
   async #process(of: Processing<Context>, act: () => unknown): Promise<unknown> {
@@ -274,7 +312,7 @@ export class Tracing<Context = unknown> {
       ...(group !== null && { 'messaging.consumer.group.name': group }),
     }
     const options = { kind: this.#api.SpanKind.CONSUMER, attributes, links: links.map((context) => ({ context })) }
-    return this.#tracer.startActiveSpan(`process ${topic}`, options, parent, act)
+    return this.#tracer.startActiveSpan(topic === null ? 'process' : `process ${topic}`, options, parent, act)
   }
 
   #hasContext(headers: Headers): boolean {
@@ -282,10 +320,9 @@ export class Tracing<Context = unknown> {
     return headers.some(({ key }) => fields.includes(key))
   }
 
-  #contextIn(headers: Headers): Context {
-    const { context, propagation } = this.#api
+  #contextIn(headers: Headers, base = this.#api.context.active()): Context {
     const carrier = Object.fromEntries(headers.map(({ key, value }) => [key, String(value)]))
-    return propagation.extract(context.active(), carrier)
+    return this.#api.propagation.extract(base, carrier)
   }
 
   async #within<T>(span: Span, act: () => Promise<T>): Promise<T> {
@@ -307,12 +344,12 @@ export class Tracing<Context = unknown> {
   }
 }
 
-function operation(name: 'send' | 'process', topic: string): Attributes {
+function operation(name: 'send' | 'process', topic: string | null): Attributes {
   return {
     'messaging.system': 'kafka',
     'messaging.operation.name': name,
     'messaging.operation.type': name,
-    'messaging.destination.name': topic,
+    ...(topic !== null && { 'messaging.destination.name': topic }),
   }
 }
 

@@ -13,6 +13,7 @@ import { alterGroupOffsets, createTopics, deleteTopics, listGroups, listOffsets 
 import { type ClientOptions, openClient } from './client.ts'
 import type { AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { AssignedConsumer } from './consumer/assigned-consumer.ts'
+import type { BulkConsumerOptions, BulkForEachOptions } from './consumer/bulk/bulk-consumer-options.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
@@ -97,6 +98,8 @@ interface OptionTypes {
   'AssignedConsumer.open': AssignedConsumerOptions
   'GroupConsumer.join': GroupConsumerOptions
   forEach: ForEachOptions
+  'BulkConsumer.join': BulkConsumerOptions
+  'BulkConsumer.forEach': BulkForEachOptions
   'ShareConsumer.join': ShareConsumerOptions
   'ShareConsumer.forEach': ShareForEachOptions
   Queue: QueueOptions<unknown, unknown>

@@ -10,6 +10,7 @@ try {
   exports.AuthenticationError = undefined
   exports.BrokenProtocolError = undefined
   exports.BrokersUnreachableError = undefined
+  exports.BulkConsumer = undefined
   exports.ConnectionClosedError = undefined
   exports.CorruptBatchError = undefined
   exports.DecodingError = undefined

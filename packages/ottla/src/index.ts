@@ -53,6 +53,11 @@ export {
 export * from '@ottla/client/admin.ts'
 export type {
   AssignorName,
+  BulkConsumerOptions,
+  BulkContext,
+  BulkForEachOptions,
+  BulkHandler,
+  ConsumerHealth,
   ConsumerRecord,
   DeadLetterOptions,
   FetchedBatch,
@@ -62,6 +67,7 @@ export type {
   GroupOffsets,
   HandlerContext,
   NewOffset,
+  PartitionLag,
   SeekTarget,
   ShareRecord,
 } from '@ottla/client/consumer'
@@ -69,6 +75,7 @@ export {
   AssignedConsumer,
   type AssignedConsumerOptions,
   type Assignment,
+  BulkConsumer,
   CorruptBatchError,
   GroupConsumer,
   ShareConsumer,

@@ -309,6 +309,8 @@ export class Fetcher {
       const taken = this.memory.begin(parts.find(({ response }) => response.records !== null)?.response.records)
       for (const part of parts) await this.#take(part, served)
       taken()
+      const nowMs = this.#client.ports.clock.monotonicMs()
+      for (const position of positions) position.respondedMs = nowMs
       if (!isProbe) this.#probedAtBytes = Number.POSITIVE_INFINITY
     } catch (error) {
       this.#unread.failed(positions, error)

@@ -12,8 +12,9 @@ import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { NO_OPTIONS, SIGNAL, warnOfOption, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { createMissing } from '../missing-topics.ts'
-import { checkOptions } from '../option-names.ts'
+import { checkOptions, withDefaults } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
+import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
 import type { Merging } from './group/deliveries.ts'
@@ -39,10 +40,12 @@ import { Retries } from './group/retries.ts'
 import { Workers } from './group/workers.ts'
 import {
   type ForEachOptions,
+  fetchOptions,
   type GroupConsumerOptions,
   type SeekTarget,
   subscriptionOf,
 } from './group-consumer-options.ts'
+import { type ConsumerHealth, healthOf, lagOf, type PartitionLag } from './probes.ts'
 import { RecordIterator } from './record-iterator.ts'
 
 /** The maximum number of records in a merged batch. Matches the Java consumer's default `max.poll.records`. */
@@ -136,6 +139,23 @@ export class GroupConsumer {
       partition: owned.partition,
       offset: owned.nextOffset(),
     }))
+  }
+
+  /** The offsets that `commit()` would send, with their topic ids and leader epochs. @internal */
+  get uncommitted(): NewOffset[] {
+    return this.#member.partitions.uncommitted()
+  }
+
+  /** Tells whether the consumer is a working member of its group. Sends no request. */
+  health(): ConsumerHealth {
+    return healthOf(this.#member)
+  }
+
+  /** Returns the lag of each assigned partition. Sends no request. */
+  lag(): PartitionLag[] {
+    const { isolation, fetchWaitMs } = withDefaults(FETCH_DEFAULTS, fetchOptions(this.#joining.options))
+    const nowMs = this.#nowMs
+    return this.#member.partitions.all.map((owned) => lagOf(owned, { isolation, fetchWaitMs, nowMs }))
   }
 
   /**

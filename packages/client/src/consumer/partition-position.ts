@@ -70,6 +70,8 @@ export class PartitionPosition {
   highWatermark = -1
   /** The number of fetch responses from the leader for this partition. */
   responseCount = 0
+  /** When the latest fetch of this partition was answered, in monotonic ms. */
+  respondedMs = Number.NEGATIVE_INFINITY
   lastStableOffset = -1
   logStartOffset = -1
   /** The time at which the backoff after an error ends, in ms. */

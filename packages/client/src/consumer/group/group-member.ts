@@ -48,7 +48,7 @@ const HEARTBEAT_INTERVAL_MS_MAX = 3_000
 export const PROCESSING_TIMEOUT_MS = 300_000
 const COMMIT_INTERVAL_MS = 5_000
 /** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
-const LEAVE_TIMEOUT_MS = 5_000
+export const LEAVE_TIMEOUT_MS = 5_000
 /** How long handlers get to obey their signals if the deadline of `close` has ended their drain, in ms. */
 const AFTER_DRAIN_MS = 1_000
 
@@ -537,7 +537,7 @@ export class GroupMember implements CallHost {
   }
 }
 
-function drainTimeoutOf({ drainTimeoutMs, processingTimeoutMs }: GroupConsumerOptions): number {
+export function drainTimeoutOf({ drainTimeoutMs, processingTimeoutMs }: GroupConsumerOptions): number {
   if (drainTimeoutMs !== Number.POSITIVE_INFINITY) return drainTimeoutMs ?? 0
   // A leaving member still sends heartbeats, so without a limit a hung handler would hold its partitions indefinitely.
   return Math.min(processingTimeoutMs ?? PROCESSING_TIMEOUT_MS, DRAIN_MS_MAX)

@@ -17,7 +17,7 @@ import { type Blame, RecordTooLargeError } from '../../errors.ts'
 import { isTooLarge } from '../../producer/rejection.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
-import { type DeadLetterOptions, deadLetterOf, errorText } from './dead-letters.ts'
+import { type DeadLetterOptions, deadLetterOf, errorText, type Failure } from './dead-letters.ts'
 import type { Delivery } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { PartitionProgress } from './partition-progress.ts'
@@ -44,7 +44,7 @@ export function failedRecord(record: ConsumerRecord): Pick<FailedCall, 'offset' 
   return { offset: record.offset, records: () => [record] }
 }
 
-type Counts = Record<Exclude<Blame, 'fatal'>, number>
+export type Counts = Record<Exclude<Blame, 'fatal'>, number>
 
 /**
  * The failures of unprocessed records, by offset. The failures of a batch are stored under the offset of its first
@@ -77,9 +77,7 @@ export class Retries {
 
   /** Throws RangeError if `attempts` is invalid. */
   constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
-    const { attempts = 1 } = options
-    if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
-      throw new RangeError(`Invalid attempts ${attempts}: it must be a positive integer or Infinity`)
+    checkAttempts(options)
     this.#client = client
     this.#group = group
     this.#options = options
@@ -145,7 +143,8 @@ export class Retries {
       delivery.hasFailed = ++failures.immediateRetries % FAILURES_PER_TURN === 0
       return true
     }
-    for (const record of records) await this.#sendDeadLetter(failed, { record, deadLetters })
+    const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(delivery.batch.header.attributes) }
+    for (const record of records) await sendDeadLetter(this.#client, { record, failure, deadLetters })
     call.markProcessed()
     return false
   }
@@ -161,49 +160,55 @@ export class Retries {
   }
 
   #backOff({ call: { delivery }, error, offset }: FailedCall, count: number): void {
-    const { events, ports } = this.#client
-    const { backoff = BACKOFF } = this.#options
-    delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: ports.random }))
-    events.handlerRetries++
-    if (count < REPORTED_FAILURES_MIN) return
     const where = `offset ${offset} of "${delivery.owned.topic}-${delivery.owned.partition}"`
-    this.#warn(
-      'OTTLA_RETRYING',
-      () =>
-        `the handler has failed ${count} times at ${where}, and the partition waits until a retry succeeds: ${errorText(error)}`,
-    )
+    const describe = (): string =>
+      `the handler has failed ${count} times at ${where}, and the partition waits until a retry succeeds: ${errorText(error)}`
+    const waitMs = retryBackoffMs(this.#client, { ...this.#options, group: this.#group, count, describe })
+    delivery.pauseMs = Math.max(delivery.pauseMs, waitMs)
   }
+}
 
-  async #sendDeadLetter(
-    { call, error }: FailedCall,
-    { record, deadLetters: { producer, topic } }: { record: ConsumerRecord; deadLetters: DeadLetterOptions },
-  ): Promise<void> {
-    const failure = {
-      error,
-      group: this.#group,
-      isLogAppendTime: isLogAppendTime(call.delivery.batch.header.attributes),
-    }
-    const name = typeof topic === 'string' ? topic : topic(record, error)
-    const what = `the record at offset ${record.offset} of "${record.topic}-${record.partition}"`
-    const { tracing } = this.#client
-    const send = () => producer.send(name, deadLetterOf(record, failure))
-    try {
-      await (tracing === null ? send() : tracing.continuing(record.headers, send))
-    } catch (cause) {
-      if (!isError(cause) || !(cause instanceof RecordTooLargeError || isTooLarge(cause))) throw cause
-      const message =
-        `Cannot store ${what} as a dead letter in "${name}": it is too large with the added headers; raise recordBytesMax of the ` +
-        `dead letters' producer and max.message.bytes of that topic, or seek past the record. Its handler failed with: ${errorText(error)}`
-      throw cause instanceof ProtocolError
-        ? new ProtocolError(cause.error, message, { cause })
-        : new RecordTooLargeError(message, { cause })
-    }
-    this.#client.events.deadLetters++
-    this.#warn('OTTLA_DEAD_LETTER', () => `${what} is now a dead letter in "${name}": ${errorText(error)}`)
-  }
+/** Throws RangeError if `attempts` is invalid. */
+export function checkAttempts({ attempts = 1 }: RetryOptions): void {
+  if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
+    throw new RangeError(`Invalid attempts ${attempts}: it must be a positive integer or Infinity`)
+}
 
-  #warn(code: string, message: () => string): void {
-    const { events, ports } = this.#client
-    events.warnOfGroup(code, { group: this.#group, nowMs: ports.clock.monotonicMs(), message })
+/** Counts and reports a retry after `count` failures, and returns its backoff. */
+export function retryBackoffMs(
+  { events, ports }: Client,
+  retry: RetryOptions & { group: string; count: number; describe: () => string },
+): number {
+  const { backoff = BACKOFF, group, count, describe: message } = retry
+  const waitMs = backoffMs(count, { backoff, random: ports.random })
+  events.handlerRetries++
+  if (count >= REPORTED_FAILURES_MIN)
+    events.warnOfGroup('OTTLA_RETRYING', { group, nowMs: ports.clock.monotonicMs(), message })
+  return waitMs
+}
+
+/** Sends, counts and reports a dead letter. Rejects with the producer's error. */
+export async function sendDeadLetter(
+  { tracing, events, ports }: Client,
+  { record, failure, deadLetters }: { record: ConsumerRecord; failure: Failure; deadLetters: DeadLetterOptions },
+): Promise<void> {
+  const { producer, topic } = deadLetters
+  const { error, group } = failure
+  const name = typeof topic === 'string' ? topic : topic(record, error)
+  const what = `the record at offset ${record.offset} of "${record.topic}-${record.partition}"`
+  const send = () => producer.send(name, deadLetterOf(record, failure))
+  try {
+    await (tracing === null ? send() : tracing.continuing(record.headers, send))
+  } catch (cause) {
+    if (!isError(cause) || !(cause instanceof RecordTooLargeError || isTooLarge(cause))) throw cause
+    const message =
+      `Cannot store ${what} as a dead letter in "${name}": it is too large with the added headers; raise recordBytesMax of the ` +
+      `dead letters' producer and max.message.bytes of that topic, or seek past the record. Its handler failed with: ${errorText(error)}`
+    throw cause instanceof ProtocolError
+      ? new ProtocolError(cause.error, message, { cause })
+      : new RecordTooLargeError(message, { cause })
   }
+  events.deadLetters++
+  const message = (): string => `${what} is now a dead letter in "${name}": ${errorText(error)}`
+  events.warnOfGroup('OTTLA_DEAD_LETTER', { group, nowMs: ports.clock.monotonicMs(), message })
 }

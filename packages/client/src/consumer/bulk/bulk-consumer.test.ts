@@ -1,0 +1,492 @@
+/** Tests the limits, retries and endings of a bulk consumer, against a real broker in simulated time. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
+import { DisposedError, ProcessingTimeoutError, UnrecoverableError } from '../../errors.ts'
+import { formats } from '../../formats.ts'
+import { Intercepts, setError } from '../../testing/intercepts.ts'
+import { type Application, runApplication } from '../../testing/queue-fixture.ts'
+import { TypedTopic } from '../../typed-topic.ts'
+import { type ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
+import type { BulkConsumerOptions, BulkForEachOptions, BulkHandler } from './bulk-consumer-options.ts'
+
+const PROTOCOLS = ['consumer', 'classic'] as const
+const valuesOf = (records: readonly ConsumerRecord[]): string =>
+  records
+    .map(({ value }) => `${value}`)
+    .sort()
+    .join('')
+
+async function fixture(t: TestContext, application: Application) {
+  const { time, open } = application
+  const warnings: string[] = []
+  t.mock.method(process, 'emitWarning', (...parts: unknown[]) => void warnings.push(JSON.stringify(parts)))
+  const own = open()
+  const admin = await own.admin()
+  await admin.createTopics(['t', 'dead'].map((name) => ({ name, partitions: name === 't' ? 2 : 1 })))
+  const producer = await own.producer()
+  return {
+    ...application,
+    admin,
+    producer,
+    warnings,
+    /** Sends a batch with one record for each character. */
+    send: (partition: number, values: string | readonly string[]) =>
+      producer.sendBatch(
+        't',
+        Array.from(values, (value) => ({ partition, value })),
+      ),
+    committed: async () =>
+      (await admin.listGroupOffsets('g'))
+        .sort((a, b) => a.partition - b.partition)
+        .map(({ offset }) => offset)
+        .join(' '),
+    /** Starts a member on the host `process-1`, `process-2` and so on, and records its calls. */
+    async start(
+      options: Partial<BulkConsumerOptions>,
+      handler: BulkHandler = () => {},
+      ofForEach: BulkForEachOptions = {},
+    ) {
+      const kafka = open()
+      const consumer = await kafka.bulkConsumer({ group: 'g', topics: ['t'], from: 'beginning', ...options })
+      const calls: string[] = []
+      const timesMs: number[] = []
+      const consume = (): Promise<unknown> =>
+        consumer
+          .forEach(async (records, context) => {
+            calls.push(valuesOf(records))
+            timesMs.push(time.monotonicMs())
+            await handler(records, context)
+          }, ofForEach)
+          .then(
+            () => 'resolved',
+            (error: unknown) => error,
+          )
+      const ended = consume()
+      await consumer.ready()
+      return { kafka, consumer, calls, timesMs, consume, ended }
+    },
+  }
+}
+
+function scenario(name: string, act: (it: Awaited<ReturnType<typeof fixture>>, t: TestContext) => Promise<void>): void {
+  test(name, (t) => runApplication(async (application) => await act(await fixture(t, application), t)))
+}
+
+scenario('a call begins at recordsMax, at bytesMax, or waitMs after its oldest record', async (it) => {
+  const { calls, timesMs } = await it.start({ recordsMax: 4, bytesMax: 10, waitMs: 5000 })
+  await it.send(0, 'ab')
+  const sentMs = it.time.monotonicMs()
+  await it.time.sleep(3000)
+  await it.send(1, 'c')
+  await it.time.sleep(3000)
+  assert.deepEqual(calls, ['abc'])
+  assert.ok(Math.abs(timesMs[0]! - sentMs - 5000) < 100)
+  await it.send(0, 'defghijkl')
+  await it.send(0, ['m'.repeat(9), 'n'.repeat(4), 'o'.repeat(11), 'p'.repeat(5), 'q'.repeat(6)])
+  await it.time.sleep(100)
+  assert.deepEqual(calls.slice(1), ['defg', 'hijk', 'lmmmmmmmmm', 'nnnn', 'ooooooooooo', 'ppppp'])
+  assert.equal(await it.committed(), '15 1')
+})
+
+scenario('a record that arrives during a slow call does not wait again afterwards', async (it) => {
+  const { timesMs } = await it.start({ waitMs: 2000 }, () => it.time.sleep(5000))
+  await it.send(0, 'a')
+  await it.time.sleep(3000)
+  await it.send(1, 'b')
+  await it.time.sleep(10_000)
+  assert.ok(timesMs[1]! - timesMs[0]! < 5100)
+})
+
+scenario('a slow call stops the fetching, and its records stay valid', async (it, t) => {
+  for (let count = 0; count < 200; count++) await it.send(count % 2, [`${count}`.padEnd(10_000)])
+  const slow = deferred<void>()
+  const values: Buffer[] = []
+  const limits = { recordsMax: 5, bufferBytesMax: 50_000, fetchBytesMax: 50_000 }
+  const decoded = t.mock.method(FetchedBatch.prototype, 'records').mock
+  const { kafka, consumer } = await it.start(limits, async (records) => {
+    await slow.promise
+    values.push(...records.map(({ value }) => value!))
+  })
+  await it.time.sleep(20_000)
+  assert.ok((await kafka.client()).metrics().bytesFetched < 400_000)
+  assert.ok(decoded.callCount() <= 10)
+  assert.deepEqual(
+    consumer.lag().map(({ lag }) => lag),
+    [100, 100],
+  )
+  slow.resolve()
+  await it.time.sleep(5000)
+  assert.equal(new Set(values.map((value) => Number(`${value}`))).size, 200)
+  assert.deepEqual(
+    consumer.lag().map(({ lag }) => lag),
+    [0, 0],
+  )
+})
+
+scenario('after a call has thrown, nothing of it is committed, and the next forEach begins with it', async (it) => {
+  await it.send(0, 'abcd')
+  const failure = new Error('down')
+  const member = await it.start({ recordsMax: 2 }, (records) => {
+    if (member.calls.length !== 2) return
+    Object.assign(records.pop()!, { value: null, offset: 9 })
+    Object.assign(records[0]!, { value: null, offset: 9 })
+    throw failure
+  })
+  assert.equal(await member.ended, failure)
+  assert.equal(await it.committed(), '2 0')
+  void member.consume()
+  await it.time.sleep(100)
+  assert.deepEqual(member.calls, ['ab', 'cd', 'cd'])
+  assert.equal(await it.committed(), '4 0')
+})
+
+scenario(
+  'a new group that starts at the end commits that start, so its successor gets the failed records',
+  async (it) => {
+    await it.send(0, 'old')
+    const first = await it.start({ from: 'end', waitMs: 0 }, () => assert.fail('down'))
+    await it.send(0, 'a')
+    await first.ended
+    it.network.cut('broker', 'process-1')
+    const { calls } = await it.start({ from: 'end' })
+    await it.time.sleep(60_000)
+    assert.deepEqual(calls, ['a'])
+  },
+)
+
+scenario('retries back off, then halve the records, and only those that fail alone become dead letters', async (it) => {
+  await it.send(0, '12x4')
+  await it.send(1, '567y')
+  const topic = new TypedTopic('t', { value: formats.json() })
+  const written: ConsumerRecord[] = []
+  const attempts: number[] = []
+  const options = {
+    attempts: 2,
+    backoff: { firstMs: 4000, maxMs: 4000 },
+    deadLetters: { producer: it.producer, topic: 'dead' },
+  }
+  const handler: BulkHandler = (records, { attempt }) => {
+    attempts.push(attempt)
+    for (const { error } of records.map((record) => topic.decode(record))) if (error !== null) throw error
+    written.push(...records)
+  }
+  const { kafka, timesMs } = await it.start({}, handler, options)
+  await it.time.sleep(10_000)
+  assert.equal(valuesOf(written), '124567')
+  assert.equal(valuesOf(await it.records('dead')), 'xy')
+  assert.deepEqual([attempts.slice(0, 3), attempts.filter((one) => one === 2).length], [[1, 2, 1], 3])
+  assert.ok(timesMs[1]! - timesMs[0]! > 2000 && timesMs.at(-1)! - timesMs[1]! < 1000)
+  assert.equal(await it.committed(), '4 4')
+  const { handlerRetries, deadLetters } = (await kafka.client()).metrics()
+  assert.deepEqual([handlerRetries, deadLetters], [1, 2])
+})
+
+scenario(
+  'a dead letter that cannot be sent is not committed, and UnrecoverableError skips the attempts',
+  async (it) => {
+    await it.send(0, 'a')
+    const deadLetters = { producer: { send: () => Promise.reject(new Error('no letter')) }, topic: 'dead' }
+    const { calls, ended } = await it.start({}, () => Promise.reject(new UnrecoverableError('bad')), {
+      attempts: 5,
+      deadLetters,
+    })
+    assert.match(`${await ended}`, /no letter/)
+    assert.deepEqual([calls, await it.committed()], [['a'], '0 0'])
+  },
+)
+
+scenario('a database that is down for long costs neither a record, nor the membership, nor a rebalance', async (it) => {
+  await it.send(0, 'abcdef')
+  await it.send(1, 'ghijkl')
+  const written: ConsumerRecord[] = []
+  let isDown = true
+  const handler: BulkHandler = async (records) => {
+    await it.time.sleep(8000)
+    if (isDown) throw Object.assign(new Error('down'), { blame: 'transient' })
+    written.push(...records)
+  }
+  const retries = {
+    attempts: 2,
+    backoff: { firstMs: 60_000, maxMs: 60_000 },
+    deadLetters: { producer: it.producer, topic: 'dead' },
+  }
+  const options = { recordsMax: 2, processingTimeoutMs: 20_000 }
+  const { consumer } = await it.start(options, handler, retries)
+  await it.time.sleep(400_000)
+  assert.deepEqual(consumer.health(), { isLive: true, isReady: true, error: null })
+  const second = await it.start(options, handler, retries)
+  assert.equal(second.consumer.lag().length, 1)
+  isDown = false
+  await it.time.sleep(120_000)
+  assert.deepEqual([valuesOf(written), await it.records('dead')], ['abcdefghijkl', []])
+})
+
+scenario('slow calls from one large batch each get the whole processing timeout', async (it) => {
+  await it.send(0, 'abcdefghijkl')
+  const { calls } = await it.start({ recordsMax: 1, processingTimeoutMs: 10_000 }, () => it.time.sleep(9000))
+  await it.time.sleep(120_000)
+  assert.equal(calls.join(''), 'abcdefghijkl')
+})
+
+for (const protocol of PROTOCOLS) {
+  scenario(`${protocol}: a stop waits for the running call, commits it, and begins no other`, async (it) => {
+    await it.send(0, 'abcde')
+    const { kafka, consumer, calls, ended } = await it.start({ protocol, recordsMax: 2 }, () => it.time.sleep(15_000))
+    await it.time.sleep(500)
+    await kafka.close()
+    assert.deepEqual([await ended, calls, await it.committed()], ['resolved', ['ab'], '2 0'])
+    assert.equal(consumer.health().isLive, false)
+    await assert.rejects(
+      consumer.forEach(() => {}),
+      DisposedError,
+    )
+  })
+
+  for (const timeoutMs of [undefined, 3000]) {
+    scenario(
+      `${protocol}: a call that outlasts the wait of close is not committed (timeoutMs: ${timeoutMs})`,
+      async (it) => {
+        await it.send(0, 'abcd')
+        const options = { protocol, recordsMax: 2, drainTimeoutMs: timeoutMs === undefined ? 3000 : 60_000 }
+        const handler: BulkHandler = ([first]) => first!.offset > 0 && it.time.sleep(3600)
+        const { kafka, ended } = await it.start(options, handler)
+        await it.time.sleep(500)
+        const beganMs = it.time.monotonicMs()
+        await kafka.close(timeoutMs === undefined ? {} : { timeoutMs })
+        assert.ok(Math.abs(it.time.monotonicMs() - beganMs - 3000) < 50)
+        assert.deepEqual([await ended, await it.committed()], ['resolved', '2 0'])
+        assert.deepEqual((await it.admin.describeGroups(['g']))[0]!.members, [])
+      },
+    )
+  }
+
+  scenario(`${protocol}: a hung call makes the member leave, and commits nothing when it returns`, async (it) => {
+    await it.send(0, 'ab')
+    const hung = deferred<void>()
+    const member = await it.start({ protocol, processingTimeoutMs: 20_000 }, () => hung.promise)
+    await it.time.sleep(20_000)
+    assert.equal(member.consumer.health().isLive, true)
+    await it.time.sleep(7000)
+    assert.equal(member.consumer.health().isLive, false)
+    hung.resolve()
+    assert.ok((await member.ended) instanceof ProcessingTimeoutError)
+    assert.equal(await it.committed(), '0 0')
+    void member.consume()
+    await it.time.sleep(10_000)
+    assert.deepEqual([member.calls, await it.committed(), member.consumer.health().isLive], [['ab', 'ab'], '2 0', true])
+  })
+
+  scenario(
+    `${protocol}: a call that outlasts a rebalance commits nothing, also of the partition that stays`,
+    async (it) => {
+      await it.send(0, 'a')
+      await it.send(1, 'b')
+      const hung = deferred<void>()
+      const options = { protocol, rebalanceTimeoutMs: 10_000 }
+      const first = await it.start(options, () => (first.calls.length === 1 ? hung.promise : deferred().promise))
+      await it.time.sleep(2000)
+      await it.start(options, () => deferred().promise)
+      await it.time.sleep(30_000)
+      hung.resolve()
+      await it.time.sleep(20_000)
+      assert.deepEqual([first.calls.length, await it.committed()], [2, '0 0'])
+    },
+  )
+
+  scenario(`${protocol}: a call that returns after its partitions have come back commits nothing`, async (it) => {
+    await it.send(0, 'ab')
+    const gates = [deferred<void>(), deferred<void>()]
+    const member = await it.start({ protocol }, () => gates[member.calls.length - 1]!.promise)
+    await it.time.sleep(2000)
+    it.network.cut('broker', 'process-1')
+    await it.time.sleep(60_000)
+    it.network.heal('broker', 'process-1')
+    await it.time.sleep(60_000)
+    assert.deepEqual([member.calls, member.consumer.health().isReady], [['ab'], true])
+    gates[0]!.resolve()
+    await it.time.sleep(5000)
+    assert.deepEqual([member.calls, await it.committed()], [['ab', 'ab'], '0 0'])
+    gates[1]!.resolve()
+    await it.time.sleep(100)
+    assert.equal(await it.committed(), '2 0')
+  })
+
+  scenario(`${protocol}: no call begins without a session, and a long outage leaves the member live`, async (it) => {
+    await it.send(0, 'abcdefgh')
+    const options = { protocol, recordsMax: 1, processingTimeoutMs: 60_000 }
+    const { consumer, calls } = await it.start(options, () => it.time.sleep(25_000))
+    await it.time.sleep(1000)
+    it.network.cut('broker', 'process-1')
+    await it.time.sleep(300_000)
+    assert.deepEqual([calls, consumer.health()], [['a', 'b'], { isLive: true, isReady: false, error: null }])
+    const beganMs = it.time.monotonicMs()
+    await consumer.close()
+    assert.ok(it.time.monotonicMs() - beganMs < 11_000)
+  })
+
+  scenario(`${protocol}: a call with records of a deleted topic commits nothing in its successor`, async (it) => {
+    await it.send(0, 'abc')
+    const gates = [deferred<void>(), deferred<void>()]
+    const member = await it.start({ protocol }, () => gates[member.calls.length - 1]?.promise)
+    await it.time.sleep(2000)
+    await it.admin.deleteTopics(['t'])
+    await it.admin.createTopics([{ name: 't', partitions: 2 }])
+    await it.open().send('t', { partition: 0, value: 'd' })
+    gates[0]!.resolve()
+    await it.time.sleep(20_000)
+    assert.deepEqual([member.calls, await it.committed()], [['abc', 'd'], '0 0'])
+    gates[1]!.resolve()
+    await it.time.sleep(100)
+    assert.equal(await it.committed(), '1 0')
+  })
+}
+
+scenario(
+  'a call that fails because its pool closes with the client is neither retried nor a dead letter',
+  async (it) => {
+    await it.send(0, 'a')
+    const pool = deferred<void>()
+    const deadLetters = { producer: it.producer, topic: 'dead' }
+    const { kafka, ended } = await it.start({}, () => pool.promise, { deadLetters })
+    await it.time.sleep(2000)
+    await Promise.all([pool.reject(new Error('The pool has ended')), kafka.close()])
+    assert.deepEqual([await ended, await it.committed(), await it.records('dead')], ['resolved', '0 0', []])
+    assert.match(`${it.warnings}`, /The pool has ended.*OTTLA_FAILED_AT_STOP/)
+  },
+)
+
+scenario('a signal ends forEach after the running call is committed, and the waiting records are kept', async (it) => {
+  await it.send(0, 'abc')
+  const stop = new AbortController()
+  const handler = async (): Promise<void> => {
+    stop.abort('enough')
+    await it.time.sleep(30_000)
+  }
+  const { consumer, ended } = await it.start({ recordsMax: 2 }, handler, { signal: stop.signal })
+  assert.deepEqual([await ended, await it.committed()], ['enough', '2 0'])
+  const calls: string[] = []
+  await consumer.forEach(async (records) => {
+    calls.push(valuesOf(records))
+    await consumer.close()
+    await it.time.sleep(1000)
+  })
+  assert.deepEqual([calls, await it.committed()], [['c'], '3 0'])
+})
+
+scenario('a failed commit is repeated, also at a stop, and a refused one ends forEach', async (it, t) => {
+  const intercepts = new Intercepts(t)
+  const failCommits = (count: number, error: 'ILLEGAL_GENERATION' | 'GROUP_AUTHORIZATION_FAILED'): void => {
+    let left = count
+    intercepts.on(OffsetCommit, async (_request, send) => {
+      if (left-- <= 0) return await send()
+      const response = {
+        topics: [{ name: 't', partitions: [0, 1].map((partitionIndex) => ({ partitionIndex, errorCode: 0 })) }],
+      }
+      for (const row of response.topics[0]!.partitions) setError(row, error)
+      return response
+    })
+  }
+  const { consumer, ended, consume } = await it.start({ waitMs: 0 }, () => it.time.sleep(100))
+  await it.time.sleep(2000)
+  failCommits(2, 'ILLEGAL_GENERATION')
+  await it.send(0, 'a')
+  await it.time.sleep(4000)
+  assert.equal(await it.committed(), '1 0')
+  failCommits(2, 'GROUP_AUTHORIZATION_FAILED')
+  await it.send(0, 'b')
+  assert.match(`${await ended}`, /GROUP_AUTHORIZATION_FAILED/)
+  void consume()
+  await it.time.sleep(2000)
+  await it.send(0, 'c')
+  await it.time.sleep(50)
+  failCommits(3, 'ILLEGAL_GENERATION')
+  await consumer.close()
+  assert.equal(await it.committed(), '3 0')
+})
+
+scenario('a batch that cannot be decoded ends forEach, and is never committed', async (it, t) => {
+  const { records } = FetchedBatch.prototype
+  t.mock.method(FetchedBatch.prototype, 'records', function (this: FetchedBatch) {
+    return this.partition === 0 && this.nextOffset > 1 ? assert.fail('undecodable') : records.call(this)
+  })
+  const { consumer, calls, ended, consume } = await it.start({})
+  for (const [partition, value] of [
+    [0, 'a'],
+    [1, 'b'],
+    [0, 'x'],
+  ] as const) {
+    await it.send(partition, value)
+    await it.time.sleep(100)
+  }
+  assert.match(`${await ended}`, /undecodable/)
+  await it.time.sleep(2000)
+  assert.match(`${await consume()}`, /undecodable/)
+  await consumer.close()
+  assert.deepEqual([calls, await it.committed()], [['ab'], '1 1'])
+})
+
+scenario('an idle group sends no commits', async (it, t) => {
+  await it.send(0, 'abc')
+  await it.start({ recordsMax: 2, waitMs: 60_000 })
+  await it.time.sleep(3000)
+  const counts = { commits: 0, fetches: 0 }
+  const intercepts = new Intercepts(t)
+  intercepts.on(OffsetCommit, (_, send) => send().finally(() => counts.commits++))
+  intercepts.on(Fetch, (_, send) => send().finally(() => counts.fetches++))
+  await it.time.sleep(20_000)
+  assert.deepEqual([counts.commits, counts.fetches > 0, await it.committed()], [0, true, '2 0'])
+})
+
+scenario('wrong options and a second forEach are rejected', async (it) => {
+  const join = (options: object) => it.open().bulkConsumer({ group: 'g', topics: ['t'], ...options })
+  for (const name of ['autoCommit', 'onRevoked', 'batchRecordsMax', 'wait'])
+    await assert.rejects(join({ [name]: false }), new RegExp(`BulkConsumer.join has no option "${name}"`))
+  for (const wrong of [
+    { recordsMax: 0 },
+    { recordsMax: 1.5 },
+    { bytesMax: '1' },
+    { waitMs: -1 },
+    { waitMs: Infinity },
+    { drainTimeoutMs: NaN },
+  ])
+    await assert.rejects(join(wrong), new RegExp(`RangeError: Invalid ${Object.keys(wrong)[0]}`))
+  const idle = await join({ waitMs: undefined })
+  await assert.rejects(
+    idle.forEach(() => {}, { concurrency: 2 } as object),
+    /no option "concurrency"/,
+  )
+  await assert.rejects(
+    idle.forEach(() => {}, { attempts: 0 }),
+    /Invalid attempts/,
+  )
+  await assert.rejects(idle.forEach(null as never), /must be a function/)
+  void idle.forEach(() => {})
+  await assert.rejects(
+    idle.forEach(() => {}),
+    /while another call/,
+  )
+  await idle.close()
+})
+
+scenario(
+  "2,000 keyed records a second on 50 partitions need under a fiftieth of forEachBatch's calls",
+  async (it, t) => {
+    await it.admin.createTopics([{ name: 'wide', partitions: 50 }])
+    const plain = await it.open().consumer({ group: 'plain', topics: ['wide'], from: 'beginning' })
+    let batchCount = 0
+    void plain.forEachBatch(() => batchCount++)
+    await plain.ready()
+    const { calls } = await it.start({ topics: ['wide'] })
+    for (let index = 0; index < 2000; index++) {
+      void it.producer.send('wide', { key: `${index}`, value: 'v' })
+      if (index % 20 === 19) await it.time.sleep(10)
+    }
+    await it.time.sleep(2000)
+    t.diagnostic(`${calls.length} calls instead of ${batchCount}`)
+    assert.equal(calls.join('').length, 2000)
+    assert.ok(calls.length * 50 <= batchCount)
+  },
+)
