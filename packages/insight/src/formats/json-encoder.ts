@@ -16,14 +16,18 @@ export type JsonEncoder = (json: string, part: Parameters<AsyncFormat<unknown>['
 
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
 
-/**
- * `type` is the `schemaType` of the registry's response, which Avro schemas may lack. `message` selects a Protobuf
- * message.
- */
-export function jsonEncoder(
-  registry: SchemaRegistry,
-  { id, type, message }: { readonly id: number; readonly type: unknown; readonly message?: string | undefined },
-): JsonEncoder {
+interface JsonEncoderOptions {
+  readonly id: number
+  /** The `schemaType` of the registry's response, which Avro schemas may lack. */
+  readonly type: unknown
+  /** Selects a Protobuf message. */
+  readonly message?: string | undefined
+  /** Converts each parsed value before it is encoded. */
+  readonly convert?: ((value: unknown) => unknown) | undefined
+}
+
+export function jsonEncoder(registry: SchemaRegistry, options: JsonEncoderOptions): JsonEncoder {
+  const { id, type, message, convert = (value) => value } = options
   const protobuf = () => registry.protobuf(id, { input: 'json', ...(message === undefined ? {} : { message }) })
   const format =
     type === 'JSON'
@@ -33,7 +37,7 @@ export function jsonEncoder(
         : registry.avro(id, { input: 'json' })
   const parse = type === 'JSON' ? parseVerbatim : parseExact
   return async (json, part) => {
-    const value = parse(json)
+    const value = convert(parse(json))
     try {
       return Buffer.from(await format.encode(value, part))
     } catch (error) {

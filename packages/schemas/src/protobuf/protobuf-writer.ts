@@ -152,7 +152,8 @@ function check(type: protobuf.Type, stored: Properties): void {
   }
 }
 
-function part<T>(name: string | number, make: () => T): T {
+/** Returns the result of `make`, and adds the field's name to the path of its error. */
+export function part<T>(name: string | number, make: () => T): T {
   try {
     return make()
   } catch (error) {
