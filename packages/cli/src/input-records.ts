@@ -18,6 +18,16 @@ export interface LineOptions {
 /** Parses one line. Returns null if the line contains no record. */
 export type LineParser = (line: Buffer, lineNumber: number) => ProducerRecord | null
 
+/** A record that may span several lines of the input. */
+export interface NumberedRecord {
+  readonly record: ProducerRecord
+  readonly line: number
+  /** The line after the record. */
+  readonly nextLine: number
+  /** The approximate size of its key and value. */
+  readonly bytes: number
+}
+
 export function parseHeaders(texts: readonly string[]): { key: string; value: string }[] {
   return texts.map(parsePair).map(([key, value]) => ({ key, value }))
 }

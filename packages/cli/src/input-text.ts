@@ -42,6 +42,14 @@ export function wholeInput(chunks: AsyncIterable<Buffer>, form: InputForm): Asyn
   return joined(inUtf8(chunks, (start) => given ?? decoderFor(start, form)))
 }
 
+/** Yields text in UTF-8, without validating it. A byte order mark takes precedence over `encoding`. */
+export function textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
+  const given = encoding === undefined ? null : decoderOf(encoding)
+  return inUtf8(chunks, (start) => {
+    return given === null || markedEncoding(start) !== null ? decoderFor(start, { encoding, isText: true }) : given
+  })
+}
+
 async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
   const pieces: Buffer[] = []
   let bytes = 0

@@ -266,7 +266,7 @@ function addProduce(program: Command, run: Runner): void {
       this.setOptionValue('keySeparator', text)
     })
     .option('--key <text>', 'the key of every record that has none of its own')
-    .option('--null-marker <text>', 'a key or value that is exactly this text becomes null')
+    .option('--null-marker <text>', 'a key, value or CSV cell that is exactly this text becomes null')
     .option('-H, --header <name=value>', 'add this header to every record; may be repeated', collect)
     .option('-p, --partition <number>', 'write all records to this partition', wholeUpTo(PARTITIONS_MAX, 0))
     .option('--repartition', "with --json: ignore each line's partition, and choose the partition by the key")
@@ -292,8 +292,45 @@ function addProduce(program: Command, run: Runner): void {
     .option('--key-schema <schema>', 'like --schema, but for keys')
     .option('--message <name>', 'Protobuf message type of the values (default: the first in the schema)')
     .option('--key-message <name>', 'like --message, but for keys')
+    .option('--protobuf-json', "the JSON is that of Protobuf's libraries, in which bytes are base64 and not text")
     .addOption(registryOption())
     .option('-q, --quiet', 'print no summary')
+    .addOption(
+      new Option('--csv', 'the input is CSV; each row becomes a JSON object, or a value of --schema').conflicts([
+        'json',
+        'whole',
+        'keySeparator',
+        'keyDelimiter',
+      ]),
+    )
+    .option(
+      '--key-field <column>',
+      'with --csv: the column that has the key; several for a --key-schema with fields',
+      collect,
+    )
+    .option('--number-fields <columns>', 'with --csv and no schema: the columns that become numbers', collect)
+    .option('--time-fields <columns>', 'with --csv and no schema: the columns that become ISO dates or times', collect)
+    .option('--ignore-fields <columns>', 'with --csv: the columns to omit from the value', collect)
+    .option('--fields <names>', 'with --csv: the names of all columns, for a file without a header', collect)
+    .option(
+      '--ignore-lines <lines>',
+      'with --csv: the lines to skip, such as a title and a total: 1-2,57',
+      (lines, before) => (before === undefined ? lines : `${before},${lines}`),
+    )
+    .option(
+      '--delimiter <text>',
+      'with --csv: the text between cells (default: the comma, semicolon, tab or | in the header)',
+    )
+    .option('--trim', 'with --csv: remove the spaces around text')
+    .addOption(new Option('--decimal <mark>', 'with --csv: the decimal mark').choices(['point', 'comma']))
+    .addOption(
+      new Option(
+        '--date-format <format>',
+        'with --csv: the order of day, month and year, or Unix time in seconds or ms',
+      ).choices(['dmy', 'mdy', 'ymd', 'unix', 'unix-ms']),
+    )
+    .option('--time-zone <zone>', 'with --csv: the zone of times without an offset, such as UTC or Europe/Berlin')
+    .option('--dry-run', 'with --csv: check every row and print the first records, but send nothing')
     .addHelpText('after', LINES_HELP)
     .action((topic, options) =>
       run(async (context) => (await import('./commands/produce.ts')).produce(context, topic, options)),

@@ -7,7 +7,7 @@
  * such as a full disk, loses output, and `outputFailure` returns that error.
  */
 import { createReadStream } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 
 export interface Stdio {
   /** Yields the chunks of standard input. The caller owns each chunk. */
@@ -17,6 +17,8 @@ export interface Stdio {
    * EACCES, EISDIR …).
    */
   file(path: string): AsyncIterable<Buffer>
+  /** Whether the path is a regular file, which can be read twice, unlike a pipe. Rejects like `file`. */
+  isRegularFile(path: string): Promise<boolean>
   /** The content of a small file. Rejects like `file`. */
   wholeFile(path: string): Promise<Buffer>
   /**
@@ -53,6 +55,7 @@ export function processStdio(): Stdio {
   return {
     input: () => process.stdin as AsyncIterable<Buffer>,
     file: fileChunks,
+    isRegularFile: async (path) => (await stat(path)).isFile(),
     wholeFile: (path) => readFile(path),
     write: (bytes) => {
       if (closed.signal.aborted || process.stdout.write(bytes)) return null

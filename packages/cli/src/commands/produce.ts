@@ -1,28 +1,30 @@
 /**
- * Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is
+ * Implements `ottla produce`, which sends each input line or CSV row as a record. Within a partition, their order is
  * preserved.
  */
 import { aborted, printable } from '@ottla/base'
 import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeConfigs, describeTopics } from '@ottla/client/admin'
-import { Producer, type ProducerOptions } from '@ottla/client/producer'
+import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
 import { retentionOf } from '@ottla/streams/retention'
 import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
+import type { CsvInput, CsvOptions, TopicRules } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
-import { type LineParser, parseHeaders, plainLines } from '../input-records.ts'
+import { type LineParser, type NumberedRecord, parseHeaders, plainLines } from '../input-records.ts'
 import { inputLines, wholeInput } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { LINE_BYTES_MAX } from '../lines.ts'
 import { countOf, Progress } from '../output.ts'
-import type { EncodingOptions, RecordEncoder } from '../schemas/record-encoding.ts'
+import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/record-encoding.ts'
 import { SentLines } from '../sent-lines.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
-export interface ProduceOptions extends EncodingOptions {
+export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly file?: string
+  readonly dryRun?: boolean
   readonly json?: boolean
   readonly encoding?: string
   readonly whole?: boolean
@@ -49,29 +51,48 @@ const USUAL_LINE_BYTES_MAX = 64 * 1024
 /** The maximum number of unacknowledged lines. It also bounds the lines whose outcome a failure leaves unknown. */
 const PENDING_LINES_MAX = 50_000
 const REPARTITION_ADVICE = 'To choose the partitions by key instead, add --repartition'
+const CSV_OPTIONS = [
+  'keyField',
+  'numberFields',
+  'timeFields',
+  'ignoreFields',
+  'fields',
+  'ignoreLines',
+  'delimiter',
+  'trim',
+  'decimal',
+  'dateFormat',
+  'timeZone',
+  'dryRun',
+] as const
 
 /** Produces the input lines. On an input error or an interrupt, the records that were already read are still sent. */
 export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
   const parse = options.parse ?? parserOf(context, options, leftOut)
-  const encode = await encoderOf(context, topic, options)
-  const { file = '-', encoding, json = false, quiet = false, whole = false } = options
-  const lines = (whole ? wholeInput : inputLines)(file === '-' ? streams.input() : streams.file(file), {
-    encoding,
-    isText: json || encode !== null,
-  })
+  checkCsvOptions(options)
+  const schemas = await schemasOf(context, topic, options)
+  const input = options.csv === true ? await openCsv(context, options, schemas) : linesOf(context, options, schemas)
+  if ('preview' in input && options.dryRun === true) return await input.preview()
+  const { file = '-', json = false, quiet = false, whole = false } = options
   await using client = await context.openClient(options.bootstrap)
   const partitionCount = await checkTopic(context, client, { topic, partition: options.partition, quiet })
+  const source =
+    'preview' in input ? { records: await input.records(await rulesOf(client, { topic, options, signal })) } : input
   await using producer = new Producer(client, producerOptions(options))
   // Show no progress line for interactive input, because it would mix with what the user types.
   const isTyped = file === '-' && streams.inputIsTerminal
   const progress = isTyped ? null : new Progress(streams, context.clock)
   if (isTyped && !quiet)
     streams.writeError(`${whole ? 'All' : 'Each line'} that you type becomes a record. Press Ctrl+D to finish.\n`)
-  const sender = new LineSender({ producer, topic, partitionCount, parse, encode, signal, progress })
+  const sender = new LineSender({ producer, topic, partitionCount, signal, progress })
   let ended: unknown = null
-  await sender.sendAll(untilAborted(lines, signal)).catch((error) => {
+  const sending =
+    'records' in source
+      ? sender.sendRecords(untilAborted(source.records, signal))
+      : sender.sendLines(untilAborted(source, signal), { parse, encode: schemas?.encode ?? null })
+  await sending.catch((error) => {
     ended = error
   })
   await lastWait(producer.flush(), { signal, timers: client.ports.timers })
@@ -120,21 +141,40 @@ async function warnOfRetention(
   { topic, oldestMs }: { topic: string; oldestMs: number },
 ): Promise<void> {
   if (oldestMs === Infinity) return
-  const call = { signal, timeoutMs: CONFIGS_WAIT_MS_MAX }
-  const [described] = await describeConfigs(client, [{ type: 'topic', name: topic }], call).catch(() => [])
-  const retention = retentionOf(new Map(described?.entries.map(({ name, value }) => [name, value])))
+  const retention = retentionOf(await settingsOf(client, { topic, signal }))
   if (retention === null || oldestMs >= client.ports.clock.wallMs() - retention.retentionMs) return
   streams.writeError(
     `Warning: The timestamps go back to ${formatIsoTime(oldestMs)}, which is past the retention of "${topic}", so the broker may delete such records at once. ${retention.advice}\n`,
   )
 }
 
+/** The size of a compressed record is not known in advance. */
+async function rulesOf(
+  client: Client,
+  { topic, options, signal }: { topic: string; options: ProduceOptions; signal: AbortSignal },
+): Promise<TopicRules> {
+  const settings = await settingsOf(client, { topic, signal })
+  const limit = (options.compression ?? 'none') === 'none' ? settings.get('max.message.bytes') : null
+  return {
+    needsKey: settings.get('cleanup.policy')?.includes('compact') ?? false,
+    recordBytesMax: Number(limit ?? Infinity),
+  }
+}
+
+/** Returns no settings if they cannot be read, because producing does not need that permission. */
+async function settingsOf(
+  client: Client,
+  { topic, signal }: { topic: string; signal: AbortSignal },
+): Promise<Map<string, string | null>> {
+  const call = { signal, timeoutMs: CONFIGS_WAIT_MS_MAX }
+  const [described] = await describeConfigs(client, [{ type: 'topic', name: topic }], call).catch(() => [])
+  return new Map(described?.entries.map(({ name, value }) => [name, value]))
+}
+
 interface LineSenderOptions {
   readonly producer: Producer
   readonly topic: string
   readonly partitionCount: number
-  readonly parse: LineParser
-  readonly encode: RecordEncoder | null
   readonly signal: AbortSignal
   readonly progress: Progress | null
 }
@@ -158,7 +198,7 @@ class LineSender {
   #acceptedBytes = USUAL_LINE_BYTES_MAX
   #bytes = 0
   /** The records that are parsed and not sent yet, and the number of the line of each. */
-  #records: NonNullable<ReturnType<LineParser>>[] = []
+  #records: ProducerRecord[] = []
   #lines: number[] = []
 
   constructor(options: LineSenderOptions) {
@@ -170,13 +210,41 @@ class LineSender {
    * Resolves at the end of the input, or after a record has failed. Rejects for an invalid line, or when the signal
    * aborts.
    */
-  async sendAll(chunks: AsyncIterable<readonly Buffer[]>): Promise<void> {
+  sendLines(
+    chunks: AsyncIterable<readonly Buffer[]>,
+    { parse, encode }: { readonly parse: LineParser; readonly encode: RecordEncoder | null },
+  ): Promise<void> {
+    return this.#sendAll(chunks, async (lines) => {
+      for (const line of lines) {
+        if (this.sent.hasFailed) return
+        const number = this.nextLine!
+        const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
+        const parsed = isSkipped ? null : parse(line, number)
+        const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
+        this.nextLine = number + 1
+        if (record !== null && this.#add(record, number, line.length)) await this.#confirm(record, line.length)
+      }
+    })
+  }
+
+  /** Like `sendLines`, for input that is already parsed. */
+  sendRecords(chunks: AsyncIterable<readonly NumberedRecord[]>): Promise<void> {
+    return this.#sendAll(chunks, async (records) => {
+      for (const { record, line, nextLine, bytes } of records) {
+        if (this.sent.hasFailed) return
+        this.nextLine = nextLine
+        if (this.#add(record, line, bytes)) await this.#confirm(record, bytes)
+      }
+    })
+  }
+
+  async #sendAll<Chunk>(chunks: AsyncIterable<Chunk>, sendChunk: (chunk: Chunk) => Promise<void>): Promise<void> {
     const { producer, signal, progress } = this.#options
-    for await (const lines of chunks) {
+    for await (const chunk of chunks) {
       if (this.sent.pendingCount >= PENDING_LINES_MAX)
         await this.sent.settled({ pendingMax: PENDING_LINES_MAX / 2, signal })
       try {
-        await this.#sendChunk(lines)
+        await sendChunk(chunk)
       } finally {
         this.#sendParsed()
       }
@@ -189,31 +257,26 @@ class LineSender {
     this.nextLine = null
   }
 
-  async #sendChunk(lines: readonly Buffer[]): Promise<void> {
-    const { producer, parse, encode, signal } = this.#options
-    for (const line of lines) {
-      if (this.sent.hasFailed) return
-      const number = this.nextLine!
-      const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
-      const parsed = isSkipped ? null : parse(line, number)
-      const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
-      this.nextLine = number + 1
-      if (record === null) continue
-      this.hasRecords = true
-      this.hasKeys ||= record.key !== undefined
-      if ((record.timestampMs ?? -1) >= 0) this.oldestMs = Math.min(this.oldestMs, record.timestampMs!)
-      this.#bytes += line.length
-      this.#records.push(record)
-      this.#lines.push(number)
-      const partition = record.partition ?? -1
-      if (partition < this.#partitionCount && line.length <= this.#acceptedBytes) continue
-      this.#sendParsed()
-      await producer.flush({ signal })
-      await this.sent.settled({ signal })
-      this.lacksPartition = partition >= this.#partitionCount && this.sent.firstError instanceof RangeError
-      this.#partitionCount = Math.max(this.#partitionCount, partition + 1)
-      this.#acceptedBytes = Math.max(this.#acceptedBytes, line.length)
-    }
+  /** Returns whether the record is likely to be rejected. */
+  #add(record: ProducerRecord, line: number, bytes: number): boolean {
+    this.hasRecords = true
+    this.hasKeys ||= record.key !== undefined
+    if ((record.timestampMs ?? -1) >= 0) this.oldestMs = Math.min(this.oldestMs, record.timestampMs!)
+    this.#bytes += bytes
+    this.#records.push(record)
+    this.#lines.push(line)
+    return (record.partition ?? -1) >= this.#partitionCount || bytes > this.#acceptedBytes
+  }
+
+  /** Waits for the outcome of the record that was added last. */
+  async #confirm({ partition = -1 }: ProducerRecord, bytes: number): Promise<void> {
+    const { producer, signal } = this.#options
+    this.#sendParsed()
+    await producer.flush({ signal })
+    await this.sent.settled({ signal })
+    this.lacksPartition = partition >= this.#partitionCount && this.sent.firstError instanceof RangeError
+    this.#partitionCount = Math.max(this.#partitionCount, partition + 1)
+    this.#acceptedBytes = Math.max(this.#acceptedBytes, bytes)
   }
 
   #sendParsed(): void {
@@ -301,17 +364,54 @@ function parserOf(context: CommandContext, options: ProduceOptions, leftOut: Lef
   }
 }
 
-/** Returns the record encoder, or null if neither keys nor values have a schema. */
-async function encoderOf(
+/** Rejects options that would have no effect. The command's definition rejects those that conflict with --csv. */
+function checkCsvOptions(options: ProduceOptions): void {
+  const { csv = false, schema, keySchema, keyField, numberFields, timeFields } = options
+  const reject = (names: readonly (keyof ProduceOptions)[], problem: string): void => {
+    const given = names.find((name) => options[name] !== undefined)
+    if (given !== undefined) throw new UsageError(`--${given.replaceAll(/[A-Z]/g, '-$&').toLowerCase()} ${problem}`)
+  }
+  if (!csv) return reject(CSV_OPTIONS, 'needs --csv')
+  if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
+  if (schema !== undefined)
+    reject(['numberFields', 'timeFields'], 'cannot be used with --schema, which gives the types')
+  if ((keyField ?? options.key) === undefined) reject(['keySchema'], 'needs --key-field')
+  if ((schema ?? keySchema ?? numberFields) === undefined) reject(['decimal'], 'needs --schema or --number-fields')
+  if ((schema ?? keySchema ?? timeFields) === undefined)
+    reject(['dateFormat', 'timeZone'], 'needs --schema or --time-fields')
+}
+
+function linesOf(
+  { streams }: CommandContext,
+  options: ProduceOptions,
+  schemas: RecordSchemas | null,
+): AsyncIterable<Buffer[]> {
+  const { file = '-', encoding, json = false, whole = false } = options
+  const chunks = file === '-' ? streams.input() : streams.file(file)
+  return (whole ? wholeInput : inputLines)(chunks, { encoding, isText: json || schemas !== null })
+}
+
+async function openCsv(
+  context: CommandContext,
+  options: ProduceOptions,
+  schemas: RecordSchemas | null,
+): Promise<CsvInput> {
+  return await (await import('../csv/csv-input.ts')).CsvInput.open(context, options, schemas)
+}
+
+/** Returns null if neither keys nor values have a schema. */
+async function schemasOf(
   context: CommandContext,
   topic: string,
   options: ProduceOptions,
-): Promise<RecordEncoder | null> {
-  const { schema, keySchema, message, keyMessage } = options
+): Promise<RecordSchemas | null> {
+  const { schema, keySchema, message, keyMessage, protobufJson } = options
   if (message !== undefined && schema === undefined) throw new UsageError('--message needs --schema')
   if (keyMessage !== undefined && keySchema === undefined) throw new UsageError('--key-message needs --key-schema')
-  if ((schema ?? keySchema) === undefined) return null
-  return await (await import('../schemas/record-encoding.ts')).recordEncoder(context, topic, options)
+  if ((schema ?? keySchema) !== undefined)
+    return await (await import('../schemas/record-encoding.ts')).recordSchemas(context, topic, options)
+  if (protobufJson === true) throw new UsageError('--protobuf-json needs --schema')
+  return null
 }
 
 function producerOptions(options: ProduceOptions): ProducerOptions {

@@ -29,6 +29,7 @@ export function fakeStreams(given: Partial<Stdio>): Stdio {
   return {
     input: async function* () {},
     file: async function* () {},
+    isRegularFile: async () => true,
     wholeFile: async () => Buffer.alloc(0),
     write: () => null,
     drained: async () => {},

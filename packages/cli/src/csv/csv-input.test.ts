@@ -1,0 +1,251 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { systemClock } from '@ottla/base/time'
+import { runCommand } from '../run.ts'
+import { fakeStreams } from '../testing/cli-fixture.ts'
+import { csvRows } from './rows.ts'
+import { ROW_BYTES_MAX } from './text-blocks.ts'
+
+async function* inChunks(file: string | Buffer, size = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
+  const bytes = Buffer.from(file)
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
+}
+
+async function dryRun(file: string | Buffer, options = '', chunkBytes?: number) {
+  let out = ''
+  let err = ''
+  const streams = fakeStreams({
+    input: () => inChunks(file, chunkBytes),
+    write: (text) => {
+      out += text
+      return null
+    },
+    writeError: (text) => {
+      err += text
+    },
+  })
+  const { signal } = new AbortController()
+  const context = { streams, clock: systemClock, disk: new MemoryDisk(), signal, openClient: () => assert.fail() }
+  const code = await runCommand(`produce t --csv --dry-run --quiet ${options}`.trim().split(' '), context)
+  return { code, out, err }
+}
+
+async function valuesOf(file: string | Buffer, options = '', chunkBytes?: number): Promise<unknown[]> {
+  const { code, out, err } = await dryRun(file, options, chunkBytes)
+  assert.deepEqual([code, err], [0, ''], String(file))
+  return out.split(/(?<=\n)/).map((line) => JSON.parse(line).value)
+}
+
+async function errorOf(file: string | Buffer, options = '', code = 1): Promise<string> {
+  const outcome = await dryRun(file, options)
+  assert.deepEqual([outcome.code, outcome.out], [code, ''], String(file).slice(0, 200))
+  return outcome.err
+}
+
+/** Returns the JSON text of each cell in a file with one column. */
+async function converted(cells: readonly string[], options: string): Promise<string[]> {
+  const { out, err } = await dryRun(`a\n${cells.join('\n')}\n`, `--delimiter ; ${options}`)
+  return err === '' ? Array.from(out.matchAll(/"a":(.*)}}/g), ([, json]) => json!) : [err]
+}
+
+const CLEAN = 'id,item\n007,5" disk\n9007199254740993,"€ a,b;\n""c"""\n'
+const RECORDS = [
+  { id: '007', item: '5" disk' },
+  { id: '9007199254740993', item: '€ a,b;\n"c"' },
+]
+const rowsWith = (delimiter: string, end = '\n'): string =>
+  [`id${delimiter}item`, `007${delimiter}5" disk`, `9007199254740993${delimiter}"€ a,b;\n""c"""`, ''].join(end)
+
+test('files as spreadsheets save them give the records of the clean file, wherever their chunks end', async () => {
+  const files: [file: string | Buffer, options?: string][] = [
+    [CLEAN],
+    [CLEAN.trimEnd()],
+    ...[';', '\t', '|', ', '].map((delimiter): [string] => [rowsWith(delimiter)]),
+    ...['\r\n', '\r', '\n\n', '\n  \n,\r\n', ',\n'].map((end): [string] => [rowsWith(',', end)]),
+    [CLEAN.replace('\n', '\r\n')],
+    [CLEAN.replace('\n', ',\n')],
+    [`\n;\n${rowsWith(';')}`],
+    [CLEAN.replace('id,item', '"id ",item ')],
+    [`\ufeff${CLEAN}`],
+    [`\ufeff${CLEAN}`, '--encoding windows-1252'],
+    [`sep=:\r\n${rowsWith(':')}`],
+    [rowsWith('::'), '--delimiter ::'],
+    [Buffer.from(`\ufeff${rowsWith('\t', '\r\n')}`, 'utf16le')],
+    [Buffer.from(`\ufeff${CLEAN}`, 'utf16le').swap16()],
+    [Buffer.from(CLEAN.replace('€', '\x80'), 'latin1'), '--encoding windows-1252'],
+    [`"Orders; March\r\r${CLEAN}Total\n`, '--ignore-lines 1 --ignore-lines 7-8'],
+    [CLEAN.replace('id,item\n', ''), '--fields id,item'],
+    [CLEAN.replace('item', 'id'), '--fields id,item --ignore-lines 1'],
+    [CLEAN.replace('007', ' 007 '), '--trim'],
+  ]
+  for (const [file, options] of files)
+    for (const size of [1, 7, undefined]) assert.deepEqual(await valuesOf(file, options, size), RECORDS, String(file))
+  assert.deepEqual(await valuesOf(Buffer.from(CLEAN, 'utf16le')), RECORDS)
+})
+
+test('any table that is written as RFC 4180 says is read back, with the line of each row', async () => {
+  const cell = fc.string({ unit: fc.constantFrom('a', 'é', ' ', '"', ',', ';', '\n', '\r\n'), maxLength: 5 })
+  const table = fc.array(fc.tuple(cell, fc.constant('x'), cell), { maxLength: 8 })
+  const form = fc.tuple(fc.constantFrom(',', ';', '\t'), fc.constantFrom('\n', '\r\n', '\r'), fc.nat(30))
+  const property = fc.asyncProperty(table, form, async (rows, [delimiter, end, size]) => {
+    const quoted = (text: string): string => (/[",;\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
+    let file = ''
+    const expected = [['a', 'b', 'c'], ...rows].map((cells) => {
+      const line = file.split(/\r\n|\r|\n/).length
+      file += cells.map(quoted).join(delimiter) + end
+      return { cells: [...cells], line, nextLine: file.split(/\r\n|\r|\n/).length }
+    })
+    const blocks = await Array.fromAsync(csvRows(inChunks(file, size + 1), {}))
+    assert.deepEqual(
+      blocks.flatMap((block) => block.rows),
+      expected,
+    )
+  })
+  await fc.assert(property, { numRuns: 100 })
+})
+
+test('unusual names and cells are kept', async () => {
+  const cases: [file: string, value: string][] = [
+    ['__proto__,constructor\na,\n', '{"__proto__":"a","constructor":""}'],
+    ['"Net\nprice",b\nx,"Big" Joe\n', String.raw`{"Net\nprice":"x","b":"\"Big\" Joe"}`],
+    ['"",a,b\n1,x,y\n', '{"":"1","a":"x","b":"y"}'],
+    ['name\n\n""\n', '{"name":""}'],
+    ['name;price, net\nx;y\n', '{"name":"x","price, net":"y"}'],
+    ['a,,b\nx,,y\n', '{"a":"x","b":"y"}'],
+  ]
+  for (const [file, value] of cases)
+    assert.deepEqual(await dryRun(file), { code: 0, out: `{"value":${value}}\n`, err: '' })
+})
+
+test('a file that is no table is rejected with the line and the remedy', async () => {
+  const cases: [file: string | Buffer, message: RegExp][] = [
+    [`Orders\n\n${CLEAN}`, /Line 3: the row has 2 cells.*\nIf line 3 is the header.* --ignore-lines 1-2\n/],
+    [`Orders\n${rowsWith(';')}`, /If line 2 is the header.* --ignore-lines 1\n/],
+    [`Orders, March\n${rowsWith(';')}`, /If line 2 is the header/],
+    [`Orders,\n${CLEAN}`, /Line 2: column 2 has "item", but no name.*\nIf line 2 is the header/],
+    ['a,b,a\n1,2,3\n', /Line 1: two columns are named "a".*--fields/],
+    [`${CLEAN}\ufeffITEM,id\nx,1\n`, /Line 5: the row is a header.*--ignore-lines 5/],
+    [`${CLEAN}id,item,coupon\n1,x,\n`, /Line 5: the row is a header/],
+    [`${CLEAN}1\n`, /Line 5: the row has 1 cell, but the header in line 1 has 2/],
+    ['id,name,note\n1,a,\n2,Smith, J,\n', /Line 3: the row has 4 cells.*\nPut quotes/],
+    ['id,name,note\n2,Smith, J,\n1,a,\n', /Line 3: the row has 3 cells, but line 2 has 4/],
+    ['a, b\n  \n\t\n1\n', /Line 4: the row has 1 cell/],
+    ['a,b\n1,"x\n2,y\n', /Line 2: a quote is not closed/],
+    ['a,b\r\n\r\n1,"x\r\n2,"y z"\r\n', /Line 3: a cell is not closed/],
+    [String.raw`a,b${'\n'}1,"say \"hi\" now"`, /Line 2: .*write a quote twice/],
+    ['"a,b\n1,2\n', /Line 1: a quote is not closed/],
+    ['name;price, net\nx;1,5\n', /Line 1: the delimiter may be "," or ";".*--delimiter/],
+    ['price\n1,5\n', /Line 2: .*one column.*--delimiter/s],
+    [Buffer.from('a,b\r1,2\r3,\xe9\r', 'latin1'), /Line 3: the text is not UTF-8.*--encoding windows-1252/],
+    [Buffer.from('504b03041400', 'hex'), /workbook or an archive/],
+  ]
+  for (const [file, message] of cases) assert.match(await errorOf(file), message)
+  assert.match(await errorOf(CLEAN, '--fields id,item'), /Line 1: the row is a header/)
+  assert.match(await errorOf(CLEAN, '--key-field nr'), /no column "nr". The columns are "id", "item"/)
+})
+
+test('a line without an end is rejected at the limit', async () => {
+  assert.match(await errorOf(`a,b\n${'x'.repeat(ROW_BYTES_MAX + 1)}`), /Line 2: the line is longer than 8/)
+})
+
+test('a row that only looks odd is loaded, with a warning', async () => {
+  const cases: [file: string, rows: number, warning: RegExp][] = [
+    ['a,b\nx,1\ny,2\nTotal,3\n', 3, /Line 4 looks like a row of totals/],
+    ['a,b\n,kg\nx,1\ny,2\n', 3, /Line 2 looks like a row of units/],
+    ['a,b,c\nx,y,z\na,b,d\n', 2, /Line 3 looks like a second header/],
+    ['a,b\nx,1,\ny,2,\n', 2, /Line 2 has more cells than there are names/],
+    ['x,1\ny,2\n', 1, /Line 1 is read as the header.*--fields/],
+    ['a,b\nx, y\nx, z\n', 2, /Line 2: the spaces .* "b" are kept.*--trim/],
+    ['a,b\n', 0, /a header, but no rows/],
+    ['', 0, /has no rows/],
+  ]
+  for (const [file, rows, warning] of cases) {
+    const { code, out, err } = await dryRun(file)
+    assert.deepEqual([code, out.split('\n').length - 1, err.split('\n').length - 1], [0, rows, 1], file)
+    assert.match(err, warning)
+  }
+})
+
+test('a key is the value of its field, and an empty cell is no key', async () => {
+  const { out } = await dryRun(
+    'Order ID,n,x\n007,01,a\n,n/a,b\n',
+    '--key-field order_id --number-fields n --ignore-fields x --null-marker n/a',
+  )
+  assert.equal(out, '{"key":"007","value":{"Order ID":"007","n":1}}\n{"value":{"Order ID":"","n":null}}\n')
+})
+
+test('numbers keep every digit', async () => {
+  const numbers = (cells: string[], options = '') => converted(cells, `--number-fields a ${options}`)
+  assert.deepEqual(
+    await numbers(['9007199254740993', '+007', '.50', '−1,209.49', "1'209", '1.20949E+03', '5e-3', '1e99', '１２.５']),
+    ['9007199254740993', '7', '0.50', '-1209.49', '1209', '1209.49', '0.005', '1e99', '12.5'],
+  )
+  assert.deepEqual(await numbers(['1.209', '1,209', '1\u00a0209,5'], '--decimal comma'), ['1209', '1.209', '1209.5'])
+  assert.deepEqual(await numbers(['1.209', '1,209'], '--decimal point'), ['1.209', '1209'])
+  assert.deepEqual(await numbers(['1.209', '0.209']), ['1.209', '0.209'])
+  for (const cell of ['1.209', '1,209']) assert.match(`${await numbers(['5', cell])}`, /Line 3: .*--decimal point or/)
+  for (const cell of ['12,5', '1.209,49', '1.209.000']) assert.match(`${await numbers([cell])}`, /add --decimal comma/)
+  assert.match(`${await numbers(['9.49'], '--decimal comma')}`, /not a number with a decimal comma/)
+  for (const cell of ['(5)', '5-', '5 kg', '5%', '0x10', '1 2', '-', '.', 'e5', 'NaN', '10²'])
+    assert.match(`${await numbers([cell])}`, /Line 2: .* in column "a" is not a number like/)
+})
+
+test('another column proves the decimal point only in a file with commas', async () => {
+  assert.deepEqual(await valuesOf('a,b\n1.209,2.5\n', '--number-fields a,b'), [{ a: 1.209, b: 2.5 }])
+  assert.match(await errorOf('a;b\n1.209;2.5\n', '--number-fields a,b'), /"1.209" in column "a" may have/)
+})
+
+test('times become ISO 8601, and neither their order nor their zone is guessed', async () => {
+  const berlin = '--time-zone Europe/Berlin'
+  const cases: [cell: string, options: string, expected: string | RegExp][] = [
+    ['2024-03-01T23:30:00.123456789Z', '', '2024-03-01T23:30:00.123456789Z'],
+    ['2024-03-02 05:00+05:30', berlin, '2024-03-01T23:30:00Z'],
+    ['2024-03-01 18:30:00 -0500', '', '2024-03-01T23:30:00Z'],
+    ['20240301T233000Z', '', '2024-03-01T23:30:00Z'],
+    ['2024/3/1', '--date-format dmy', '2024-03-01'],
+    ['Mar 1, 2024', '', '2024-03-01'],
+    ['1 March 2024', '', '2024-03-01'],
+    ['01-Mar-69', '--date-format dmy', '1969-03-01'],
+    ['20240301', '--date-format ymd', '2024-03-01'],
+    ['01.03.24 23:30', `--date-format dmy ${berlin}`, '2024-03-01T22:30:00Z'],
+    ['7/1/2024 12:05 AM', `--date-format mdy ${berlin}`, '2024-06-30T22:05:00Z'],
+    ['7/1/2024 12:05:01 pm', '--date-format mdy --time-zone UTC', '2024-07-01T12:05:01Z'],
+    ['2024-03-31 03:00', berlin, '2024-03-31T01:00:00Z'],
+    ['2024-03-31 01:59', berlin, '2024-03-31T00:59:00Z'],
+    ['1709335800', '--date-format unix', '2024-03-01T23:30:00Z'],
+    ['-1', '--date-format unix-ms', '1969-12-31T23:59:59.999Z'],
+    ['1709335800000', '--date-format unix', /not between the years/],
+    ['01/03/24', '', /--date-format dmy, mdy or ymd/],
+    ['45352', '', /is a number.*--date-format unix/],
+    ['2024-03-01 23:30', '', /has no time zone.*--time-zone/],
+    ['2024-03-31 02:30', berlin, /does not exist in Europe\/Berlin/],
+    ['2024-10-27 02:30', berlin, /occurs twice/],
+    ['2023-02-29', '', /not a day of the calendar/],
+    ['13/01/2024', '--date-format mdy', /not a day of the calendar/],
+    ['2024-03-01 24:00Z', '', /no valid time of day/],
+    ['2024-03-01 10:00 EST', berlin, /is not a date or time/],
+  ]
+  for (const [cell, options, expected] of cases) {
+    const [result] = await converted([cell], `--time-fields a ${options}`)
+    if (typeof expected === 'string') assert.equal(result, `"${expected}"`)
+    else assert.match(result!, expected)
+  }
+})
+
+test('an option that would have no effect is rejected', async () => {
+  for (const options of [
+    '--json',
+    '-K :',
+    '--decimal comma',
+    '--time-zone UTC',
+    '--encoding raw',
+    '--ignore-lines 3-2',
+    '--fields a,a',
+    '--key-field id,item',
+    '--time-fields id --time-zone Mars',
+    '--protobuf-json',
+  ])
+    await errorOf(CLEAN, options, 2)
+})

@@ -1,0 +1,179 @@
+/**
+ * Names the columns of a CSV file, and checks that each row is a row of that table. A row that cannot be one is an
+ * error. A row that only looks odd is loaded, with a warning.
+ */
+import { InputError } from '@ottla/insight/record-json'
+import { countOf } from '../output.ts'
+import type { Row } from './rows.ts'
+
+/** Prints a warning, once for each `cause`. */
+export type Warn = (cause: string, text: string) => void
+
+/** A title above the header has at most this many rows. */
+const TITLE_ROWS_MAX = 20
+const SHOWN_LENGTH_MAX = 60
+/** A number, a date or a time. */
+const FIGURE = /^\s*[-+]?\d[\d.,:/TZ +-]*$/
+const TOTAL = /^\s*((grand |sub)?totals?|totale|sum|summe|gesamt(summe|ergebnis)?|合计|总计|合計):?\s*$/i
+
+export class Header {
+  /** The name of each column. A column without a name is null, and must be empty. */
+  readonly names: readonly (string | null)[]
+  /** Null if the names come from --fields. */
+  readonly line: number | null
+  readonly #warn: Warn
+  readonly #looseNames: ReadonlySet<string>
+  /** The first rows of data. */
+  readonly #first: Row[] = []
+  #last: Row | null = null
+
+  /** `source` is the first row of the file, or the names of --fields. Throws InputError. */
+  constructor(source: Row | { readonly cells: readonly string[]; readonly line: null }, warn: Warn) {
+    const names = source.cells.map((cell) => cell.trim())
+    // R and pandas write the row's label into a first column without a name.
+    const hasLabels = names.length > 2 && names.lastIndexOf('') === 0
+    this.names = names.map((name) => (name === '' && !hasLabels ? null : name))
+    this.line = source.line
+    this.#warn = warn
+    this.#looseNames = new Set(names.map(looseName).filter((name) => name !== ''))
+    if (source.line !== null) this.#checkNames(source.line)
+  }
+
+  /** The remedy if this row is not the header. */
+  get advice(): string {
+    if (this.line === null) return ''
+    return ` If line ${this.line} is a title, skip it with --ignore-lines. If the file has no header, add --fields NAME,…`
+  }
+
+  /** Throws InputError. */
+  check(row: Row): void {
+    const { cells, line } = row
+    this.#checkNotHeader(row)
+    this.#checkWidth(row)
+    for (let i = 0; i < cells.length; i++) {
+      if (this.names[i] != null || cells[i]!.trim() === '') continue
+      const remedy = `To name all columns, add --fields NAME,…${this.line === null ? '' : ` --ignore-lines ${this.line}`}`
+      throw new InputError(
+        line,
+        `column ${i + 1} has ${shown(cells[i]!)}, but no name.${this.#titleAdvice(row)}\n${remedy}`,
+      )
+    }
+    this.#last = row
+    if (this.#first.length < TITLE_ROWS_MAX && this.#first.push(row) === TITLE_ROWS_MAX) this.#warnOfUnits()
+  }
+
+  /** Called after the last row. */
+  end(): void {
+    if (this.#first.length < TITLE_ROWS_MAX) this.#warnOfUnits()
+    const last = this.#last
+    if (last === null || !TOTAL.test(last.cells.find((cell) => cell.trim() !== '') ?? '')) return
+    this.#warn(
+      'total',
+      `Line ${last.line} looks like a row of totals, but is read as data. To skip it, add --ignore-lines ${last.line}`,
+    )
+  }
+
+  #checkNames(line: number): void {
+    const named = this.names.filter((name) => name !== null)
+    if (named.some((name) => name.includes('\0')))
+      throw new InputError(line, "the header has NUL bytes. Specify the file's encoding, such as --encoding utf-16le")
+    const seen = new Set<string>()
+    const repeated = named.find((name) => seen.size === seen.add(name).size)
+    if (repeated !== undefined) {
+      const remedy = `Rename one, or name all columns with --fields NAME,… --ignore-lines ${line}`
+      throw new InputError(line, `two columns are named ${shown(repeated)}. ${remedy}`)
+    }
+    const figure = named.find((name) => FIGURE.test(name))
+    if (figure === undefined) return
+    this.#warn(
+      'header',
+      `Line ${line} is read as the header, although ${shown(figure)} looks like a value.${this.advice}`,
+    )
+  }
+
+  /** Finds the header of a second export. With --fields, only the first line can be a header. */
+  #checkNotHeader({ cells, line }: Row): void {
+    if (this.line === null && line > 1) return
+    // This test is cheap, and almost always decides.
+    if (cells.some((cell) => FIGURE.test(cell) && !this.names.includes(cell))) return
+    const { size } = new Set(cells.map(looseName).filter((name) => this.#looseNames.has(name)))
+    if (size <= this.#looseNames.size / 2) return
+    const remedy = `To skip it, add --ignore-lines ${line}`
+    if (size < this.#looseNames.size)
+      this.#warn('repeat', `Line ${line} looks like a second header, but is read as data. ${remedy}`)
+    else {
+      const other = this.line === null ? '' : `. If it is data, add --fields NAME,… --ignore-lines ${this.line}`
+      throw new InputError(line, `the row is a header. ${remedy}${other}`)
+    }
+  }
+
+  /**
+   * Empty cells at the end are harmless only if all rows have them. In a single row, they show that a delimiter
+   * without quotes has moved its cells to the right.
+   */
+  #checkWidth(row: Row): void {
+    const { length } = row.cells
+    const first = this.#first[0]
+    if (length === first?.cells.length) return
+    const namedWidth = this.names.findLastIndex((name) => name !== null) + 1
+    const fitsHeader = length >= namedWidth && row.cells.slice(this.names.length).every((cell) => cell.trim() === '')
+    if (first === undefined && fitsHeader && length > this.names.length)
+      this.#warn(
+        'width',
+        `Line ${row.line} has more cells than there are names. They are empty, and are ignored. Check that no cell has a delimiter without quotes`,
+      )
+    if (first === undefined && fitsHeader) return
+    const isLikeHeader = first === undefined || first.cells.length === this.names.length
+    const width = isLikeHeader ? this.names.length : first.cells.length
+    const other = isLikeHeader
+      ? this.line === null
+        ? '--fields'
+        : `the header in line ${this.line}`
+      : `line ${first.line}`
+    const correction = length > width ? 'Put quotes around a cell that contains the delimiter' : 'Add the missing cells'
+    const remedy =
+      width === 1
+        ? 'If the file has one column, name a --delimiter that it does not contain'
+        : `${correction}, or skip the row with --ignore-lines ${row.line}`
+    const title = length > width || first === undefined ? this.#titleAdvice(row) : ''
+    throw new InputError(
+      row.line,
+      `the row has ${countOf(length, 'cell')}, but ${other} has ${width}.${title}\n${remedy}`,
+    )
+  }
+
+  #titleAdvice({ line, cells }: Row): string {
+    const isData = this.names.length > 1 && !this.names.includes(null) && cells.some((cell) => FIGURE.test(cell))
+    if (isData || this.line === null || this.#first.length >= TITLE_ROWS_MAX) return ''
+    return `\nIf line ${line} is the header, skip the title above it with --ignore-lines ${line === 2 ? 1 : `1-${line - 1}`}`
+  }
+
+  /** Warns if the first row has no figure, but text in a column of figures. */
+  #warnOfUnits(): void {
+    const [first, ...others] = this.#first
+    if (first === undefined || others.length < 2 || first.cells.some((cell) => FIGURE.test(cell))) return
+    const hasFigures = (column: number): boolean => {
+      const cells = others.map((row) => row.cells[column]!).filter((cell) => cell.trim() !== '')
+      return cells.length > 0 && cells.every((cell) => FIGURE.test(cell))
+    }
+    if (!first.cells.some((cell, column) => cell.trim() !== '' && hasFigures(column))) return
+    const { line } = first
+    this.#warn(
+      'units',
+      `Line ${line} looks like a row of units or a second header, but is read as data. To skip it, add --ignore-lines ${line}`,
+    )
+  }
+}
+
+/** The form in which `Order ID`, `order_id` and `orderId` are equal. */
+export function looseName(name: string): string {
+  return name
+    .normalize()
+    .toLowerCase()
+    .replaceAll(/[\s_-]/g, '')
+}
+
+/** Quotes a name or a cell for a message. */
+export function shown(text: string): string {
+  return JSON.stringify(text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}…` : text)
+}
