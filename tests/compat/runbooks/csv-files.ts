@@ -1,12 +1,17 @@
 /**
- * Reads files as spreadsheets save them, with the statement and the remedies of docs/develop/csv.md. Each gives the
- * right values, or a message with the cause and no row.
+ * Sorts a file as docs/develop/csv.md says. Also reads files with the SQL statement that the guide of 1.0.0 gave, which
+ * is in users' scripts. Each gives the right values, or a message with the cause and no row.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { ManualPage } from '../../support/manual-page.ts'
-import { REPOSITORY } from '../../support/processes.ts'
 
+const STATEMENT = `ottla sql "from (select strptime(coalesce(placed, 'no time'), '%Y-%m-%dT%H:%M:%SZ')::timestamptz as placed,
+    trim(country) as country, cents::double as cents
+    from read_csv('orders.csv', header = true, skip = 0, all_varchar = true, quote = chr(34), escape = chr(34), comment = '')
+    where concat(placed, country, cents) <> '')
+  select * replace (strftime(placed, '%Y-%m-%dT%H:%M:%S.%gZ') as placed)
+  where if(year(placed) < 100, error('A year has two digits: use %y'), true) order by placed" --format jsonl`
 const HEADER = 'placed,country,cents\n'
 const TIME = '2024-03-01T23:30:00Z'
 /** More rows than DuckDB samples. */
@@ -27,11 +32,19 @@ const REJECTED: readonly [file: string | Buffer, cause: RegExp][] = [
   [Buffer.from(GERMAN, 'latin1'), /not utf-8 encoded/],
 ]
 
+export async function sortCsvFile(page: ManualPage): Promise<void> {
+  const rows = ['2024-03-04T00:00:00.5Z,FR,9007199254740993', '2024-03-04T00:00:00Z,007,']
+  writeFileSync(page.directory.of('unsorted.csv'), HEADER + rows.join('\n'))
+  await page.shell('ottla produce unsorted --csv --file unsorted.csv --number-fields cents')
+  await page.run('from unsorted')
+  assert.deepEqual((await page.shell('ottla consume orders --from -2')).trim().split('\n'), [
+    '{"placed":"2024-03-04T00:00:00Z","country":"007","cents":null}',
+    '{"placed":"2024-03-04T00:00:00.5Z","country":"FR","cents":9007199254740993}',
+  ])
+}
+
 export async function readCsvFiles(page: ManualPage): Promise<void> {
-  const guide = readFileSync(`${REPOSITORY}docs/develop/csv.md`, 'utf8')
-  const command = /ottla sql "[^"]*orders\.csv[^|]*/.exec(guide)![0]
-  const advised = (text: string): string => (guide.includes(`\`${text}\``) ? text : assert.fail(`No advice ${text}`))
-  const withOption = (option: string) => command.replace("'orders.csv'", `$&, ${advised(option)}`)
+  const withOption = (option: string) => STATEMENT.replace("'orders.csv'", `$&, ${option}`)
   const read = async (file: string | Buffer, script: string) => {
     writeFileSync(page.directory.of('orders.csv'), file)
     const rows = (await page.shell(script)).trim().split('\n')
@@ -41,27 +54,27 @@ export async function readCsvFiles(page: ManualPage): Promise<void> {
     return [rows.length, country, cents]
   }
   const odd = `\ufeff${MANY}${TIME},"Korea, ""South""",9.49\n\n`.replaceAll('\n', '\r\n')
-  assert.deepEqual(await read(odd, command), [30_001, 'Korea, "South"', 9.49])
+  assert.deepEqual(await read(odd, STATEMENT), [30_001, 'Korea, "South"', 9.49])
 
   const inGerman = withOption("encoding = 'latin-1'")
-    .replace(/%Y[^']+/, advised('%d.%m.%y %H:%M'))
-    .replace('cents::double', advised(DECIMAL_COMMA))
+    .replace(/%Y[^']+/, '%d.%m.%y %H:%M')
+    .replace('cents::double', DECIMAL_COMMA)
   assert.deepEqual(await read(Buffer.from(GERMAN, 'latin1'), inGerman), [1, 'Österreich', 1209.49])
   const withPoint = Buffer.from(GERMAN.replace('1.209,49', '9.49'), 'latin1')
   assert.deepEqual(await read(withPoint, inGerman), [1, 'Österreich', 9.49])
 
-  const inEnglish = command.replace('cents::double', advised(THOUSANDS_COMMA))
+  const inEnglish = STATEMENT.replace('cents::double', THOUSANDS_COMMA)
   assert.deepEqual(await read(`${HEADER}${TIME},US,"1,001,209.49"\n`, inEnglish), [1, 'US', 1_001_209.49])
 
   const titled = `\ufeffOrders\nMarch\n${HEADER}2024-03-02 00:30:00+01:00,日本,\n`.replaceAll(',', '\t')
   const inUtf16 = withOption("encoding = 'utf-16'")
-    .replace('skip = 0', advised('skip = 2'))
-    .replace(/%Y[^']+/, advised('%Y-%m-%d %H:%M:%S%z'))
+    .replace('skip = 0', 'skip = 2')
+    .replace(/%Y[^']+/, '%Y-%m-%d %H:%M:%S%z')
   assert.deepEqual(await read(Buffer.from(titled, 'utf16le'), inUtf16), [1, '日本', null])
 
   for (const [file, cause] of REJECTED) {
     writeFileSync(page.directory.of('orders.csv'), file)
-    assert.match(await page.shell(`${command} > rows`, { exitCode: 1 }), cause)
+    assert.match(await page.shell(`${STATEMENT} > rows`, { exitCode: 1 }), cause)
     assert.equal(readFileSync(page.directory.of('rows'), 'utf8'), '')
   }
 }

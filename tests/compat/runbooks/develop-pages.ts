@@ -4,7 +4,7 @@ import { symlinkSync } from 'node:fs'
 import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { initProject } from '../../support/reader-project.ts'
-import { readCsvFiles } from './csv-files.ts'
+import { readCsvFiles, sortCsvFile } from './csv-files.ts'
 import { createTopic, produce, startBroker } from './states.ts'
 
 export async function consumerGroups(page: ManualPage): Promise<void> {
@@ -38,12 +38,12 @@ export async function csv(page: ManualPage): Promise<void> {
   await initProject(page.directory)
   symlinkSync(process.execPath, page.directory.of('.bin/node'))
   page.directory.write('sales.mts', [page.take('ts', 'StreamsApp')])
-  for (const part of ['orders.csv', 'from orders', 'node sales.mts']) await page.run(part)
+  for (const part of ['orders.csv', 'from orders', 'create sales', 'node sales.mts']) await page.run(part)
   await page.runUntilShown('from sales')
   await using _live = new Child(page.commandLine(page.take('sh', '--live')), { stderr: 'inherit' })
   await page.run('echo')
   await page.runUntilShown('from sales')
-  await page.run('countries.csv')
+  await sortCsvFile(page)
   await readCsvFiles(page)
 }
 
