@@ -179,9 +179,14 @@ export interface SearchCursor {
 /** The request body of `POST /topics/NAME/records`. The response is a `RecordPlace`. */
 export interface NewRecord {
   readonly partition?: number
-  readonly key: Bytes
-  readonly value: Bytes
+  readonly key: Bytes | JsonText
+  readonly value: Bytes | JsonText
   readonly headers?: readonly { readonly name: string; readonly value: Bytes }[]
+}
+
+/** JSON to encode with the latest schema of `TOPIC-key` or `TOPIC-value`. As text, its numbers keep all digits. */
+export interface JsonText {
+  readonly json: string
 }
 
 export interface RecordPlace {

@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { readTopic } from '@ottla/client/testing/whole-topic.ts'
+import avsc from 'avsc'
 import type { Locator, Page } from 'playwright-core'
 import { commandIn, dialogOf, goTo, refusalOf, type SecuredConsole } from './secured-console.ts'
 
@@ -41,30 +44,91 @@ async function newSubject(page: Page, { subject, type }: { subject: string; type
   return dialog
 }
 
+/** Checks the records of the test of "Send a record" with another Avro library. */
+function assertSent(records: readonly ConsumerRecord[], schemas: { key: string; value: string }): void {
+  const [byCommand, sent, plain, edited, ...others] = records
+  const decoded = (schema: string, bytes: Buffer | null) =>
+    avsc.Type.forSchema(JSON.parse(schema)).fromBuffer(bytes!.subarray(5))
+  assert.deepEqual(
+    [decoded(schemas.key, sent!.key), { ...decoded(schemas.value, sent!.value) }],
+    [7, { id: 4503599627370000, book: 'Emma' }],
+  )
+  assert.deepEqual(
+    sent!.headers.map(({ key, value }) => [key, String(value)]),
+    [['trace', HOSTILE]],
+  )
+  assert.deepEqual([byCommand!.key, byCommand!.value, byCommand!.headers], [sent!.key, sent!.value, sent!.headers])
+  assert.deepEqual(
+    [edited!.key, decoded(schemas.value, edited!.value).book, edited!.headers],
+    [sent!.key, 'Ulysses', sent!.headers],
+  )
+  assert.deepEqual([String(plain!.value), others], ['{}', []])
+}
+
 export function schemaTasks(kind: 'built-in' | 'external', started: () => Place): void {
   describe(`with the ${kind} registry`, () => {
-    test('"Send a record" warns of text where the topic has a schema, and still sends it', async () => {
+    test('"Send a record" encodes JSON with the schemas of the topic, adds headers, and can still send text', async () => {
       const { console, origin } = started()
       const topic = `${kind}-typed`
       await createTopics(console.client, [{ name: topic, assignments: [[1]] }])
       await console.addUser(topic, ['write', 'topic', topic], ['read', 'topic', topic])
       const page = await console.open(topic, `${origin}/schemas`)
-      for (const part of ['key', 'value']) {
+      const schemas = { key: '"int"', value: order({ name: 'book', type: 'string' }) }
+      for (const [part, schema] of Object.entries(schemas)) {
         const editor = await newSubject(page, { subject: `${topic}-${part}`, type: 'Avro' })
-        await check(editor, order(), 'This will be the first version')
+        await check(editor, schema, 'This will be the first version')
         await confirm(editor, 'Register')
       }
       await goTo(page, `/topics/${topic}`)
       const dialog = await dialogOf(page, 'Send a record')
-      const cautions = dialog.getByText('is sent as typed')
-      assert.match(`${await cautions.textContent()}`, /typed-value .* --schema latest/)
-      await dialog.getByRole('textbox', { name: 'Topic' }).fill(kind)
-      await cautions.waitFor({ state: 'detached' })
-      await dialog.getByRole('textbox', { name: 'Topic' }).fill(topic)
-      await dialog.getByText('Text', { exact: true }).first().click()
-      await dialog.getByText(/typed-key .* --key-schema latest/).waitFor()
+      const choose = (part: string, form: string) =>
+        dialog
+          .getByRole('group', { name: `${part} format` })
+          .getByText(form, { exact: true })
+          .click()
+      const type = (name: string, text: string) => dialog.getByRole('textbox', { name, exact: true }).fill(text)
+      const hint = dialog.getByText(`encoded with the latest schema of ${topic}-value`)
+      await hint.waitFor()
+      await type('Topic', kind)
+      await hint.waitFor({ state: 'detached' })
+      await type('Topic', topic)
+      await choose('Key', 'Schema')
+      await type('Key', '7')
+      for (const _ of [1, 2]) await dialog.getByRole('button', { name: 'Add a header' }).click()
+      await type('Header 2 name', 'trace')
+      await type('Header 2', HOSTILE)
+      await dialog.getByRole('button', { name: 'Remove header 1' }).click()
+      await type('Value', '{"id": 1, "book": 5}')
+      await dialog.getByRole('button', { name: 'Send', exact: true }).click()
+      await dialog.getByRole('alert').getByText('book: expected a string, got 5').waitFor()
+      await type('Value', '{\n  "id": 4503599627370000,\n  "book": "Emma"\n}')
+      await console.run((await commandIn(dialog)).replace(/ --registry URL|$/, ` --registry ${registryUrlOf(console)}`))
+      await confirm(dialog, 'Send')
+
+      await dialogOf(page, 'Send a record')
+      await choose('Value', 'Text')
+      await dialog.getByText('is sent as typed').waitFor()
+      await type('Value', '{}')
+      await confirm(dialog, 'Send')
+
+      await page.getByRole('row', { name: 'Emma' }).first().getByRole('link').first().click()
+      await dialogOf(page, 'Resend')
+      await choose('Value', 'Schema')
+      const json = await dialog.getByRole('textbox', { name: 'Value', exact: true }).inputValue()
+      await type('Value', json.replace('Emma', 'Ulysses'))
       await confirm(dialog, 'Send')
       await page.context().close()
+
+      assertSent(await readTopic(console.client, topic), schemas)
+
+      const body = { key: null, value: { json: '{}' } }
+      const denied = await console.request(
+        'guest',
+        new URL(`${origin}/api/v1/topics/${topic}/records`, page.url()).href,
+        { method: 'POST', body },
+      )
+      assert.equal(denied.status, 403)
+      assert.doesNotMatch(await denied.text(), /schema/)
     })
 
     test('the owner of a topic evolves its schema, sets its compatibility, and deletes it', async () => {

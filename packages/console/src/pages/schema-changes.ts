@@ -27,12 +27,17 @@ export function useSchemaCommand(): (
   operands: readonly string[],
   options?: readonly string[],
 ) => string {
-  const registry = useData<RegistrySummary>('registry').data?.kind === 'external' ? ['--registry', 'URL'] : []
+  const registry = useRegistryOption()
   return (action, operands, options = []) => {
     const all = [...options, ...registry]
     const words = operands[0]?.startsWith('-') === true ? [...all, '--', ...operands] : [...operands, ...all]
     return ['ottla schema', action, ...words.map(shellQuote)].join(' ')
   }
+}
+
+/** The option that a command needs for an external registry. */
+export function useRegistryOption(): readonly string[] {
+  return useData<RegistrySummary>('registry').data?.kind === 'external' ? ['--registry', 'URL'] : []
 }
 
 interface CompatibilityProps {

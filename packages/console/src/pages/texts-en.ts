@@ -286,9 +286,14 @@ export const english = {
   noKey: 'The record has no key.',
   tombstoneExplained: 'A record without a value is a tombstone: it deletes its key from a compacted topic.',
   formOf: (title: string) => `${title} format`,
-  headersStay: (count: number) => `${many(count, 'header is', 'headers are')} sent unchanged.`,
-  sentWithoutSchema: (subject: string, command: string) =>
-    `This text is sent as typed, so consumers that expect the schema ${subject} cannot read it. To encode JSON, use: ${command}`,
+  asSchema: 'Schema',
+  sentWithSchema: (subject: string) => `Type JSON. It is encoded with the latest schema of ${subject}.`,
+  sentWithoutSchema: (subject: string) =>
+    `This text is sent as typed, so consumers that expect the schema ${subject} cannot read it. To encode JSON, choose Schema.`,
+  addHeader: 'Add a header',
+  headerNumber: (number: number) => `Header ${number}`,
+  nameOfHeader: (title: string) => `${title} name`,
+  removeHeader: (title: string) => `Remove ${title.toLowerCase()}`,
   sendTheseAgain: 'Resend records',
   sendAllExplained:
     'Keys, values and headers are preserved. Partitions are preserved if the target topic has the same partition count. Records are sent oldest first. The command reads a JSON Lines download.',

@@ -355,9 +355,14 @@ export const chinese: Texts = {
   noKey: '这条消息没有键。',
   tombstoneExplained: '没有值的消息是墓碑消息，会从压缩主题中删除它的键。',
   formOf: (title) => `${title}的格式`,
-  headersStay: (count) => `${count} 个消息头原样发送。`,
-  sentWithoutSchema: (subject, command) =>
-    `此文本将原样发送，使用 schema ${subject} 的消费者无法读取。要对 JSON 编码，请使用：${command}`,
+  asSchema: 'Schema',
+  sentWithSchema: (subject) => `请输入 JSON，它将按 ${subject} 的最新 schema 编码。`,
+  sentWithoutSchema: (subject) =>
+    `此文本将原样发送，使用 schema ${subject} 的消费者无法读取。要对 JSON 编码，请选择 Schema。`,
+  addHeader: '添加消息头',
+  headerNumber: (number) => `消息头 ${number}`,
+  nameOfHeader: (title) => `${title} 的名称`,
+  removeHeader: (title) => `移除${title}`,
   sendTheseAgain: '再次发送这些消息',
   sendAllExplained:
     '键、值和消息头保持不变；如果目标主题的分区数相同，分区也保持不变。最旧的消息先发送。命令使用下载的 JSON Lines 文件。',

@@ -2,10 +2,12 @@
  * Chooses the schema registry for each caller. This is the configured registry if there is one, and otherwise the
  * built-in registry, which is accessed with the caller's own permissions.
  */
+import { systemRandom } from '@ottla/base'
+import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
-import { RegistryConnection } from '@ottla/client/registry'
+import { type RegistryAddress, RegistryConnection, SchemaRegistry } from '@ottla/client/registry'
 import { onTopic } from '@ottla/insight/access'
 import type { Access, ClusterMemory } from '@ottla/insight/cluster'
 import { type Masks, NoRegistryError, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
@@ -19,6 +21,8 @@ export interface CallerRegistry {
   readonly registry: Pick<RegistryConnection, 'requestObject' | 'requestJson'> | null
   /** Like `registry`, but a request starts the built-in registry if the cluster has not used it yet. */
   readonly connection: RegistryConnection | null
+  /** The formats that encode records. They use the same credentials as `registry`. */
+  readonly formats: SchemaRegistry | null
   /** Whether requests carry the console's credentials instead of the caller's. */
   readonly isShared: boolean
   readonly reader: RecordReader
@@ -33,6 +37,8 @@ const BUILT_IN = { urls: ['http://listener/registry'], login: null }
  * until all schemas are loaded.
  */
 const BUILT_IN_WAIT_MS_MAX = 5_000
+/** How long a record that is sent waits for an unavailable registry. */
+const ENCODING_WAIT_MS_MAX = 5_000
 
 export function registrySource(
   settings: ServiceSettings,
@@ -41,10 +47,12 @@ export function registrySource(
     time = { clock: systemClock, timers: systemTimers },
   }: { masks: Masks | null; time: SchemasTime | undefined },
 ): RegistrySource {
-  const registry = configuredRegistry(settings)
+  const address = configuredAddress(settings)
+  const registry = address && new RegistryConnection(address)
   const shared = {
     registry,
     connection: registry,
+    formats: address && formatsAt(address, httpRequest),
     isShared: true,
     reader: new RecordReader(new Schemas(registry, time), masks),
   }
@@ -56,20 +64,32 @@ export function registrySource(
       const connection = new RegistryConnection(BUILT_IN, callService)
       const own = ifUsed(connection, { client, memory })
       const schemas = new Schemas(own, { ...time, waitMsMax: BUILT_IN_WAIT_MS_MAX })
-      known.set(client, { registry: own, connection, isShared: false, reader: new RecordReader(schemas, masks) })
+      const formats = formatsAt(BUILT_IN, callService)
+      known.set(client, {
+        registry: own,
+        connection,
+        formats,
+        isShared: false,
+        reader: new RecordReader(schemas, masks),
+      })
     }
     return known.get(client)!
   }
 }
 
-function configuredRegistry(settings: ServiceSettings): RegistryConnection | null {
+function formatsAt(address: RegistryAddress, request: HttpClient): SchemaRegistry {
+  const ports = { clock: systemClock, timers: systemTimers, random: systemRandom, request }
+  return new SchemaRegistry({ url: [], address: () => address, timeoutMs: ENCODING_WAIT_MS_MAX, ports })
+}
+
+function configuredAddress(settings: ServiceSettings): RegistryAddress | null {
   const url = settings.text('schema.registry.url') ?? ''
   if (url === '') return null
-  return new RegistryConnection({
+  return {
     urls: url.split(',').map((one) => one.trim()),
     login: settings.text('schema.registry.user.info'),
     token: settings.text('schema.registry.token'),
-  })
+  }
 }
 
 /**

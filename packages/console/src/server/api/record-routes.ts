@@ -1,15 +1,20 @@
 /** The routes for the records of a topic: search, get and produce. */
 
+import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
+import { SchemaRegistryError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
+import { subjectPath } from '@ottla/client/registry'
 import {
   AFTER_STABLE,
   BEFORE_STABLE,
   cursorLengthMax,
   cursorOf,
   fromOf,
+  type JsonEncoder,
+  jsonEncoder,
   liveLines,
   pathOf,
   planFrom,
@@ -26,6 +31,7 @@ import {
 import { partitionForKey } from '@ottla/protocol/records'
 import { authorizeTopic, HttpError, orThrow } from '@ottla/service'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
+import { readSubject } from '../subject-access.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const LIMIT_DEFAULT = 50
@@ -103,7 +109,7 @@ export const RECORD_ROUTES: readonly Route[] = [
     bodyBytesMax: NEW_RECORD_BYTES_MAX,
     authorize: (topic, client) => authorizeTopic(client, { topic, operation: 'write' }),
     gives: 'RecordPlace',
-    handle: async ({ part, body }, { client }) => await send(client, part('name'), objectOf(body)),
+    handle: async ({ part, body }, context) => await send(context, part('name'), objectOf(body)),
   },
 ]
 
@@ -242,20 +248,22 @@ async function readOne(
   throw new HttpError(404, `Partition ${partition} of "${topic}" has no record at offset ${offset}`)
 }
 
-async function send(client: Client, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
+async function send(context: ApiContext, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
+  const { client } = context
   const partition = wholeIn(body, 'partition')
   // Reject a missing value, because treating it as null would write a tombstone for the key.
   if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; use null for a tombstone')
-  const headers = body['headers'] ?? []
-  if (!Array.isArray(headers)) throw new HttpError(400, '"headers" must be an array')
+  const given = body['headers'] ?? []
+  if (!Array.isArray(given)) throw new HttpError(400, '"headers" must be an array')
+  const headers = given.map((header: unknown) => {
+    const one = objectOf(header)
+    return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
+  })
   const record = {
     ...(partition === undefined ? {} : { partition }),
-    key: bytesOf(body['key'] ?? null, 'key'),
-    value: bytesOf(body['value'], 'value'),
-    headers: headers.map((header: unknown) => {
-      const one = objectOf(header)
-      return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
-    }),
+    key: await contentOf(body['key'] ?? null, { context, topic, part: 'key', headers }),
+    value: await contentOf(body['value'], { context, topic, part: 'value', headers }),
+    headers,
   }
   // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record
   // to a new topic unnoticed.
@@ -263,6 +271,25 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
   await using producer = new Producer(client)
   const position = await producer.send(topic, record)
   return { partition: position.partition, offset: position.offset }
+}
+
+/** The schema is read with the caller's permissions, as on the schema pages. */
+async function contentOf(
+  content: unknown,
+  { context, ...place }: { readonly context: ApiContext } & Parameters<JsonEncoder>[1],
+): Promise<Buffer | null> {
+  const { json, text, base64 } = content === null ? {} : objectOf(content)
+  if (typeof json !== 'string' || (text ?? base64) !== undefined) return bytesOf(content, place.part)
+  const subject = `${place.topic}-${place.part}`
+  return await readSubject(context, subject, async (registry) => {
+    const { id, schemaType: type } = await registry.requestObject({ path: `${subjectPath(subject)}/versions/latest` })
+    const encode = jsonEncoder(context.formats!, { id: Number(id), type })
+    return await encode(json, place).catch((cause) => {
+      if (cause instanceof SchemaRegistryError) throw cause
+      const problem = cause instanceof SyntaxError ? 'is not JSON' : `does not match the schema "${subject}"`
+      throw new HttpError(400, `The ${place.part} ${problem}: ${errorMessageOf(cause)}`, { cause })
+    })
+  })
 }
 
 function bytesOf(value: unknown, what: string): Buffer | null {
