@@ -38,8 +38,8 @@ export async function sortCsvFile(page: ManualPage): Promise<void> {
   await page.shell('ottla produce unsorted --csv --file unsorted.csv --number-fields cents')
   await page.run('from unsorted')
   assert.deepEqual((await page.shell('ottla consume orders --from -2')).trim().split('\n'), [
-    '{"placed":"2024-03-04T00:00:00Z","country":"007","cents":null}',
-    '{"placed":"2024-03-04T00:00:00.5Z","country":"FR","cents":9007199254740993}',
+    '{"placed":"2024-03-04T00:00:00.000Z","country":"007","cents":null}',
+    '{"placed":"2024-03-04T00:00:00.500Z","country":"FR","cents":9007199254740993}',
   ])
 }
 
