@@ -1,12 +1,26 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configFor } from '@ottla/broker/options'
-import { parse, startOptions } from './start-arguments.ts'
+import { isConfigured, parse, startOptions } from './start-arguments.ts'
 
 test('ottla start accepts --set and --config, and later values override earlier ones', () => {
   const argv = ['--set', 'a=1', '--config', 'a=2', '--config=b=1', '--set', 'b=2']
   assert.deepEqual(startOptions(parse(argv)).settings, { a: '2', b: '2' })
   assert.throws(() => startOptions(parse(['--config', 'a'])), /Invalid --config "a"/)
+})
+
+test('only a start that names no directory, address or setting counts as a first try', () => {
+  const lines = [
+    [],
+    ['--topic', 'a'],
+    ['--data', '/mnt/data'],
+    ['--listen', '0.0.0.0:9092'],
+    ['--set', 'log.dirs=/mnt'],
+  ]
+  assert.deepEqual(
+    lines.map((argv) => isConfigured(startOptions(parse(argv)))),
+    [false, false, true, true, true],
+  )
 })
 
 test('--topic takes a name, a partition count and a replication factor, repeated or in a list', () => {

@@ -177,6 +177,11 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
   return options
 }
 
+/** A broker that is given no directory, address or setting is somebody's first try, and has no disk to mount. */
+export function isConfigured({ dataDirectory, host, files = [], settings = {} }: StartOptions): boolean {
+  return dataDirectory !== undefined || host !== undefined || files.length + Object.keys(settings).length > 0
+}
+
 /** Parses the values of `--topic`. Each may be a list with commas, which topic names cannot contain. */
 function initialTopics(texts: readonly string[]): InitialTopics['topics'] {
   const topics = new Map<string, InitialTopics['topics'][number]>()

@@ -44,6 +44,7 @@ import { servingBrokers } from './serving-brokers.ts'
 import {
   enabledServices,
   helpText,
+  isConfigured,
   logSettings,
   parse,
   type StartArguments,
@@ -86,7 +87,7 @@ async function run(
   await using host = new ServiceHost(given, services)
   const options = {
     ...host.added(given),
-    warnsOfNewCluster: given.storage !== 'memory',
+    warnsOfNewCluster: given.storage !== 'memory' && isConfigured(given),
     onShutdownStep: deadline.waitFor,
   }
   const stopped = Promise.withResolvers<string>()
