@@ -71,6 +71,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/bulk/run.ts',
     usage: '[ottla] [kafka]',
     summary: 'Writes a topic to PostgreSQL with bulk consumers through stops, kills and outages, also on Apache Kafka',
+    least: '100 records during each event, each with its row',
     needs: ['postgresql', KAFKA],
     isNightly: true,
   },

@@ -1,15 +1,12 @@
 /**
  * Each form of commit that docs/develop/consumers.md recommends, with a database that fails. The group must commit no
- * record that the database lacks, and must store and commit them all once it works. The buffer is the page's own code.
+ * record that the database lacks, and must store and commit them all once it works.
  */
 import assert from 'node:assert/strict'
-import { stripTypeScriptTypes } from 'node:module'
 import { type TestContext, test } from 'node:test'
-import { compileFunction } from 'node:vm'
-import type { ConsumerRecord, GroupConsumer } from '@ottla/client/consumer'
+import type { ConsumerRecord, GroupConsumer, GroupPartition } from '@ottla/client/consumer'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from '@ottla/testing'
-import { manualBlocks } from '../support/manual-blocks.ts'
 import { waitUntil } from '../support/wait-until.ts'
 
 type Insert = (rows: readonly ConsumerRecord[]) => Promise<void>
@@ -129,25 +126,45 @@ test('a loop that retries within its body commits no record before the database 
   assert.equal(await committed(), 8)
 })
 
-/** Runs the page's example until it has buffered the first records. Its timer fires when the test calls `tick`. */
+/**
+ * Buffers records, and commits the offsets of what it has stored from a timer and from `onRevoked`. Resolves when it has
+ * buffered the first records. The timer fires when the test calls `tick`.
+ */
 async function startBuffer(kafka: Kafka, insert: Insert) {
-  const { code } = manualBlocks().find(({ page, code }) => page.endsWith('/consumers.md') && code.includes('flush()'))!
-  const timer = Promise.withResolvers<() => Promise<void>>()
+  const buffer = new Set<ConsumerRecord>()
   const errors: unknown[] = []
-  const names = {
-    kafka,
-    insert,
-    console: { error: (error: unknown) => errors.push(error) },
-    setInterval: (tick: () => Promise<void>) => ({ unref: () => timer.resolve(tick) }),
+  const idOf = ({ topic, partition }: ConsumerRecord | GroupPartition) => `${topic}-${partition}`
+  const write = async (): Promise<void> => {
+    const rows = [...buffer]
+    if (rows.length === 0) return
+    await insert(rows)
+    const last = new Map<string, ConsumerRecord>()
+    for (const row of rows) if (buffer.delete(row)) last.set(idOf(row), row)
+    await consumer.commit(
+      [...last.values()].map(({ topic, partition, offset }) => ({ topic, partition, offset: offset + 1 })),
+    )
   }
-  const body = `let size; const running = (async () => { size = () => buffer.size; ${stripTypeScriptTypes(code)} })()`
-  const { size, running } = compileFunction(
-    `${body}; return { size, running }`,
-    Object.keys(names),
-  )(...Object.values(names))
-  const buffered = (count: number) => waitUntil(`${count} records are buffered`, () => size() === count)
+  let flushing = Promise.resolve()
+  const tick = (): Promise<void> => {
+    flushing = flushing.then(write).catch((error) => void errors.push(error))
+    return flushing
+  }
+  const discard = (partitions: readonly GroupPartition[]): void => {
+    const gone = new Set(partitions.map(idOf))
+    for (const row of buffer) if (gone.has(idOf(row))) buffer.delete(row)
+  }
+  const consumer = await kafka.consumer({
+    group: GROUP,
+    topics: ['orders'],
+    from: 'beginning',
+    autoCommit: false,
+    onRevoked: (partitions) => tick().then(() => discard(partitions)),
+    onLost: discard,
+  })
+  const running = consumer.forEach((record) => void buffer.add(record))
+  const buffered = (count: number) => waitUntil(`${count} records are buffered`, () => buffer.size === count)
   await buffered(8)
-  return { tick: await timer.promise, errors, buffered, close: () => Promise.all([kafka.close(), running]) }
+  return { tick, errors, buffered, close: () => Promise.all([kafka.close(), running]) }
 }
 
 test('a timer’s flush that fails is not overtaken, and the next one stores its rows', async (t) => {

@@ -10,6 +10,7 @@ import pg from 'pg'
 import { ApacheKafka, reserveKafkaPorts, TOOL_JVM } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { Child } from '../../support/child.ts'
+import { assertAtLeast } from '../../support/least-work.ts'
 import { reservePort } from '../../support/ports.ts'
 import { PostgresServer } from '../../support/postgres-process.ts'
 import { runParts } from '../../support/run-parts.ts'
@@ -186,6 +187,7 @@ class Trial {
   }
 
   async #judge(kafka: Kafka, { name, event, firstId }: { name: string; event: Event; firstId: number }): Promise<void> {
+    assertAtLeast(100, { [`records during ${name}`]: this.#sentCount - firstId })
     const admin = await kafka.admin()
     const results: string[] = []
     for (const protocol of PROTOCOLS) {
