@@ -179,14 +179,11 @@ export interface SearchCursor {
 /** The request body of `POST /topics/NAME/records`. The response is a `RecordPlace`. */
 export interface NewRecord {
   readonly partition?: number
-  readonly key: Bytes | JsonText
-  readonly value: Bytes | JsonText
+  readonly key: Bytes
+  readonly value: Bytes
   readonly headers?: readonly { readonly name: string; readonly value: Bytes }[]
-}
-
-/** JSON to encode with the latest schema of `TOPIC-key` or `TOPIC-value`. As text, its numbers keep all digits. */
-export interface JsonText {
-  readonly json: string
+  /** The parts whose text is JSON, to encode with the latest schema of `TOPIC-key` or `TOPIC-value`. */
+  readonly encode?: readonly ('key' | 'value')[]
 }
 
 export interface RecordPlace {

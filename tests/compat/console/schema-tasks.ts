@@ -121,7 +121,7 @@ export function schemaTasks(kind: 'built-in' | 'external', started: () => Place)
 
       assertSent(await readTopic(console.client, topic), schemas)
 
-      const body = { key: null, value: { json: '{}' } }
+      const body = { key: null, value: { text: '{}' }, encode: ['value'] }
       const denied = await console.request(
         'guest',
         new URL(`${origin}/api/v1/topics/${topic}/records`, page.url()).href,

@@ -69,12 +69,19 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const [keySubject, valueSubject] = [`${target}-key`, `${target}-value`].map((subject) =>
     subjects?.some(({ name }) => name === subject) ? subject : null,
   ) as [string | null, string | null]
-  const own = record === undefined ? null : ownPartition(record, { topic, target, key: contentOf(key, keySubject) })
+  const encode = [
+    ...(key.form === 'schema' && keySubject !== null ? (['key'] as const) : []),
+    ...(value.form === 'schema' && valueSubject !== null ? (['value'] as const) : []),
+  ]
+  // The bytes of a key that the server encodes may differ from the record's.
+  const isPlaced = record !== undefined && !encode.includes('key')
+  const own = isPlaced ? ownPartition(record, { topic, target, key: bytesOf(key) }) : null
   const partition = chosen ?? own ?? ''
   const body: NewRecord = {
     ...(partition === '' ? {} : { partition: Number(partition) }),
-    key: contentOf(key, keySubject),
-    value: contentOf(value, valueSubject),
+    key: bytesOf(key),
+    value: bytesOf(value),
+    ...(encode.length === 0 ? {} : { encode }),
     ...(headers.length === 0
       ? {}
       : { headers: headers.map((header) => ({ name: header.name, value: bytesOf(header) })) }),
@@ -139,7 +146,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
  */
 export function ownPartition(
   { partition, key }: RecordRow,
-  sent: { readonly topic: string; readonly target: string; readonly key: NewRecord['key'] },
+  sent: { readonly topic: string; readonly target: string; readonly key: Bytes },
 ): string | null {
   const isSame = sent.target === sent.topic && JSON.stringify(sent.key) === JSON.stringify(bytesOfContent(key))
   return isSame ? String(partition) : null
@@ -269,10 +276,6 @@ export function bytesOfContent(content: Content): Bytes {
   return bytesOf(draftOf(content))
 }
 
-function contentOf(draft: Draft, subject: string | null): NewRecord['value'] {
-  return draft.form === 'schema' && subject !== null ? { json: draft.text } : bytesOf(draft)
-}
-
 function bytesOf({ form, text }: Draft): Bytes {
   if (form === 'null') return null
   return form === 'hex' ? { base64: base64OfHex(text) } : { text }
@@ -280,22 +283,24 @@ function bytesOf({ form, text }: Draft): Bytes {
 
 /** Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`. */
 function commandOf(topic: string, record: NewRecord, registry: readonly string[]): string {
-  const { partition, key, value, headers = [] } = record
+  const { partition, key, headers = [], encode = [] } = record
   const plain = (bytes: Bytes): ReturnType<typeof jsonContent> =>
     bytes !== null && 'text' in bytes ? bytes.text : bytes
-  const isJson = (content: NewRecord['value']) => content !== null && 'json' in content
   // JSON is inserted as it was typed, so that its numbers keep all digits.
-  const jsonOf = (content: NewRecord['value']): string =>
-    isJson(content) ? content.json.trim().replaceAll(/\s*\n\s*/g, ' ') || '…' : JSON.stringify(plain(content))
+  const jsonOf = (part: 'key' | 'value'): string => {
+    const content = plain(record[part])
+    if (typeof content !== 'string' || !encode.includes(part)) return JSON.stringify(content)
+    return content.trim().replaceAll(/\s*\n\s*/g, ' ') || '…'
+  }
   const pairs = headers.map((header) => ({ key: header.name, value: plain(header.value) }))
   const members = [
-    ...(key === null ? [] : [`"key":${jsonOf(key)}`]),
-    `"value":${jsonOf(value)}`,
+    ...(key === null ? [] : [`"key":${jsonOf('key')}`]),
+    `"value":${jsonOf('value')}`,
     ...(headers.length === 0 ? [] : [`"headers":${JSON.stringify(pairs)}`]),
     ...(partition === undefined ? [] : [`"partition":${JSON.stringify(partition)}`]),
   ]
   const line = `{${members.join(',')}}`
-  const schemas = [...(isJson(key) ? ['--key-schema', 'latest'] : []), ...(isJson(value) ? ['--schema', 'latest'] : [])]
+  const schemas = encode.flatMap((part) => [part === 'key' ? '--key-schema' : '--schema', 'latest'])
   if (schemas.length > 0) schemas.push(...registry)
   const produce = (...options: string[]): string => ottlaCommand('produce', topic || 'TOPIC', [...options, ...schemas])
   if (line.length > COMMAND_LENGTH_MAX) return produce('--json', '--file', 'record.json')

@@ -259,10 +259,19 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
     const one = objectOf(header)
     return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
   })
+  const encode = body['encode'] ?? []
+  if (!Array.isArray(encode) || encode.some((part) => part !== 'key' && part !== 'value'))
+    throw new HttpError(400, '"encode" must be an array of "key" and "value"')
+  const contentOf = async (part: 'key' | 'value'): Promise<Buffer | null> => {
+    const bytes = bytesOf(body[part] ?? null, part)
+    return bytes !== null && encode.includes(part)
+      ? await encoded(`${bytes}`, { context, topic, part, headers })
+      : bytes
+  }
   const record = {
     ...(partition === undefined ? {} : { partition }),
-    key: await contentOf(body['key'] ?? null, { context, topic, part: 'key', headers }),
-    value: await contentOf(body['value'], { context, topic, part: 'value', headers }),
+    key: await contentOf('key'),
+    value: await contentOf('value'),
     headers,
   }
   // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record
@@ -274,12 +283,10 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
 }
 
 /** The schema is read with the caller's permissions, as on the schema pages. */
-async function contentOf(
-  content: unknown,
+async function encoded(
+  json: string,
   { context, ...place }: { readonly context: ApiContext } & Parameters<JsonEncoder>[1],
 ): Promise<Buffer | null> {
-  const { json, text, base64 } = content === null ? {} : objectOf(content)
-  if (typeof json !== 'string' || (text ?? base64) !== undefined) return bytesOf(content, place.part)
   const subject = `${place.topic}-${place.part}`
   return await readSubject(context, subject, async (registry) => {
     const { id, schemaType: type } = await registry.requestObject({ path: `${subjectPath(subject)}/versions/latest` })
