@@ -209,6 +209,7 @@ const FRESH = {
   lastStableOffset: -1,
   logStartOffset: -1,
   responseCount: 0,
+  respondedMs: Number.NEGATIVE_INFINITY,
   moves: 0,
   notBeforeMs: 0,
   failures: 0,
