@@ -377,7 +377,7 @@ export class SimulatedCluster implements AsyncDisposable {
 
   /**
    * Switches the machine off, with or without a process. Unlike after `crashBroker`, its address does not refuse
-   * connections, so nothing tells the other brokers that it is dead.
+   * connections, so the other brokers cannot detect that it is dead.
    */
   powerOff(id: number): void {
     const machine = this.#machineOf(id)

@@ -146,7 +146,7 @@ export class GroupConsumer {
     return this.#member.partitions.uncommitted()
   }
 
-  /** Tells whether the consumer is a working member of its group. Sends no request. */
+  /** Returns whether the consumer is a working member of its group. Sends no request. */
   health(): ConsumerHealth {
     return healthOf(this.#member)
   }
