@@ -24,7 +24,7 @@ const [EXIT_USAGE, EXIT_UNREACHABLE] = [2, 3]
 
 /** The commands that have no form that only looks. */
 const ALWAYS_WRITE = [
-  ...['serve', 'registry serve', 'produce', 'topic create', 'topic add-partitions', 'schema register', 'schema delete'],
+  ...['serve', 'registry serve', 'topic create', 'topic add-partitions', 'schema register', 'schema delete'],
   ...[
     'group alter',
     'queue retry',
@@ -62,6 +62,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'topic offsets': ['orders', '! typo'],
   'topic export': ['orders --to $FILES/export'],
   'topic delete-records': ['orders --before end --dry-run'],
+  produce: ['orders --csv -f $FILES/rows.csv --dry-run', '! typo --csv -f $FILES/rows.csv --dry-run'],
   consume: ['orders --from beginning', '! typo'],
   'schema list': [''],
   'schema get': ['orders-value'],
@@ -253,6 +254,7 @@ test('no plan, status or dry run writes anything', await needs('postgresql'), as
 
   files.write('order.avsc', ['"string"'])
   files.write('records', ['{"a":1}', '{"a":2}'])
+  files.write('rows.csv', ['a,b', '1,2'])
   files.write('large', ['x'.repeat(600_000)])
   files.write('moves.json', ['{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[2]}]}'])
   files.write('cluster.yaml', ['topics:', '  - { name: declared, partitions: 1 }'])
