@@ -287,10 +287,12 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'balancer',
     path: 'chaos/growth/balancer-run.ts',
-    usage: '[--megabytes 120]',
-    summary: 'With the balancer on and under load, three brokers grow to six, one is killed, and two are drained',
+    usage: '[--megabytes 120] [--idle-minutes 10]',
+    summary:
+      'With the balancer on and under load, three brokers grow evenly to six, one is killed, and two are drained',
     needs: ['etcd'],
     least: 'a record in each partition after each step, and even brokers',
+    duration: '15 min',
     isNightly: true,
   },
   {

@@ -15,7 +15,7 @@ export function evenTrafficByLeaders(placement: Placement): void {
     const { changes } = placement
     for (const index of busy) {
       const from = placement.leaderOf(index)!
-      const others = placement.replicasOf(index).filter((id) => id !== from && placement.mayLead(index, id))
+      const others = placement.replicasOf(index).filter((id) => id !== from && placement.mayLead(id))
       const [to] = others.sort((a, b) => loads.of(a) - loads.of(b))
       if (to !== undefined && loads.isImprovedBy({ from, to, load: placement.costOf(index).leader }))
         placement.prefer(index, to)
@@ -28,27 +28,29 @@ export function evenTrafficByLeaders(placement: Placement): void {
  * Moves replicas off the brokers that are still overloaded, starting with those that shift the most load for each
  * copied byte.
  */
-export function evenTrafficByCopies(placement: Placement, brokers: readonly number[]): void {
-  const { loads } = placement
+export function evenTrafficByCopies(placement: Placement): void {
+  const { brokers, loads } = placement
   const benefit = (index: number): number => {
     const { replica, leader } = placement.costOf(index)
-    return (replica + leader) / placement.weightOf(index)
+    return (replica + leader) / Math.max(1, placement.bytesOf(index))
   }
   for (const index of busyPartitions(placement, benefit)) {
     for (const from of placement.replicasOf(index).filter((id) => brokers.includes(id) && loads.isOverloaded(id))) {
       const load = placement.loadOf(index, from)
       const takers = brokers.filter(
-        (to) => loads.isImprovedBy({ from, to, load }) && placement.mayMove(index, from, to),
+        (to) => loads.isImprovedBy({ from, to, load }) && placement.mayMove(index, { from, to }, 'traffic'),
       )
       const [to] = takers.sort((a, b) => loads.of(a) - loads.of(b))
-      if (to !== undefined) placement.move(index, from, to)
+      if (to !== undefined) placement.move(index, { from, to }, { goal: 'traffic' })
     }
   }
 }
 
-/** Returns the partitions that may change and have a positive rank, highest first. */
+/** Returns the partitions that may change and are not light, highest rank first. */
 function busyPartitions(placement: Placement, rankOf: (index: number) => number): number[] {
   return Array.from({ length: placement.count }, (_, index) => index)
-    .filter((index) => rankOf(index) > 0 && !placement.isFixed(index) && placement.leaderOf(index) !== undefined)
+    .filter(
+      (index) => !placement.isLight(index) && !placement.isFixed(index) && placement.leaderOf(index) !== undefined,
+    )
     .sort((a, b) => rankOf(b) - rankOf(a) || a - b)
 }

@@ -1,33 +1,33 @@
 /**
- * Tracks the planned location of each replica during planning, and implements the steps that move replicas. plan.ts
- * decides the order of the steps. Planning is deterministic: the same cluster state always yields the same plan.
- *
- * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would
- * never move to a new broker.
+ * Tracks the planned location of each replica, and says which moves are allowed. plan.ts decides the order of the steps
+ * that use it. Planning is deterministic: the same cluster state always yields the same plan.
  */
 import { firstIndex, getOrInsert } from '@ottla/base'
 import type { BalancedBroker, ClusterState } from './cluster-state.ts'
 import { type Cost, costsOf, Loads } from './loads.ts'
 import { FailureDomains } from './redundancy.ts'
+import { type Bounds, countBounds, NEGLIGIBLE_SHARE } from './tolerances.ts'
 
-/**
- * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 %
- * tolerance, because writes continue while replicas move.
- */
-export const TOLERANCE = 0.05
-/** The constant part of a partition's weight, as a fraction of the mean partition size. */
-const EMPTY_WEIGHT = 0.01
-/**
- * The maximum number of similarly sized replicas to compare when choosing the move that distributes a topic most
- * evenly.
- */
-const SIMILAR_REPLICAS_MAX = 16
+/** The most replicas of similar size that are compared to find the move that distributes a topic most evenly. */
+const SIMILAR_REPLICAS_MAX = 256
 const SIMILAR_SIZE_RATIO = 0.9
+
+export type Measure = 'bytes' | 'replicas' | 'leaders'
+
+export interface Purpose {
+  readonly goal: Measure | 'traffic'
+  /** Whether the move is the part of an exchange that goes against the goal. */
+  readonly makesRoom?: boolean
+}
+
+export interface Way {
+  readonly from: number
+  readonly to: number
+}
 
 interface Placed {
   readonly topic: string
   readonly bytes: number
-  readonly weight: number
   readonly cost: Cost
   readonly isFixed: boolean
   readonly isPinned: boolean
@@ -41,66 +41,65 @@ interface Placed {
    * sync.
    */
   offlineCount: number
+  /** Why a replica was last moved for evenness. */
+  purpose: Purpose | null
 }
 
 interface Holder {
   readonly id: number
   readonly replicaBytesMax: number
-  weight: number
-  /**
-   * The total weight of replicas that may still be copied to this broker's disks. Brokers on one disk share the object.
-   */
+  readonly values: Record<Measure, number>
+  /** The bytes that may still be copied to this broker's disks. Brokers on one disk share the object. */
   readonly disk: { capacity: number }
   /** A counter that increases whenever the broker gains or loses a replica. */
   version: number
-  /** The indexes of the partitions on this broker, heaviest first. */
+  /** The indexes of the partitions on this broker, largest first. */
   readonly held: number[]
   readonly topics: Map<string, number>
 }
 
 export class Placement {
+  /** The ids of the brokers that may hold replicas. */
+  readonly brokers: readonly number[]
   readonly loads: Loads
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
   readonly #domains: FailureDomains
-  /**
-   * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one
-   * call of `evenBytes`, a pair is retried only after one of its brokers has changed.
-   */
-  readonly #exhaustedPairs = new Map<string, string>()
+  /** The sums over all brokers. */
+  readonly #totals: Record<Measure, number> = { bytes: 0, replicas: 0, leaders: 0 }
+  readonly #smallBytesMax: number
+  readonly #lightLoadMax: number
   #changes = 0
+  #hasCopies = false
+  #hasLargeCopies = false
 
   /** The drained brokers may hold no replicas. */
   constructor(state: ClusterState, drained: readonly number[] = []) {
     const { brokers, partitions } = state
-    const totalBytes = partitions.reduce((sum, { bytes }) => sum + bytes, 0)
-    // The constant part of the weight is an integer, so that sums of weights do not depend on the order of additions.
-    const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
     this.#holders = holdersOf(brokers.filter(({ id }) => !drained.includes(id)))
+    this.brokers = [...this.#holders.keys()]
     this.#domains = new FailureDomains(state)
     const costs = costsOf(partitions)
-    this.loads = new Loads(this.#holders.keys())
+    this.loads = new Loads(this.brokers)
+    this.#smallBytesMax = negligibleOf(partitions.map(({ bytes }) => bytes))
+    this.#lightLoadMax = negligibleOf(costs.map(({ replica, leader }) => replica + leader))
     this.#partitions = partitions.map(
-      ({ topic, bytes, isMoving, isPinned = false, replicas, leader, offline }, index) => {
-        const offlineCount = replicas.filter((id) => !this.#holders.has(id)).length
+      ({ topic, bytes, isMoving, isPinned = false, replicas, leader, offline }, index) => ({
+        topic,
+        bytes,
+        cost: costs[index]!,
         // Replicas are copied from the leader, so a move without a leader would never complete.
-        const isFixed = isMoving || leader < 0
-        return {
-          topic,
-          bytes,
-          weight: bytes + extra,
-          cost: costs[index]!,
-          isFixed,
-          isPinned,
-          replicas: [...replicas],
-          original: replicas,
-          failedOn: offline,
-          offlineCount,
-        }
-      },
+        isFixed: isMoving || leader < 0,
+        isPinned,
+        replicas: [...replicas],
+        original: replicas,
+        failedOn: offline,
+        offlineCount: replicas.filter((id) => !this.#holders.has(id)).length,
+        purpose: null,
+      }),
     )
     for (const index of [...this.#partitions.keys()].sort((a, b) => this.#order(a, b))) {
-      for (const id of this.#partitions[index]!.replicas) this.#hold(this.#holders.get(id), index, 'heaviest first')
+      for (const id of this.replicasOf(index)) this.#holders.get(id)?.held.push(index)
       this.#account(index, 1)
     }
   }
@@ -119,18 +118,32 @@ export class Placement {
     return this.#changes
   }
 
-  /** Returns the indexes of the partitions on the broker, heaviest first. */
+  /** Whether any step has moved a replica to another broker. */
+  get hasCopies(): boolean {
+    return this.#hasCopies
+  }
+
+  /** The same for a partition that is not small. */
+  get hasLargeCopies(): boolean {
+    return this.#hasLargeCopies
+  }
+
+  /** Returns the indexes of the partitions on the broker, largest first. */
   heldBy(id: number): readonly number[] {
     return this.#holders.get(id)!.held
   }
 
-  weightHeldBy(id: number): number {
-    return this.#holders.get(id)!.weight
+  amountOn(id: number, measure: Measure): number {
+    return this.#holders.get(id)!.values[measure]
   }
 
-  /** The total weight that may still be copied to this broker. */
-  capacityOf(id: number): number {
-    return this.#holders.get(id)!.disk.capacity
+  meanOf(measure: Measure): number {
+    return this.#totals[measure] / Math.max(1, this.#holders.size)
+  }
+
+  /** Whether the replica on this broker adds to the count. */
+  counts(index: number, id: number, measure: 'replicas' | 'leaders'): boolean {
+    return measure === 'replicas' || this.leaderOf(index) === id
   }
 
   /** Returns a counter that increases whenever the broker gains or loses a replica. */
@@ -138,8 +151,27 @@ export class Placement {
     return this.#holders.get(id)!.version
   }
 
-  weightOf(index: number): number {
-    return this.#partitions[index]!.weight
+  bytesOf(index: number): number {
+    return this.#partitions[index]!.bytes
+  }
+
+  isSmall(index: number): boolean {
+    return this.bytesOf(index) <= this.#smallBytesMax
+  }
+
+  isLight(index: number): boolean {
+    const { replica, leader } = this.costOf(index)
+    return replica + leader <= this.#lightLoadMax
+  }
+
+  /** The bytes by which the move changes what the plan copies. Taking back an earlier move saves its copy. */
+  copiedBy(index: number, { from, to }: Way): number {
+    const { original, bytes } = this.#partitions[index]!
+    return (original.includes(to) ? 0 : bytes) - (original.includes(from) ? 0 : bytes)
+  }
+
+  purposeOf(index: number): Purpose | null {
+    return this.#partitions[index]!.purpose
   }
 
   costOf(index: number): Cost {
@@ -152,13 +184,9 @@ export class Placement {
     return leader > 0 && this.leaderOf(index) === id ? replica + leader : replica
   }
 
-  /**
-   * Whether this replica may become the preferred leader. Its broker must be running and not cordoned, and have
-   * capacity for the load.
-   */
-  mayLead(index: number, id: number): boolean {
-    if (!this.#holders.has(id) || this.capacityOf(id) < 0) return false
-    return !this.loads.isHarmedBy({ from: this.leaderOf(index)!, to: id, load: this.costOf(index).leader })
+  /** Whether the broker may become a preferred leader: it must be running, and not cordoned. */
+  mayLead(id: number): boolean {
+    return (this.#holders.get(id)?.disk.capacity ?? -1) >= 0
   }
 
   get count(): number {
@@ -169,14 +197,68 @@ export class Placement {
     return this.#partitions[index]!.isFixed
   }
 
-  /** Whether the move is possible and keeps the partition as well spread, and the loads as even, as before. */
-  mayMove(index: number, from: number, to: number): boolean {
-    return this.#mayMove(index, this.#holders.get(from)!, this.#holders.get(to)!)
+  /** Whether the move is possible, and keeps the partition as well spread as before. */
+  mayPlace(index: number, way: Way): boolean {
+    const { replicas, isFixed, isPinned, offlineCount } = this.#partitions[index]!
+    if (isFixed || isPinned || offlineCount > 0 || replicas.includes(way.to)) return false
+    if (!this.#hasCapacity(index, this.#holders.get(way.to)!)) return false
+    return this.#domains.crowding(replicas, way) <= this.#crowdingOf(index, way.from) && !this.#weakens(index, way)
+  }
+
+  /** Whether it also keeps the loads as even. The load of a light partition does not hold up a move for a count. */
+  mayMove(index: number, way: Way, goal: Purpose['goal']): boolean {
+    const { from, to } = way
+    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(index)
+    if (!isExempt && this.loads.isHarmedBy({ from, to, load: this.loadOf(index, from) })) return false
+    return this.mayPlace(index, way)
+  }
+
+  /** Takes replicas that may each be placed, and returns whether their exchange fits, and keeps the loads as even. */
+  mayExchange({ given, taken }: { readonly given: readonly number[]; readonly taken: number }, way: Way): boolean {
+    const { from, to } = way
+    const { disk } = this.#holders.get(to)!
+    const needed = (index: number, id: number): number =>
+      this.#holders.get(id)!.disk !== disk || this.#partitions[index]!.original.includes(id) ? 0 : this.#spaceOf(index)
+    if (given.reduce((sum, index) => sum + needed(index, to), needed(taken, from)) > Math.max(0, disk.capacity))
+      return false
+    const heavy = (index: number, id: number): number => (this.isLight(index) ? 0 : this.loadOf(index, id))
+    const load = given.reduce((sum, index) => sum + heavy(index, from), -heavy(taken, to))
+    return !this.loads.isHarmedBy({ from, to, load })
+  }
+
+  /** Whether moving this many replicas would take a broker's replica count beyond the tolerance, or further beyond it. */
+  harmsCounts({ from, to }: Way, { count, tolerance }: Record<'count' | 'tolerance', number>): boolean {
+    const bounds = countBounds(this.meanOf('replicas'), tolerance)
+    const giver = this.amountOn(from, 'replicas')
+    const taker = this.amountOn(to, 'replicas')
+    return excessOf([giver - count, taker + count], bounds) > excessOf([giver, taker], bounds)
+  }
+
+  /**
+   * Takes candidates in order of size. Among the first that may move and those of about its size, returns the one whose
+   * move distributes its topic most evenly between the two brokers. Returns null if none may move.
+   */
+  bestForTopics(candidates: Iterable<number>, way: Way, goal: Measure): number | null {
+    const giver = this.#holders.get(way.from)!.topics
+    const taker = this.#holders.get(way.to)!.topics
+    let best: { readonly index: number; readonly surplus: number } | null = null
+    let first = 0
+    let compared = 0
+    for (const index of candidates) {
+      if (best !== null && (++compared === SIMILAR_REPLICAS_MAX || !this.#areSimilar(first, index))) break
+      const { topic } = this.#partitions[index]!
+      const surplus = giver.get(topic)! - (taker.get(topic) ?? 0)
+      if ((best !== null && surplus <= best.surplus) || !this.mayMove(index, way, goal)) continue
+      if (best === null) first = index
+      best = { index, surplus }
+    }
+    return best?.index ?? null
   }
 
   /** Moves a replica. The new replica takes the position of the old one in the replica list. */
-  move(index: number, from: number, to: number): void {
+  move(index: number, { from, to }: Way, purpose: Purpose): void {
     this.#move(index, from, this.#holders.get(to)!)
+    this.#partitions[index]!.purpose = purpose
   }
 
   /** Makes `id` the preferred leader by swapping it with the previous preferred leader in the replica list. */
@@ -210,7 +292,7 @@ export class Placement {
   smallestShortfall(index: number): { readonly broker: number; readonly bytes: number } | null {
     const others = [...this.#holders.values()].filter(({ id }) => !this.replicasOf(index).includes(id))
     const lacks = others.map(({ id, disk, replicaBytesMax }) => {
-      return { broker: id, bytes: Math.ceil(this.weightOf(index) - Math.min(disk.capacity, replicaBytesMax)) }
+      return { broker: id, bytes: Math.ceil(this.#spaceOf(index) - Math.min(disk.capacity, replicaBytesMax)) }
     })
     return lacks.sort((a, b) => a.bytes - b.bytes)[0] ?? null
   }
@@ -234,101 +316,14 @@ export class Placement {
     }
   }
 
-  /** Moves replicas from overloaded to underloaded brokers, until all are balanced or no move improves the balance. */
-  evenBytes(): void {
-    // Retry all pairs, because a replica on a third broker that blocked a move may have moved since.
-    this.#exhaustedPairs.clear()
-    // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in
-    // large sums.
-    for (let steps = this.#partitions.length * 4; steps > 0; steps--) if (!this.#evenOne()) return
+  #areSimilar(a: number, b: number): boolean {
+    if (this.isSmall(a) || this.isSmall(b)) return this.isSmall(a) && this.isSmall(b)
+    return Math.min(this.bytesOf(a), this.bytesOf(b)) >= SIMILAR_SIZE_RATIO * Math.max(this.bytesOf(a), this.bytesOf(b))
   }
 
-  /**
-   * Makes one move, preferably from a broker above the mean to a broker below it. If rack constraints prevent that,
-   * moves a replica between any two brokers with unequal loads.
-   */
-  #evenOne(): boolean {
-    const mean = this.meanWeight
-    return this.#evenPair(mean, mean) || this.#evenPair(mean, null)
-  }
-
-  #evenPair(mean: number, between: number | null): boolean {
-    const low = mean * (1 - TOLERANCE)
-    const high = mean * (1 + TOLERANCE)
-    const byLoad = [...this.#holders.values()].sort((a, b) => b.weight - a.weight || a.id - b.id)
-    for (const giver of byLoad) {
-      for (const taker of byLoad.toReversed()) {
-        if (giver.weight <= taker.weight || (giver.weight <= high && taker.weight >= low)) break
-        const middle = between ?? (giver.weight + taker.weight) / 2
-        if (giver.weight <= middle || taker.weight >= middle) break
-        if (between === null && giver.weight - taker.weight <= high - low) break
-        if (this.#giveOne(giver, taker, middle)) return true
-      }
-    }
-    return false
-  }
-
-  get meanWeight(): number {
-    let weight = 0
-    for (const holder of this.#holders.values()) weight += holder.weight
-    return weight / Math.max(1, this.#holders.size)
-  }
-
-  /**
-   * Moves the heaviest replica for which neither broker's load crosses the mean. If there is none, moves the lightest
-   * replica that improves the balance.
-   */
-  #giveOne(giver: Holder, taker: Holder, mean: number): boolean {
-    const tried = `${giver.id}>${taker.id}@${mean}`
-    const versions = `${giver.version} ${taker.version}`
-    if (this.#exhaustedPairs.get(tried) === versions) return false
-    const fits = Math.min(giver.weight - mean, mean - taker.weight)
-    const helps = giver.weight - taker.weight
-    let lightest: number | null = null
-    for (let at = 0; at < giver.held.length; at++) {
-      const index = giver.held[at]!
-      const { weight } = this.#partitions[index]!
-      if (weight >= helps || !this.#mayMove(index, giver, taker)) continue
-      if (weight > fits) lightest = index
-      else {
-        this.#move(this.#bestOfSimilarSize(at, giver, taker), giver.id, taker)
-        return true
-      }
-    }
-    // The move must improve the balance by a margin. Otherwise the two brokers would merely swap their loads.
-    if (lightest === null || this.#partitions[lightest]!.weight > helps * (1 - TOLERANCE)) {
-      this.#exhaustedPairs.set(tried, versions)
-      return false
-    }
-    this.#move(lightest, giver.id, taker)
-    return true
-  }
-
-  /**
-   * Considers the replicas of about the same weight as the replica at index `at`, and returns the one whose move
-   * distributes its topic most evenly between the two brokers.
-   */
-  #bestOfSimilarSize(at: number, giver: Holder, taker: Holder): number {
-    const first = giver.held[at]!
-    const weightMin = this.#partitions[first]!.weight * SIMILAR_SIZE_RATIO
-    let best = { index: first, surplus: Number.NEGATIVE_INFINITY }
-    for (const index of giver.held.slice(at, at + SIMILAR_REPLICAS_MAX)) {
-      const { topic, weight } = this.#partitions[index]!
-      if (weight < weightMin) break
-      const surplus = (giver.topics.get(topic) ?? 0) - (taker.topics.get(topic) ?? 0)
-      if (surplus > best.surplus && this.#mayMove(index, giver, taker)) best = { index, surplus }
-    }
-    return best.index
-  }
-
-  #mayMove(index: number, from: Holder, to: Holder): boolean {
-    const { replicas, isFixed, isPinned, offlineCount } = this.#partitions[index]!
-    if (isFixed || isPinned || offlineCount > 0 || replicas.includes(to.id) || !this.#hasCapacity(index, to))
-      return false
-    const move = { from: from.id, to: to.id }
-    if (this.loads.isHarmedBy({ ...move, load: this.loadOf(index, from.id) })) return false
-    const isAsSpread = this.#domains.crowding(replicas, move) <= this.#crowdingOf(index, from.id)
-    return isAsSpread && !this.#weakens(index, move)
+  /** An empty replica needs room too, so a full disk gets none. */
+  #spaceOf(index: number): number {
+    return Math.max(1, this.bytesOf(index))
   }
 
   /**
@@ -336,14 +331,14 @@ export class Placement {
    * after the move.
    */
   #hasCapacity(index: number, to: Holder): boolean {
-    const { original, weight, bytes, failedOn } = this.#partitions[index]!
+    const { original, bytes, failedOn } = this.#partitions[index]!
     if (failedOn?.includes(to.id) === true) return false
-    return original.includes(to.id) || (weight <= to.disk.capacity && bytes <= to.replicaBytesMax)
+    return original.includes(to.id) || (this.#spaceOf(index) <= to.disk.capacity && bytes <= to.replicaBytesMax)
   }
 
   /**
-   * Moves a replica to the least crowded broker, and among equals to the least loaded one. Returns false if no broker
-   * qualifies.
+   * Moves a replica to the least crowded broker, and among equals to the one with the fewest bytes, or for a small
+   * partition the fewest replicas. Returns false if no broker qualifies.
    */
   #moveToBest(
     index: number,
@@ -351,6 +346,7 @@ export class Placement {
     { crowdingMax = Number.POSITIVE_INFINITY, mayWeaken = false }: { crowdingMax?: number; mayWeaken?: boolean },
   ): boolean {
     const replicas = this.replicasOf(index)
+    const measure = this.isSmall(index) ? 'replicas' : 'bytes'
     let best: Holder | null = null
     let bestCrowding = crowdingMax
     for (const holder of this.#holders.values()) {
@@ -358,7 +354,8 @@ export class Placement {
       const move = { from, to: holder.id }
       const crowding = this.#domains.crowding(replicas, move)
       const isBetter =
-        crowding < bestCrowding || (crowding === bestCrowding && (best === null || holder.weight < best.weight))
+        crowding < bestCrowding ||
+        (crowding === bestCrowding && (best === null || holder.values[measure] < best.values[measure]))
       if (!isBetter || !this.#hasCapacity(index, holder) || (!mayWeaken && this.#weakens(index, move))) continue
       best = holder
       bestCrowding = crowding
@@ -372,45 +369,46 @@ export class Placement {
   }
 
   /** Counts every replica as in sync, so that the plan also holds when the lagging ones have caught up. */
-  #weakens(index: number, { from, to }: { readonly from: number; readonly to: number }): boolean {
+  #weakens(index: number, { from, to }: Way): boolean {
     const replicas = this.replicasOf(index)
     return this.#domains.weakening(replicas, replicas.with(replicas.indexOf(from), to)) !== null
   }
 
   #move(index: number, from: number, to: Holder): void {
-    const { replicas, original, topic, weight } = this.#partitions[index]!
+    const { replicas, original } = this.#partitions[index]!
     this.#account(index, -1)
     replicas[replicas.indexOf(from)] = to.id
     this.#account(index, 1)
-    if (!original.includes(to.id)) to.disk.capacity -= weight
     this.#changes++
+    this.#hasCopies = true
+    this.#hasLargeCopies ||= !this.isSmall(index)
+    to.held.splice(this.#indexIn(to, index), 0, index)
+    if (!original.includes(to.id)) to.disk.capacity -= this.#spaceOf(index)
+    to.version++
     const holder = this.#holders.get(from)
     if (holder === undefined) this.#partitions[index]!.offlineCount--
     else {
       holder.held.splice(this.#indexIn(holder, index), 1)
-      holder.weight -= weight
-      if (!original.includes(from)) holder.disk.capacity += weight
+      if (!original.includes(from)) holder.disk.capacity += this.#spaceOf(index)
       holder.version++
-      holder.topics.set(topic, holder.topics.get(topic)! - 1)
     }
-    this.#hold(to, index, 'anywhere')
   }
 
-  /** Adds the partition's load to its brokers, or subtracts it. */
+  /** Adds the partition to the measures and loads of its brokers, or subtracts it. */
   #account(index: number, sign: 1 | -1): void {
-    const { replicas, cost } = this.#partitions[index]!
-    for (const id of replicas) this.loads.add(id, sign * cost.replica)
-    this.loads.add(this.leaderOf(index), sign * cost.leader)
-  }
-
-  #hold(holder: Holder | undefined, index: number, insertion: 'heaviest first' | 'anywhere'): void {
-    if (holder === undefined) return
-    const { topic, weight } = this.#partitions[index]!
-    if (insertion === 'anywhere') holder.held.splice(this.#indexIn(holder, index), 0, index)
-    else holder.held.push(index)
-    holder.weight += weight
-    holder.version++
-    holder.topics.set(topic, (holder.topics.get(topic) ?? 0) + 1)
+    const { topic, bytes, replicas, cost } = this.#partitions[index]!
+    const leader = this.leaderOf(index)
+    for (const id of replicas) {
+      const holder = this.#holders.get(id)
+      if (holder === undefined) continue
+      for (const values of [holder.values, this.#totals]) {
+        values.bytes += sign * bytes
+        values.replicas += sign
+        if (id === leader) values.leaders += sign
+      }
+      holder.topics.set(topic, (holder.topics.get(topic) ?? 0) + sign)
+      this.loads.add(id, sign * (id === leader ? cost.replica + cost.leader : cost.replica))
+    }
   }
 
   /** The position of the partition in the sorted list, or the position where it must be inserted. */
@@ -419,8 +417,16 @@ export class Placement {
   }
 
   #order(a: number, b: number): number {
-    return this.#partitions[b]!.weight - this.#partitions[a]!.weight || a - b
+    return this.bytesOf(b) - this.bytesOf(a) || a - b
   }
+}
+
+function negligibleOf(values: readonly number[]): number {
+  return (NEGLIGIBLE_SHARE * values.reduce((sum, value) => sum + value, 0)) / Math.max(1, values.length)
+}
+
+function excessOf(values: readonly number[], { least, most }: Bounds): number {
+  return values.reduce((sum, value) => sum + Math.max(0, value - most, least - value) ** 2, 0)
 }
 
 function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
@@ -432,7 +438,7 @@ function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
         {
           id,
           replicaBytesMax,
-          weight: 0,
+          values: { bytes: 0, replicas: 0, leaders: 0 },
           disk: getOrInsert(disks, disk ?? id, () => ({ capacity })),
           version: 0,
           held: [],

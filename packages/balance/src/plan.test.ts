@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { BalancedPartition, ClusterState } from './cluster-state.ts'
-import { TOLERANCE } from './placement.ts'
 import { type BalancePlan, planBalance, TooFewBrokersError } from './plan.ts'
+import { AIM } from './tolerances.ts'
 
 type Racks = readonly (string | null)[]
 
@@ -105,7 +105,7 @@ test('a plan never increases the load imbalance of a broker, and predicts the re
       const here = (rows: BalancePlan['before']) => rows.filter(({ broker }) => broker <= state.brokers.length)
       const [was, is] = [plan.before, plan.after].map((rows) => spread(here(rows).map(({ bytes }) => bytes)))
       // To balance leaders, the plan may change the load of two brokers by up to the tolerance.
-      const slack = 30 + 2 * TOLERANCE * was!.mean
+      const slack = 30 + 2 * AIM * was!.mean
       // Rack awareness takes precedence, so the load may be less balanced.
       if (new Set(state.brokers.map(({ rack }) => rack)).size === 1)
         assert.ok(is!.most - is!.least <= was!.most - was!.least + slack)
@@ -212,14 +212,14 @@ test('moves replicas in the same rack to different racks', () => {
 
 test('balances empty partitions, and spreads the partitions of each topic over all brokers', () => {
   const partitions = ['a', 'b'].flatMap((topic) =>
-    Array.from({ length: 12 }, (_, partition) => ({ topic, partition, replicas: [1], bytes: 0 })),
+    Array.from({ length: 60 }, (_, partition) => ({ topic, partition, replicas: [1], bytes: 0 })),
   )
   const state = stateOf([null, null, null], partitions)
   const reached = after(state, planBalance(state))
   for (const id of [1, 2, 3])
     for (const topic of ['a', 'b']) {
       const count = reached.partitions.filter((one) => one.topic === topic && one.replicas[0] === id).length
-      assert.ok(count >= 3 && count <= 5, `${topic} on ${id}: ${count}`)
+      assert.ok(count >= 18 && count <= 22, `${topic} on ${id}: ${count}`)
     }
 })
 

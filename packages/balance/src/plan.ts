@@ -1,5 +1,5 @@
 /**
- * Decides which replicas should move so that traffic, bytes, leaders and racks are balanced over the brokers, while
+ * Decides which replicas should move so that racks, traffic, bytes, replicas and leaders are balanced, while
  * copying few bytes. The planner is a pure function that takes the cluster state and returns a list of moves.
  *
  * The steps, each of which preserves the result of the earlier ones:
@@ -7,8 +7,13 @@
  * 2. Spread each partition as evenly as possible over the hosts and racks.
  * 3. Balance the traffic: by reordering replicas, and if a broker is still overloaded after the other steps, by moving
  *    replicas.
- * 4. Balance the bytes.
- * 5. Balance the leaders: by reordering replicas, and if that is not enough, by moving small replicas.
+ * 4. Balance the bytes, by moving and swapping replicas.
+ * 5. Balance the number of replicas, by moving the smallest.
+ * 6. Balance the leaders: by reordering replicas, and if that is not enough, by moving the smallest.
+ *
+ * As in Cruise Control, each goal has its own measure and vetoes the moves of later ones. Two exceptions keep a hundred
+ * replicas from being traded for a few bytes (tolerances.ts): small and light partitions are placed by count alone, and
+ * the limit for replicas outranks the aim for bytes, though not their limit.
  *
  * These remain unchanged:
  * - the replication factor, and the position of a moved replica in the replica list;
@@ -20,9 +25,10 @@
  * No broker receives more bytes than fit on its disks. A balanced cluster gets an empty plan.
  */
 import { assert, bytesText } from '@ottla/base'
-import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
+import type { BalancedPartition, ClusterState } from './cluster-state.ts'
+import { evenBytes } from './even-bytes.ts'
+import { evenReplicas, moveLeaders } from './even-counts.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from './even-traffic.ts'
-import { moveLeaders } from './leader-moves.ts'
 import { Placement } from './placement.ts'
 import { evenLeaders } from './preferred-leaders.ts'
 
@@ -69,6 +75,8 @@ export interface BalancePlan {
 }
 
 const ROUNDS_MAX = 20
+/** An operator who asks for a plan gets one well before the limit for bytes, but not for a result at the edge of the aim. */
+const BYTES_TRIGGER = 0.055
 
 /**
  * Thrown if too few brokers remain for the replicas of a partition, or if the remaining brokers have too little disk
@@ -80,12 +88,11 @@ export class TooFewBrokersError extends Error {}
 export function planBalance(state: ClusterState, options: { readonly drain?: readonly number[] } = {}): BalancePlan {
   const { drain: drained = [] } = options
   const isDrained = (id: number): boolean => drained.includes(id)
-  const brokers = state.brokers.filter(({ id }) => !isDrained(id))
   const placement = new Placement(state, drained)
-  if (brokers.length > 0) {
+  if (placement.brokers.length > 0) {
     drain(placement, state, drained)
     placement.spread()
-    even(placement, brokers, { copiesForTraffic: true })
+    even(placement, { bytesTrigger: BYTES_TRIGGER, isThorough: true })
   } else if (state.partitions.some(({ replicas }) => replicas.some(isDrained))) {
     throw new TooFewBrokersError(`Cannot drain ${brokersText(drained)}: no other broker is running`)
   }
@@ -103,23 +110,26 @@ export function brokersText(ids: readonly number[]): string {
   return `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 }
 
-/** Repeats the steps until nothing changes, because moving a leader may make other moves possible. */
-export function even(
-  placement: Placement,
-  brokers: readonly BalancedBroker[],
-  { copiesForTraffic }: { readonly copiesForTraffic: boolean },
-): void {
+interface EvenOptions {
+  /** How far from the mean a broker's bytes must be to cause the first large copy, as a fraction of it. */
+  readonly bytesTrigger: number
+  /**
+   * Whether traffic and leaders may cause the first large copy too. Both change by the minute, so the continuous
+   * balancer would never come to rest.
+   */
+  readonly isThorough: boolean
+}
+
+/** Repeats the steps until nothing changes, because each may make moves of the others possible. */
+export function even(placement: Placement, { bytesTrigger, isThorough }: EvenOptions): void {
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const { changes } = placement
     evenTrafficByLeaders(placement)
-    placement.evenBytes()
-    evenLeaders(placement, brokers)
-    moveLeaders(placement, brokers)
-    if (copiesForTraffic && placement.changes === changes)
-      evenTrafficByCopies(
-        placement,
-        brokers.map(({ id }) => id),
-      )
+    evenBytes(placement, bytesTrigger)
+    evenReplicas(placement)
+    evenLeaders(placement)
+    moveLeaders(placement, { isThorough })
+    if (isThorough && placement.changes === changes) evenTrafficByCopies(placement)
     if (placement.changes === changes) return
   }
 }

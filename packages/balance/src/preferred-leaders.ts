@@ -6,23 +6,14 @@
  * replica's broker then leads too many, it transfers another leadership in turn. The shortest such chain that ends at a
  * broker with too few leaderships is used.
  */
-import type { BalancedBroker } from './cluster-state.ts'
-import { type Placement, TOLERANCE } from './placement.ts'
+import type { Placement, Way } from './placement.ts'
+import { AIM, COUNT_LIMIT, countBounds, isWithin } from './tolerances.ts'
 
-export function evenLeaders(placement: Placement, brokers: readonly BalancedBroker[]): void {
-  const leading = new PreferredLeaders(placement, brokers)
+export function evenLeaders(placement: Placement): void {
+  const leading = new PreferredLeaders(placement)
   // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too
   // few.
   for (let steps = placement.count; steps > 0; steps--) if (!leading.transferOne()) return
-}
-
-/** Returns the minimum and maximum leader count per broker that is considered balanced. */
-export function boundsOfLeaders(counts: readonly number[]): { readonly least: number; readonly most: number } {
-  const mean = counts.reduce((sum, count) => sum + count, 0) / counts.length
-  return {
-    least: Math.min(Math.floor(mean), Math.ceil(mean * (1 - TOLERANCE))),
-    most: Math.max(Math.ceil(mean), Math.floor(mean * (1 + TOLERANCE))),
-  }
 }
 
 /** The last transfer of a chain that ends at a broker. Null for the broker at which the chain starts. */
@@ -34,36 +25,34 @@ class PreferredLeaders {
    * The partitions whose leadership can be transferred, indexed by the current leader and then by the receiving broker.
    */
   readonly #transferable = new Map<number, Map<number, Set<number>>>()
-  readonly #counts = new Map<number, number>()
   readonly #most: number
   readonly #least: number
+  /** Whether light partitions may change their leader whatever the loads are. */
+  readonly #isUrgent: boolean
 
-  constructor(placement: Placement, brokers: readonly BalancedBroker[]) {
+  constructor(placement: Placement) {
     this.#placement = placement
-    for (const { id } of brokers) {
-      this.#counts.set(id, 0)
-      this.#transferable.set(id, new Map())
-    }
+    for (const id of placement.brokers) this.#transferable.set(id, new Map())
     for (let index = 0; index < placement.count; index++) {
       const leader = placement.leaderOf(index)
-      if (leader === undefined) continue
-      this.#count(leader, 1)
-      if (!placement.isFixed(index)) this.#note(index, leader, 'add')
+      if (leader !== undefined && !placement.isFixed(index)) this.#note(index, leader, 'add')
     }
-    const bounds = boundsOfLeaders([...this.#counts.values()])
+    const mean = placement.meanOf('leaders')
+    const bounds = countBounds(mean, AIM)
     this.#most = bounds.most
     this.#least = bounds.least
+    const limits = countBounds(mean, COUNT_LIMIT)
+    this.#isUrgent = placement.hasCopies || placement.brokers.some((id) => !isWithin(this.#countOf(id), limits))
   }
 
   /** Returns false if the leaders are balanced, or no leadership can be transferred. */
   transferOne(): boolean {
-    const byCount = [...this.#counts].sort(([a, m], [b, n]) => n - m || a - b).map(([id]) => id)
+    const byCount = this.#placement.brokers.toSorted((a, b) => this.#countOf(b) - this.#countOf(a) || a - b)
     const lowest = byCount.toReversed()
-    const tooMany = byCount.filter((id) => this.#counts.get(id)! > this.#most)
-    const tooFew = lowest.filter((id) => this.#counts.get(id)! < this.#least)
-    for (const from of tooMany)
-      if (this.#transferAlongChain(from, (id) => this.#counts.get(id)! < this.#most)) return true
-    const spare = byCount.filter((id) => this.#counts.get(id)! > this.#least)
+    const tooMany = byCount.filter((id) => this.#countOf(id) > this.#most)
+    const tooFew = lowest.filter((id) => this.#countOf(id) < this.#least)
+    for (const from of tooMany) if (this.#transferAlongChain(from, (id) => this.#countOf(id) < this.#most)) return true
+    const spare = byCount.filter((id) => this.#countOf(id) > this.#least)
     for (const to of tooFew)
       for (const from of spare) if (this.#transferAlongChain(from, (id) => id === to)) return true
     return false
@@ -76,8 +65,8 @@ class PreferredLeaders {
     for (const id of queue) {
       const next = [...this.#transferable.get(id)!].filter(([to, indexes]) => indexes.size > 0 && !reached.has(to))
       // At the same distance, prefer the broker that leads the fewest partitions.
-      for (const [to, indexes] of next.sort(([a], [b]) => this.#counts.get(a)! - this.#counts.get(b)! || a - b)) {
-        const index = indexes.values().find((one) => this.#placement.mayLead(one, to))
+      for (const [to, indexes] of next.sort(([a], [b]) => this.#countOf(a) - this.#countOf(b) || a - b)) {
+        const index = indexes.values().find((one) => this.#mayTransfer(one, { from: id, to }))
         if (index === undefined) continue
         reached.set(to, { from: id, index })
         queue.push(to)
@@ -95,21 +84,25 @@ class PreferredLeaders {
       this.#note(index, from, 'delete')
       this.#placement.prefer(index, to)
       this.#note(index, to, 'add')
-      this.#count(from, -1)
-      this.#count(to, 1)
     }
   }
 
   #note(index: number, leader: number, change: 'add' | 'delete'): void {
     const row = this.#transferable.get(leader)!
     for (const id of this.#placement.replicasOf(index)) {
-      if (id === leader || !this.#counts.has(id)) continue
+      if (id === leader || !this.#placement.mayLead(id)) continue
       if (!row.has(id)) row.set(id, new Set())
       row.get(id)![change](index)
     }
   }
 
-  #count(id: number, change: number): void {
-    this.#counts.set(id, this.#counts.get(id)! + change)
+  #mayTransfer(index: number, way: Way): boolean {
+    const placement = this.#placement
+    if (this.#isUrgent && placement.isLight(index)) return true
+    return !placement.loads.isHarmedBy({ ...way, load: placement.costOf(index).leader })
+  }
+
+  #countOf(id: number): number {
+    return this.#placement.amountOn(id, 'leaders')
   }
 }

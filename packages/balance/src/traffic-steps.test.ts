@@ -122,8 +122,4 @@ const BY_COPIES: readonly (readonly [rule: string, readonly Row[], replicas: str
 ]
 
 for (const [rule, rows, replicas] of BY_COPIES)
-  test(`copies: ${rule}`, () =>
-    assert.equal(
-      after(rows, (placement) => evenTrafficByCopies(placement, BROKERS)),
-      replicas,
-    ))
+  test(`copies: ${rule}`, () => assert.equal(after(rows, evenTrafficByCopies), replicas))

@@ -16,6 +16,8 @@ export interface SpreadLoadOptions {
   readonly recordBytes: number
   /** The interval between two records of a partition. Default: 5. */
   readonly pauseMs?: number
+  /** Fills each partition first, without pauses. */
+  readonly first?: { readonly records: number; readonly recordBytes: number }
 }
 
 export class SpreadLoad implements AsyncDisposable {
@@ -27,6 +29,7 @@ export class SpreadLoad implements AsyncDisposable {
   readonly #topic: string
   readonly #padding: string
   readonly #pauseMs: number
+  readonly #first: NonNullable<SpreadLoadOptions['first']>
   readonly #producer: Producer
   readonly #stop = new AbortController()
   readonly #producing: Promise<unknown>
@@ -41,6 +44,7 @@ export class SpreadLoad implements AsyncDisposable {
     this.#topic = options.topic
     this.#padding = '.'.repeat(options.recordBytes)
     this.#pauseMs = options.pauseMs ?? PAUSE_MS
+    this.#first = options.first ?? { records: 0, recordBytes: 0 }
     this.acknowledged = Array.from({ length: options.partitions }, () => [])
     this.read = Array.from({ length: options.partitions }, () => [])
     this.#producer = new Producer(client, { acks: 'all' })
@@ -79,10 +83,12 @@ export class SpreadLoad implements AsyncDisposable {
     const acknowledged = this.acknowledged[partition]!
     for (let i = 0; !this.#stop.signal.aborted; i++) {
       const startMs = systemClock.monotonicMs()
-      await this.#producer.send(this.#topic, { partition, value: `${i}${this.#padding}` })
+      const isFilling = i < this.#first.records
+      const padding = isFilling ? '.'.repeat(this.#first.recordBytes) : this.#padding
+      await this.#producer.send(this.#topic, { partition, value: `${i}${padding}` })
       this.latenciesMs.push(systemClock.monotonicMs() - startMs)
       acknowledged.push(`${i}`)
-      await systemTimers.sleep(this.#pauseMs)
+      if (!isFilling) await systemTimers.sleep(this.#pauseMs)
     }
   }
 

@@ -94,7 +94,7 @@ for (const [rule, state, shares, moves, isBlocked = false] of RELIEF) {
   })
 }
 
-const evenBytes = (state: ClusterState) => aims.evenBytes(state, '')
+const evenBytes = (state: ClusterState) => aims.evenPlacement(state, aims.unevenness(state, { isAfterJoin: true }))
 const PLANS: readonly (readonly [rule: string, typeof aims.spread, ClusterState, moves: string])[] = [
   ['a follower leaves the rack of its leader', aims.spread, stateOf('123', ['12'], racks('aab')), '0:13'],
   ['replicas share a rack if there is no other', aims.spread, stateOf('123', ['12'], racks('aaa')), ''],
@@ -137,7 +137,7 @@ const UNEVEN: readonly (readonly [rule: string, ClusterState, isAfterJoin: boole
 ]
 
 for (const [rule, state, isAfterJoin, expected] of UNEVEN)
-  test(`bytes: ${rule}`, () => assert.match(`${aims.unevenBytes(state, { isAfterJoin })}`, expected))
+  test(`bytes: ${rule}`, () => assert.match(`${aims.unevenness(state, { isAfterJoin }).bytes}`, expected))
 
 test('the ceiling follows the mean of the disks that report a size, and each broker keeps a share of its own disks free', () => {
   const state = stateOf('1234', [], { 1: { freeBytes: 5 * GB }, 2: { freeBytes: 0 }, 3: { freeBytes: NO_CAPACITY } })
@@ -173,8 +173,8 @@ test('a status names the broker that is furthest from the mean, and a move the b
     ['2', { bytes: 15 * GB }],
     ['3', { bytes: 7 * GB }],
   ])
-  assert.match(aims.unevenBytes(state, { isAfterJoin: false })!, /^broker 2 has 150%/)
-  assert.equal(aims.unevenBytes(sized(110 * GB, 90 * GB), { isAfterJoin: false }), null)
+  assert.match(aims.unevenness(state, { isAfterJoin: false }).bytes!, /^broker 2 has 150%/)
+  assert.equal(aims.unevenness(sized(110 * GB, 90 * GB), { isAfterJoin: false }).bytes, null)
   assert.deepEqual(
     [aims.unevenTraffic(stateOf('12', [busy('2')])), aims.unevenTraffic(stateOf('', []))],
     ['broker 2 has 200% of the mean load', null],

@@ -6,16 +6,14 @@ import { bytesText } from '@ottla/base'
 import type { LogDirectory } from '@ottla/client/admin'
 import { type ClusterState, keyOf } from '../cluster-state.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from '../even-traffic.ts'
-import { moveLeaders } from '../leader-moves.ts'
 import { withAdded } from '../moves.ts'
-import { Placement } from '../placement.ts'
-import { even, movesOf } from '../plan.ts'
+import { type Measure, Placement } from '../placement.ts'
+import { even, type Move, movesOf } from '../plan.ts'
 import { evenLeaders } from '../preferred-leaders.ts'
 import { NO_CAPACITY, RESERVE_SHARE, replicaLimitOf } from '../snapshot.ts'
+import { BYTES_LIMIT, COUNT_LIMIT, countBounds, isWithin } from '../tolerances.ts'
 import type { ReasonedMove } from './status.ts'
 
-/** Bytes are evened out if a broker is further from the mean than this. The planner then aims for half that share. */
-const UNEVEN_SHARE = 0.1
 /**
  * Smaller differences come and go with a few records, so they count only when a broker has joined or the balancer has
  * started.
@@ -28,6 +26,8 @@ const UNEVEN_BYTES_MIN = 2 ** 20
 const DISK_CEILING = 0.8
 /** A disk is relieved if it is this far above the ceiling. The distance keeps replicas from moving back and forth. */
 const DISK_MARGIN = 0.05
+
+const LEADERSHIP = 'evens out traffic and leaders'
 
 export interface Repair {
   readonly moves: readonly ReasonedMove[]
@@ -106,27 +106,34 @@ export function withoutDrained(state: ClusterState): ClusterState {
   }
 }
 
-/** Copies no bytes: it reorders replicas, and moves only empty ones. */
+/** Only reorders replicas. */
 export function evenLeadership(state: ClusterState): ReasonedMove[] {
-  const partitions = state.partitions.map((one) => (one.bytes > 0 ? { ...one, isPinned: true } : one))
-  return planned({ ...state, partitions }, 'evens out traffic and leaders', (placement) => {
+  return planned(state, LEADERSHIP, (placement) => {
     evenTrafficByLeaders(placement)
-    evenLeaders(placement, state.brokers)
-    moveLeaders(placement, state.brokers)
+    evenLeaders(placement)
   })
 }
 
-/** Describes a broker that has too few or too many bytes, or returns null. Cordoned brokers do not count. */
-export function unevenBytes(state: ClusterState, { isAfterJoin }: { readonly isAfterJoin: boolean }): string | null {
+/** For each measure, a description of the broker that is furthest beyond its limit, or null. */
+export type Unevenness = Readonly<Record<Measure, string | null>>
+
+/** Cordoned brokers do not count. */
+export function unevenness(state: ClusterState, { isAfterJoin }: { readonly isAfterJoin: boolean }): Unevenness {
   const placement = new Placement(state)
   const open = state.brokers.filter(({ freeBytes = 0 }) => freeBytes >= 0).map(({ id }) => id)
-  const mean = open.reduce((sum, id) => sum + placement.weightHeldBy(id), 0) / open.length
-  const tolerated = Math.max(UNEVEN_SHARE * mean, isAfterJoin ? 0 : UNEVEN_BYTES_MIN)
-  const distance = (id: number): number => Math.abs(placement.weightHeldBy(id) - mean)
-  const [id] = open.filter((one) => distance(one) > tolerated).sort((a, b) => distance(b) - distance(a))
-  if (id === undefined) return null
-  const share = Math.round((100 * placement.weightHeldBy(id)) / mean)
-  return `broker ${id} has ${share}% of the mean of ${bytesText(Math.round(mean))}`
+  const describe = (measure: Measure): string | null => {
+    const amounts = open.map((id) => ({ id, amount: placement.amountOn(id, measure) }))
+    const mean = amounts.reduce((sum, { amount }) => sum + amount, 0) / open.length
+    const slack = Math.max(BYTES_LIMIT * mean, isAfterJoin ? 0 : UNEVEN_BYTES_MIN)
+    const limits = measure === 'bytes' ? { least: mean - slack, most: mean + slack } : countBounds(mean, COUNT_LIMIT)
+    const [furthest] = amounts
+      .filter(({ amount }) => !isWithin(amount, limits))
+      .sort((a, b) => Math.abs(b.amount - mean) - Math.abs(a.amount - mean))
+    if (furthest === undefined) return null
+    const meanText = measure === 'bytes' ? bytesText(Math.round(mean)) : `${Math.round(10 * mean) / 10} ${measure}`
+    return `broker ${furthest.id} has ${Math.round((100 * furthest.amount) / mean)}% of the mean of ${meanText}`
+  }
+  return { bytes: describe('bytes'), replicas: describe('replicas'), leaders: describe('leaders') }
 }
 
 /** Describes the broker with the highest load, if it is overloaded. Otherwise returns null. */
@@ -137,23 +144,31 @@ export function unevenTraffic(state: ClusterState): string | null {
   return `broker ${id} has ${Math.round(100 * loads.shareOf(id))}% of the mean load`
 }
 
-export function evenBytes(state: ClusterState, why: string): ReasonedMove[] {
-  const steps = (placement: Placement): void => even(placement, state.brokers, { copiesForTraffic: false })
-  const moves = planned(state, `evens out bytes: ${why}`, steps)
-  return moves.some(isCopy) ? moves : []
+/** Copies replicas to even out bytes, replicas and leaders. Each move names the measure that it serves. */
+export function evenPlacement(state: ClusterState, uneven: Unevenness): ReasonedMove[] {
+  const placement = new Placement(state)
+  even(placement, { bytesTrigger: uneven.bytes === null ? Infinity : BYTES_LIMIT, isThorough: false })
+  const purposes = new Map(state.partitions.map((one, index) => [keyOf(one), placement.purposeOf(index)]))
+  const reasonOf = (move: Move): string => {
+    if (!isCopy(move)) return LEADERSHIP
+    const { goal, makesRoom = false } = purposes.get(keyOf(move))!
+    const why = goal === 'traffic' || uneven[goal] === null ? '' : `: ${uneven[goal]}`
+    return `${makesRoom ? 'makes room for a move that evens' : 'evens'} out ${goal}${why}`
+  }
+  const moves = movesOf(state, placement)
+  return moves.some(isCopy) ? moves.map((move) => ({ ...move, reason: reasonOf(move) })) : []
 }
 
 /** Copies replicas off the brokers that stay overloaded however the leaders are chosen. */
 export function evenTraffic(state: ClusterState): ReasonedMove[] {
-  const ids = state.brokers.map(({ id }) => id)
   const moves = planned(state, 'evens out traffic, for which a change of leaders is not enough', (placement) => {
     evenTrafficByLeaders(placement)
-    evenTrafficByCopies(placement, ids)
+    evenTrafficByCopies(placement)
   })
   return moves.filter(isCopy)
 }
 
-function isCopy(move: ReasonedMove): boolean {
+function isCopy(move: Move): boolean {
   return withAdded(move).adding.length > 0
 }
 

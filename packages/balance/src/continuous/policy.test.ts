@@ -267,3 +267,63 @@ test('the restart of one of three hosts blocks nothing, and a fourth host replac
   model.run(2)
   assert.deepEqual([model.usedBy(3), model.usedBy(4)], [0, 6 * GB])
 })
+
+for (const smallBytes of [0, 1000, MB])
+  test(`7 large partitions and 120 of ${smallBytes} bytes spread evenly as the cluster grows, and then stay`, () => {
+    const model = new Model({ brokers: 6, partitions: 127, factor: 3 })
+    model.replicas.splice(0, Infinity, ...new Model({ brokers: 3, partitions: 127, factor: 3 }).replicas)
+    model.bytesOf = (partition) => (partition < 7 ? GB : smallBytes)
+    model.trafficOf = (partition) => (partition < 7 ? MB : 1000)
+    for (const ids of [
+      [1, 2, 3, 4],
+      [1, 2, 3, 4, 5, 6],
+    ]) {
+      model.gone.clear()
+      for (const id of [5, 6]) if (!ids.includes(id)) model.gone.add(id)
+      model.run(3)
+      // The controller fails in the middle of the moves.
+      model.policy = new Policy()
+      model.run(40)
+      for (const counted of [model.replicas.flat(), model.replicas.map(([leader]) => leader)]) {
+        const counts = ids.map((id) => counted.filter((one) => one === id).length)
+        const mean = counted.length / ids.length
+        assert.ok(
+          counts.every((count) => Math.abs(count - mean) <= mean / 5),
+          `${counts}`,
+        )
+      }
+      const large = ids.map((id) => model.replicas.slice(0, 7).filter((one) => one.includes(id)).length)
+      assert.equal(Math.max(...large) - Math.min(...large), 1)
+    }
+    for (const { bytes, reason } of model.copies) assert.equal(bytes >= GB, /^evens out bytes/.test(reason), reason)
+    const settled = model.replicas.join(' ')
+    model.policy = new Policy()
+    model.run(50)
+    assert.equal(model.replicas.join(' '), settled)
+  })
+
+test('a cluster within the limits gets no move, although it is beyond the aims', () => {
+  const model = new Model({ brokers: 2, partitions: 100, factor: 1 })
+  model.replicas.fill([1], 2, 60).fill([2], 60)
+  model.bytesOf = (partition) => [109 * GB, 91 * GB][partition] ?? 0
+  model.run(90)
+  assert.deepEqual([model.replicas.filter(([id]) => id === 1).length, model.copiedBytes], [59, 0])
+  assert.equal(model.status!.message, 'The replicas, bytes and traffic are even')
+})
+
+test('spreading a new topic copies no large partition', () => {
+  const model = new Model({ brokers: 2, partitions: 300, factor: 1 })
+  model.replicas.fill([1], 0, 54).fill([2], 54, 100).fill([1], 100)
+  model.bytesOf = (partition) => (partition < 100 ? GB : 0)
+  model.run(30)
+  assert.deepEqual([model.replicas.filter(([id]) => id === 1).length, model.copiedBytes], [157, 0])
+})
+
+test('the empty replicas of a failed broker are spread over all the others', () => {
+  const model = new Model({ brokers: 4, partitions: 123, factor: 2 })
+  model.bytesOf = (partition) => (partition < 3 ? (partition + 1) * GB : 0)
+  model.gone.add(4)
+  model.run(25)
+  const healed = [1, 2, 3].map((id) => model.replicas.filter((one) => one.includes(id)).length)
+  assert.ok(Math.max(...healed) - Math.min(...healed) <= 2, `${healed}`)
+})

@@ -45,7 +45,7 @@ const DELETION_MS = 5 * MINUTE_MS
 
 const PLANNING = 'The moves have ended, and the next plan is due'
 const EVEN = 'The replicas, bytes and traffic are even'
-const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
+const LIMITS_OF_COPIES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
 const LIMITS_OF_TRAFFIC =
   'Leaders change at most every five minutes, and replicas are copied only for the load of the last day'
 
@@ -352,14 +352,15 @@ export class Policy {
   /** Returns the status for the case that no move is planned. */
   #planEvenness(usable: ClusterState, nowMs: number): string {
     const state = withTraffic(usable, this.#recentTraffic.byPartition)
-    const uneven = aims.unevenBytes(state, { isAfterJoin: nowMs - this.#joinedMs < HOUR_MS })
+    const unevenness = aims.unevenness(state, { isAfterJoin: nowMs - this.#joinedMs < HOUR_MS })
+    const uneven = unevenness.bytes ?? unevenness.replicas ?? unevenness.leaders
     if (nowMs - this.#ledMs >= LEADERSHIP_MS && this.#adopt('evenness', aims.evenLeadership(state))) {
       this.#ledMs = nowMs
-    } else if (uneven === null || !this.#adopt('evenness', aims.evenBytes(state, uneven))) {
+    } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, unevenness))) {
       if (this.#dailyTraffic.ageMs >= HOUR_MS)
         this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.byPartition)))
     }
-    if (uneven !== null) return `No move is possible now, although ${uneven}. ${LIMITS_OF_BYTES}`
+    if (uneven !== null) return `No move is possible now, although ${uneven}. ${LIMITS_OF_COPIES}`
     const overload = aims.unevenTraffic(state)
     return overload === null ? EVEN : `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
   }

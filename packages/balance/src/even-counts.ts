@@ -1,0 +1,161 @@
+/**
+ * The planner's steps that even out the number of replicas, and the number of leaders where reordering replicas is not
+ * enough. This file has no side effects.
+ *
+ * A broker with too many gives its smallest replicas to one with too few, as long as the bytes of both stay even.
+ * Otherwise it gives several, and takes one of their total size in exchange.
+ */
+import { firstIndex } from '@ottla/base'
+import { evenPairs } from './pairs.ts'
+import type { Placement, Way } from './placement.ts'
+import { AIM, type Bounds, BYTES_LIMIT, COUNT_LIMIT, countBounds } from './tolerances.ts'
+
+/** The most replicas that are tried as the one taken in exchange, and the most that are given for it. */
+const EXCHANGES_MAX = 256
+const GIVEN_MAX = 512
+
+interface Step {
+  readonly measure: 'replicas' | 'leaders'
+  readonly tolerance: number
+  /** How far from the mean it may take a broker's bytes. Without this, it moves only small partitions. */
+  readonly bytesTolerance?: number
+}
+
+export function evenReplicas(placement: Placement): void {
+  const measure = 'replicas'
+  evenCount(placement, { measure, tolerance: placement.hasCopies ? AIM : COUNT_LIMIT })
+  evenCount(placement, { measure, tolerance: COUNT_LIMIT, bytesTolerance: BYTES_LIMIT })
+}
+
+/** Unless `isThorough`, it does not make the first large copy of a plan. */
+export function moveLeaders(placement: Placement, { isThorough }: { readonly isThorough: boolean }): void {
+  const measure = 'leaders'
+  evenCount(placement, { measure, tolerance: placement.hasCopies ? AIM : COUNT_LIMIT })
+  if (placement.hasLargeCopies || isThorough)
+    evenCount(placement, { measure, tolerance: placement.hasLargeCopies ? AIM : COUNT_LIMIT, bytesTolerance: AIM })
+}
+
+function evenCount(placement: Placement, step: Step): void {
+  const { measure, tolerance } = step
+  const bounds = countBounds(placement.meanOf(measure), tolerance)
+  evenPairs(placement, { measure, bounds, trade: (way) => trade(placement, way, step) })
+}
+
+function trade(placement: Placement, way: Way, step: Step): boolean {
+  const { measure, bytesTolerance = 0 } = step
+  const gainMax = Math.floor((placement.amountOn(way.from, measure) - placement.amountOn(way.to, measure)) / 2)
+  if (gainMax === 0) return false
+  const range = byteRangeOf(placement, way, bytesTolerance)
+  const counted = (weightMax: number): IteratorObject<number> =>
+    candidatesOn(placement, way.from, { measure, weightMax }).filter((index) =>
+      placement.counts(index, way.from, measure),
+    )
+  const weightMax = step.bytesTolerance === undefined ? 0 : Number.POSITIVE_INFINITY
+  const single = placement.harmsCounts(way, { count: 1, tolerance: AIM })
+    ? null
+    : placement.bestForTopics(counted(Math.min(weightMax, range.most)), way, measure)
+  if (single !== null) {
+    placement.move(single, way, { goal: measure })
+    return true
+  }
+  const offered = [...counted(weightMax).filter((index) => placement.mayPlace(index, way))]
+  const others = candidatesOn(placement, way.to, { measure, weightMax })
+  return offered.length > 0 && exchange(placement, way, { measure, offered, others, range, gainMax })
+}
+
+interface Offer {
+  readonly measure: Step['measure']
+  /** The replicas that may be given, smallest first. */
+  readonly offered: readonly number[]
+  /** The replicas that may be taken, smallest first. */
+  readonly others: IteratorObject<number>
+  /** The bytes that may be given, less those that are taken. */
+  readonly range: Bounds
+  readonly gainMax: number
+}
+
+function exchange(placement: Placement, way: Way, { measure, offered, others, range, gainMax }: Offer): boolean {
+  const { from, to } = way
+  const back = { from: to, to: from }
+  const sums = [0]
+  for (const index of offered) sums.push(sums.at(-1)! + weightOf(placement, index))
+  const candidates = others
+    .filter((index) => weightOf(placement, index) + range.most >= sums[placement.counts(index, to, measure) ? 2 : 1]!)
+    .filter((index) => placement.mayPlace(index, back))
+    .take(EXCHANGES_MAX)
+  // A replica that the plan has brought here goes first, because it is not copied twice.
+  const copies = (index: number): number => Math.sign(placement.copiedBy(index, back))
+  for (const taken of [...candidates].sort((a, b) => copies(a) - copies(b))) {
+    const weight = weightOf(placement, taken)
+    const lost = placement.counts(taken, to, measure) ? 1 : 0
+    const found = fittingRun(sums, {
+      bytes: { least: range.least + weight, most: range.most + weight },
+      count: { least: 1 + lost, most: Math.min(GIVEN_MAX, gainMax + lost) },
+    })
+    const given = found.map((at) => offered[at]!)
+    if (given.length === 0 || !placement.mayExchange({ given, taken }, way)) continue
+    if (placement.harmsCounts(way, { count: given.length - 1, tolerance: AIM })) continue
+    for (const index of given) placement.move(index, way, { goal: measure })
+    placement.move(taken, back, { goal: measure, makesRoom: true })
+    return true
+  }
+  return false
+}
+
+/**
+ * Takes the running sums of ascending weights, and returns the positions of the fewest weights whose total is within the
+ * bounds. They are consecutive, except that the last one may be heavier.
+ */
+function fittingRun(sums: readonly number[], { bytes, count }: Record<'bytes' | 'count', Bounds>): number[] {
+  const size = sums.length - 1
+  const totalOf = (start: number, length: number): number => sums[start + length]! - sums[start]!
+  for (let length = count.least; length <= Math.min(count.most, size) && sums[length]! <= bytes.most; length++) {
+    const starts = size - length + 1
+    const enough = firstIndex((at) => totalOf(at, length) >= bytes.least, { to: starts })
+    if (enough === starts) continue
+    // The run that is just too light gets a heavier last weight, or else the next run is taken.
+    for (const start of enough === 0 ? [0] : [enough - 1, enough]) {
+      const rest = totalOf(start, length - 1)
+      const last = firstIndex((at) => rest + totalOf(at, 1) >= bytes.least, { from: start + length - 1, to: size })
+      if (last < size && rest + totalOf(last, 1) <= bytes.most)
+        return [...Array.from({ length: length - 1 }, (_, at) => start + at), last]
+    }
+  }
+  return []
+}
+
+/** Returns the bytes that may be transferred. A broker that is beyond the tolerance must not move further from it. */
+function byteRangeOf(placement: Placement, { from, to }: Way, tolerance: number): Bounds {
+  const giver = placement.amountOn(from, 'bytes')
+  const taker = placement.amountOn(to, 'bytes')
+  const mean = placement.meanOf('bytes')
+  const slack = mean * tolerance
+  // Racks may keep both brokers above or below the mean. They are then even if their bytes are equal.
+  const isApart = Math.min(giver, taker) > mean + slack || Math.max(giver, taker) < mean - slack
+  const middle = isApart ? (giver + taker) / 2 : mean
+  const low = middle - slack
+  const high = middle + slack
+  return {
+    least: Math.max(Math.min(low, taker) - taker, giver - Math.max(high, giver)),
+    most: Math.min(Math.max(high, taker) - taker, giver - Math.min(low, giver)),
+  }
+}
+
+/** The bytes of a small partition do not count. */
+function weightOf(placement: Placement, index: number): number {
+  return placement.isSmall(index) ? 0 : placement.bytesOf(index)
+}
+
+/** Yields the smallest first. The leader of a large partition with traffic follows its load, and is not worth a copy. */
+function* candidatesOn(
+  placement: Placement,
+  id: number,
+  { measure, weightMax }: Pick<Step, 'measure'> & { readonly weightMax: number },
+): Generator<number> {
+  const held = placement.heldBy(id)
+  for (let at = held.length - 1; at >= 0; at--) {
+    const index = held[at]!
+    if (weightOf(placement, index) > weightMax) return
+    if (measure === 'replicas' || placement.isSmall(index) || placement.costOf(index).leader === 0) yield index
+  }
+}
