@@ -110,6 +110,14 @@ export class BrokerCluster implements AsyncDisposable {
     return imageOf(await store.read(''))
   }
 
+  /** Waits for a controller, because on a busy machine one may just have lost its session. */
+  controllerId(): Promise<number> {
+    return waitUntil('a controller', async () => {
+      const { controllerId } = await this.image()
+      return controllerId >= 0 && { found: controllerId }
+    })
+  }
+
   /** Connects to the cluster's own etcd. The caller disposes the store. */
   openStore(): Promise<MetadataStore> {
     assert(this.#etcd !== null, 'The cluster has an etcd of its own')

@@ -29,7 +29,7 @@ test(
   await needs('etcd-server'),
   async (t) => {
     await using cluster = await BrokerCluster.start({ brokers: 3, settings: ['audit.enable=true'] })
-    const { controllerId } = await cluster.image()
+    const controllerId = await cluster.controllerId()
     const survivorId = cluster.ids.find((id) => id !== controllerId)!
     await using client = await openClient({ bootstrap: cluster.broker(survivorId).bootstrap })
     await untilAudited(client, 'Start Success')

@@ -30,7 +30,7 @@ test(
       settings: SETTINGS,
       args: () => ['--http', '127.0.0.1:0'],
     })
-    const lost = (await cluster.image()).controllerId!
+    const lost = await cluster.controllerId()
     const others = cluster.ids.filter((id) => id !== lost)
     const { bootstrap } = cluster.broker(others[0]!)
     const ottla = async (line: string) =>
@@ -53,7 +53,7 @@ test(
       JSON.stringify(event),
       new RegExp(`Service:balancer.*replaces failed broker ${lost}|replaces failed broker ${lost}.*Service:balancer`),
     )
-    const { httpUrl } = cluster.broker((await cluster.image()).controllerId!)
+    const { httpUrl } = cluster.broker(await cluster.controllerId())
     assert.match(await (await fetch(`${httpUrl}/metrics`)).text(), /^ottla_balancer_moves_total [1-9]/m)
 
     await ottla(`cluster drain ${others[2]} --execute`)

@@ -43,7 +43,7 @@ test(
     await using cluster = await BrokerCluster.start({ brokers: 3 })
     try {
       await using client = await openClient({ bootstrap: cluster.bootstrap })
-      const controller = (await cluster.image()).controllerId
+      const controller = await cluster.controllerId()
       const replicas = [controller, ...ALL.filter((id) => id !== controller)]
       const configs = { 'min.insync.replicas': '2' }
       const [created] = await createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }])

@@ -131,7 +131,7 @@ async function step(name: string, brokers: readonly number[], act: () => Promise
 
 async function growAndKillController(): Promise<void> {
   await Promise.all([5, 6].map((id) => cluster.add(id)))
-  const controller = (await cluster.image()).controllerId!
+  const controller = await cluster.controllerId()
   while ((await listPartitionReassignments(client).catch(() => [])).length === 0) await systemTimers.sleep(100)
   await cluster.broker(controller).kill()
   process.stdout.write(`killed the controller, broker ${controller}, during the moves\n`)
@@ -174,7 +174,7 @@ await checkRecords()
 await stayIdle(Number(values['idle-minutes']))
 const changes = [{ name: 'balancer.broker.failure.ms', operation: 'set', value: '10000' }] as const
 await incrementalAlterConfigs(client, [{ resource: { type: 'broker', name: '' }, changes }])
-const lost = (await cluster.image()).controllerId!
+const lost = await cluster.controllerId()
 const left = cluster.ids.filter((id) => id !== lost).toSorted()
 await step('loss of the controller', left, () => cluster.broker(lost).kill())
 const drain = ['cluster', 'drain', ...left.slice(3).map(String), '--execute', '--throttle', '50MiB']

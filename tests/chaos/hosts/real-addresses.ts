@@ -54,7 +54,7 @@ export const CASES: Record<string, () => Promise<void>> = {
     const container = ['unshare', '--pid', '--mount-proc', '--kill-child']
     const settings = ['broker.session.timeout.ms=3600000']
     await using cluster = await BrokerCluster.start({ brokers: 2, listen: ownHost, wrapper: () => container, settings })
-    const { controllerId } = await cluster.image()
+    const controllerId = await cluster.controllerId()
     await cluster.broker(cluster.ids.find((id) => id !== controllerId)!).kill()
     await cluster.broker(controllerId).kill()
     await cluster.restart(controllerId)

@@ -47,7 +47,7 @@ test('a rolling upgrade loses no record, fails no send, and waits for a dead bro
 
   // The command only asks for the restart, as one that deletes a pod does.
   const command = 'echo "requested $BROKER_ID on $HOST in $RACK."'
-  const { controllerId } = await cluster.image()
+  const controllerId = await cluster.controllerId()
   await using run = new Child([OTTLA, 'cluster', 'restart', '--command', command, '--execute', '-b', cluster.bootstrap])
   const requests = () =>
     Array.from(run.output.matchAll(/^requested (\d) on 127.0.0.\1 in rack-\d\.$/gm), ([, id]) => Number(id))

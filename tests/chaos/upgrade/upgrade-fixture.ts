@@ -80,7 +80,7 @@ export class UpgradeFixture implements AsyncDisposable {
    * before one of them takes over.
    */
   async inOrder(): Promise<number[]> {
-    const { controllerId } = await this.cluster.image()
+    const controllerId = await this.cluster.controllerId()
     return [...IDS.filter((id) => id !== controllerId), controllerId]
   }
 
