@@ -549,6 +549,46 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
+  test('the bar of a disk fills as the disk does, and totals say which brokers, topics and groups they lack', async () => {
+    await fill()
+    const page = await console.open('/topics')
+    await page.route(/api\/v1\/cluster$/, async (route) => {
+      const response = await route.fetch()
+      const cluster = await response.json()
+      const brokers = [
+        { ...cluster.brokers[0], disks: [{ path: '/data', freeBytes: 2 ** 30, totalBytes: 10 * 2 ** 30 }] },
+      ]
+      const missing = { severity: 'error', code: 'brokers-missing', values: { broker: '7' }, page: '/brokers' }
+      const json = { ...cluster, brokers, problems: [missing], partial: true, mayOmitGroups: true }
+      await route.fulfill({ response, json })
+    })
+    const [topics, groups] = [/cover only the topics that you are authorized/, /Some groups may be missing/]
+    for (const [path, texts] of Object.entries({
+      '/topics/orders?tab=groups': [groups],
+      '/groups': [topics, groups],
+      '/': [topics, groups, /90\s% of 10\sGiB used/, /free disk space is unknown: 7\./],
+      '/brokers': [topics, /1\sGiB free/],
+    })) {
+      await open(page, path)
+      for (const text of texts) await page.getByText(text).waitFor()
+    }
+    assert.equal(await page.getByRole('meter', { name: 'Used disk space' }).getAttribute('value'), '0.9')
+    await page.context().close()
+  })
+
+  test('the lag of a stopped group is a lower bound, and its partitions without a commit are listed', async () => {
+    await createTopics(console.client, [{ name: 'invoices', partitions: 3 }])
+    await using producer = new Producer(console.client)
+    for (const partition of [0, 0, 1, 2]) await producer.send('invoices', { partition, value: 'x' })
+    await alterGroupOffsets(console.client, 'halted', { offsets: [{ topic: 'invoices', partition: 0, offset: 1 }] })
+    const page = await console.open('/groups/halted')
+    await page.getByText('The lag omits 2 partitions with records but no commit.').waitFor()
+    assert.equal(await page.locator('.facts dd').first().textContent(), '≥ 1')
+    assert.equal(await page.getByRole('row', { name: /No commit/ }).count(), 2)
+    await page.context().close()
+    await deleteGroups(console.client, ['halted'])
+  })
+
   test('a share group shows its acquired and archived records', async () => {
     const { client } = console
     await createTopics(client, [{ name: 'jobs', partitions: 1 }])

@@ -47,7 +47,7 @@ test('a plan does not call the brokers balanced if only a lack of disk space pre
   assert.match(await cluster.ottla('cluster plan'), /\d moves, 0 B to copy/)
   t.mock.method(MemoryDisk.prototype, 'space', () => ({ totalBytes: 100e9, usableBytes: 8e9 }))
   const text = await cluster.ottla('cluster plan')
-  t.todo('A plan can call the brokers balanced when their disks have no room')
+  assert.match(text, /No move is possible, for lack of disk space\.\nThere is no room .* on broker 4:/)
   assert.doesNotMatch(text, /the brokers are balanced/)
 })
 

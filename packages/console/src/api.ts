@@ -51,6 +51,8 @@ export interface ClusterOverview {
   readonly partitions: number
   /** The number of groups, or null if a broker does not respond. */
   readonly groups: number | null
+  /** Set if the lists and counts of groups may lack some, because their coordinator may be unavailable. */
+  readonly mayOmitGroups?: boolean
   /** The current problems, most severe first. Empty if the cluster is healthy. */
   readonly problems: readonly Problem[]
   /** Set if the caller may not see all disks, tasks or topics, so that `problems` may be incomplete. */
@@ -292,6 +294,10 @@ export interface MovePlan {
   readonly offline: readonly number[]
   /** The brokers that do not report their free disk space. */
   readonly unknownCapacity: readonly number[]
+  /** The number of partitions without a running replica, whose size counts as 0. Absent if there are none. */
+  readonly unsized?: number
+  /** The brokers that would receive other replicas if their disks had room. Absent if there are none. */
+  readonly lackingRoom?: readonly number[]
 }
 
 /** The response of `GET /moves/cancellation`. */

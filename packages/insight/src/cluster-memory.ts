@@ -131,7 +131,8 @@ export class ClusterMemory {
         .filter(({ leader }) => leader >= 0)
         .map(({ partition, leader }) => ({ topic: name, partition, leader })),
     )
-    const isSeen = directories.length > 0
+    const responding = new Set(directories.map(({ nodeId }) => nodeId))
+    const isSeen = responding.size > 0 && led.every(({ leader }) => responding.has(leader))
     const counted = led.length > COUNTED_PARTITIONS_MAX ? null : await endsOf(client, led).catch(() => null)
     return {
       // If the brokers' byte counts are unavailable, the growth of the logs serves as an approximation.
@@ -220,9 +221,7 @@ class KnownGroups {
       count: STATS_GROUPS_MAX,
     })
     const counted = this.#byLag().filter(isHealthKnown)
-    const unjudged = this.#byLag().filter(({ lag, verdict, unknownPartitions }) => {
-      return verdict === null && (lag ?? 0) > 0 && unknownPartitions === undefined
-    })
+    const unjudged = this.#byLag().filter(({ lag, verdict }) => verdict === null && (lag ?? 0) > 0)
     const late = unjudged.filter(({ lagSeconds }) => (lagSeconds ?? 0) >= LATE_SECONDS).length
     const furthest = unjudged.slice(0, LAGGING_GROUPS_SHOWN)
     const problems = groupProblems(this.all, access.client.ports.clock.wallMs()).slice(0, GROUP_PROBLEMS_MAX)

@@ -144,6 +144,7 @@ export interface TopicFigures {
    */
   readonly records: number | null
   readonly exact: boolean
+  /** Null if the topic is empty, the caller may not read it, or a partition is unavailable. */
   readonly newestMs: number | null
   readonly recordsIn: number | null
   readonly retentionMs: string | null
@@ -337,8 +338,8 @@ export interface GroupsBehind {
   /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]
   /**
-   * The groups whose lag is known, but not its trend, which are not counted above. For `late` of them, a record is
-   * known to have waited for over a minute. Absent if there are none.
+   * The groups that are known to have a lag, but have no verdict, which are not counted above. For `late` of them, a
+   * record is known to have waited for over a minute. Absent if there are none.
    */
   readonly unjudged?: { readonly total: number; readonly late: number; readonly furthest: readonly GroupSummary[] }
 }
@@ -384,9 +385,10 @@ export interface GroupMember {
 }
 
 /**
- * `no-commit`: the partition is assigned and has records, but the group has committed no offset for it; `no-leader`:
- * its end offset is unavailable; `not-authorized`: the user may not describe its topic; `no-history`: its lag is known,
- * but not the trend, because the user may not read `__consumer_offsets`, or the group is a share group.
+ * `no-commit`: the partition has records, and is assigned or belongs to a topic of a group without members, but the
+ * group has committed no offset for it; `no-leader`: its end offset is unavailable; `not-authorized`: the user may not
+ * describe its topic; `no-history`: its lag is known, but not the trend, because the user may not read
+ * `__consumer_offsets`, or the group is a share group.
  */
 export type UnknownReason = 'no-commit' | 'no-leader' | 'not-authorized' | 'no-history'
 

@@ -20,6 +20,7 @@ import { UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
+import { warnOfStoppedBrokers } from '../omissions.ts'
 import { bytesText, json, table } from '../output.ts'
 import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
 
@@ -117,6 +118,7 @@ export async function disks(
   })
   const text = options.json === true ? json(rows) : table([...DISK_COLUMNS, ...(hasStrays ? STRAY_COLUMNS : [])], cells)
   await print(context, text)
+  if (brokers.length === 0) await warnOfStoppedBrokers(context, client)
   throwFirst([...(options.json === true ? [] : directories.map(({ error }) => error)), ...errors])
 }
 
@@ -156,6 +158,7 @@ export async function strays(
   )
   const removed = new Set(removals.results.flat())
   await print(context, options.json === true ? straysJson(all, removed) : straysText(all, removed))
+  if (brokers.length === 0) await warnOfStoppedBrokers(context, client)
   throwFirst([...listed.errors, ...removals.errors])
 }
 

@@ -8,10 +8,15 @@
 import {
   type BalancePlan,
   type BrokerLoad,
+  brokersLackingRoom,
   brokersText,
   cordonDrained,
   cordonedBrokers,
+  countUnsized,
+  type HiddenPartition,
   hasBroker,
+  hiddenPartitions,
+  isRunning,
   keyOf,
   type Move,
   planBalance,
@@ -48,9 +53,15 @@ export interface BalanceOptions extends BrokerOptions {
  */
 const ROUNDS_MAX = 5
 
+/** Their replication factor follows the number of brokers, so a drain keeps a replica that no other broker can take. */
+const INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state', '__share_group_state']
+
 interface Work {
   readonly snapshot: Snapshot
   readonly plan: BalancePlan
+  /** The brokers that would receive other replicas if their disks had room. */
+  readonly lackingRoom: readonly number[]
+  readonly hidden: readonly HiddenPartition[]
 }
 
 export async function plan(context: CommandContext, options: BalanceOptions): Promise<void> {
@@ -90,9 +101,11 @@ async function planAndMove(
     throw new NotFoundError(`Broker ${unknown} does not exist: run "ottla cluster" to list the brokers`)
   // All rounds use one sample, so that they do not chase its noise.
   const traffic = await sampleTraffic(client, stored.state, context)
-  const work = { snapshot, plan: planOf(snapshot, { drained, traffic }) }
-  if (options.json === true && !execute) await print(context, json({ executed: false, ...shownOf(work) }))
+  const work = await workOf(snapshot, { client, drained, traffic })
+  if (options.json === true && !execute)
+    await print(context, json({ executed: false, ...shownOf(work), ...omissionsOf(work) }))
   if (options.json !== true) await show(context, work, { execute, drained })
+  warnOfOmissions(context, work)
   warnOfWeakened(context, weakenedBy(snapshot, work.plan.moves))
   if (!execute) return
   for (const id of await cordonDrained(client, snapshot.state, drained))
@@ -101,9 +114,48 @@ async function planAndMove(
     )
   const moving = { client, drained, traffic, sizes, bytesPerSecond: throttle ?? null, json: options.json }
   const { rounds, moves, last } = await moveAll(context, work, moving)
-  const outcome = { executed: true, ...shownOf(work), rounds, moves, after: last.plan.before }
+  const outcome = { executed: true, ...shownOf(work), rounds, moves, after: last.plan.before, ...omissionsOf(last) }
   if (options.json === true) await print(context, json(outcome))
+  if (`${last.lackingRoom}` !== `${work.lackingRoom}`) warnOfOmissions(context, last)
   checkEmpty(last, drained)
+  checkHidden(context, last, drained)
+}
+
+/** The optional fields of --json. */
+function omissionsOf({ lackingRoom, hidden }: Work) {
+  return { ...(lackingRoom.length > 0 && { lackingRoom }), ...(hidden.length > 0 && { hidden: hidden.length }) }
+}
+
+function warnOfOmissions({ streams }: CommandContext, { lackingRoom, hidden }: Work): void {
+  if (lackingRoom.length > 0)
+    streams.writeError(
+      `There is no room for more replicas on ${brokersText(lackingRoom)}: a tenth of each disk is reserved. To see the free space: ottla broker disks\n`,
+    )
+  if (hidden.length > 0)
+    streams.writeError(
+      `The plan omits ${countOf(hidden.length, 'partition')} of topics that you are not authorized to describe.\n`,
+    )
+}
+
+/** Throws if the disks of a drained broker show replicas that the plan has omitted. */
+function checkHidden(
+  { streams }: CommandContext,
+  { snapshot: { state }, hidden }: Work,
+  drained: readonly number[],
+): void {
+  const others = state.brokers.map(({ id }) => id).filter((id) => !drained.includes(id))
+  const isKept = ({ topic, brokers }: HiddenPartition): boolean =>
+    INTERNAL_TOPICS.includes(topic) && others.length > 0 && others.every((id) => brokers.includes(id))
+  const left = hidden.filter((one) => !isKept(one))
+  const advice = 'Run again with Describe on all topics'
+  const stopped = drained.filter((id) => !isRunning(state, id))
+  if (stopped.length > 0 && left.length > 0)
+    streams.writeError(`Cannot check whether they have replicas on the stopped ${brokersText(stopped)}. ${advice}.\n`)
+  const holders = drained.filter((id) => left.some(({ brokers }) => brokers.includes(id)))
+  if (holders.length > 0)
+    throw new CommandError(
+      `Replicas of topics that you are not authorized to describe remain on ${brokersText(holders)}. ${advice}`,
+    )
 }
 
 /**
@@ -130,7 +182,7 @@ function checkEmpty(
 
 async function readAndPlan(context: CommandContext, options: MoveOptions): Promise<Work> {
   const snapshot = await options.sizes.weigh(await readCluster(options.client, context), context)
-  return { snapshot, plan: planOf(snapshot, options) }
+  return await workOf(snapshot, options)
 }
 
 interface MoveOptions {
@@ -178,9 +230,15 @@ async function moveAll(
   }
 }
 
-function planOf({ state }: Snapshot, { drained, traffic }: Pick<MoveOptions, 'drained' | 'traffic'>): BalancePlan {
+async function workOf(
+  snapshot: Snapshot,
+  { client, drained: drain, traffic }: Pick<MoveOptions, 'client' | 'drained' | 'traffic'>,
+): Promise<Work> {
+  const hidden = await hiddenPartitions(client, snapshot)
+  const state = withTraffic(snapshot.state, traffic)
   try {
-    return planBalance(withTraffic(state, traffic), { drain: drained })
+    const plan = planBalance(state, { drain })
+    return { snapshot, plan, hidden, lackingRoom: brokersLackingRoom(state, { moves: plan.moves, drain }) }
   } catch (error) {
     if (error instanceof TooFewBrokersError) throw new CommandError(error.message, { cause: error })
     throw error
@@ -193,9 +251,10 @@ function shownOf({ snapshot: { running }, plan: { moves, before, after } }: Work
 
 async function show(
   context: CommandContext,
-  { snapshot, plan }: Work,
+  work: Work,
   { execute, drained }: { readonly execute: boolean; readonly drained: readonly number[] },
 ): Promise<void> {
+  const { snapshot, plan } = work
   const { moves, before, after } = plan
   await print(context, loadTable(before, after))
   const rows = moves.map(({ topic, partition, from, to, bytes }) => [
@@ -213,6 +272,8 @@ async function show(
       context,
       `Brokers that are not running: ${offline.join(', ')}. Their partitions will not be moved. To move them: ottla cluster drain ${offline.join(' ')} --execute\n`,
     )
+  const unsized = countUnsized(snapshot.state)
+  if (unsized > 0) await print(context, `The bytes omit ${countOf(unsized, 'partition')} without a running replica.\n`)
   const cordoned = cordonedBrokers(snapshot.state).filter((id) => !drained.includes(id))
   if (cordoned.length > 0)
     await print(
@@ -242,14 +303,31 @@ async function show(
     )
   if (snapshot.running.length > 0)
     await print(context, `${countOf(snapshot.running.length, 'move')} already running.\n`)
-  if (moves.length === 0)
-    await print(context, `No moves are needed${offline.length > 0 ? '' : ': the brokers are balanced'}.\n`)
-  else await print(context, `${sumText(moves)}.\n`)
+  await print(context, verdictText(work, drained))
   if (!execute && moves.length > 0)
     await print(
       context,
       'Nothing was moved: to move the replicas, use ottla cluster balance or drain with --execute.\n',
     )
+}
+
+/** The brokers are called balanced only if the plan has covered every partition, and every disk had room. */
+function verdictText(
+  { snapshot: { state, running }, plan, lackingRoom, hidden }: Work,
+  drained: readonly number[],
+): string {
+  if (plan.moves.length > 0) return `${sumText(plan.moves)}.\n`
+  if (lackingRoom.length > 0) return 'No move is possible, for lack of disk space.\n'
+  if (hidden.length > 0) return 'No moves are needed for the topics that you are authorized to describe.\n'
+  const isLed = plan.after.every(
+    ({ broker, leaders }) => leaders === plan.before.find((one) => one.broker === broker)?.leaders,
+  )
+  const isUp = plan.after.every(({ broker }) => drained.includes(broker) || isRunning(state, broker))
+  const isWhole = isUp && running.length === 0 && state.partitions.every(({ leader }) => leader >= 0)
+  if (!isWhole) return 'No moves are needed.\n'
+  return isLed
+    ? 'No moves are needed: the brokers are balanced.\n'
+    : 'No moves are needed, but some preferred leaders do not lead. To elect them: ottla cluster elect-leaders\n'
 }
 
 function sumText(moves: readonly Move[]): string {

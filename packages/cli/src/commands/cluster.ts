@@ -3,6 +3,7 @@ import type { Client } from '@ottla/client'
 import { adminRequest, describeCluster } from '@ottla/client/admin'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { warnOfStoppedBrokers } from '../omissions.ts'
 import { fields, json, table } from '../output.ts'
 import { registeredBrokers } from '../registered-brokers.ts'
 
@@ -18,7 +19,10 @@ export async function describe(
     options.versions &&
     (await Promise.all(brokers.map(({ nodeId }) => versionOf(client, { nodeId, signal: context.signal }))))
   const described = versions ? brokers.map((broker, i) => ({ ...broker, version: versions[i] })) : brokers
-  if (options.json === true) return await print(context, json({ clusterId, controllerId, brokers: described }))
+  if (options.json === true) {
+    await print(context, json({ clusterId, controllerId, brokers: described }))
+    return await warnOfStoppedBrokers(context, client)
+  }
   const registered = await registeredBrokers(client, context.signal)
   const stopped = [...registered].filter(([, state]) => state === 'stopped').map(([id]) => id)
   const head = fields([

@@ -80,7 +80,8 @@ test(
 )
 
 for (const setting of ['cleanup.policy=compact', 'deletion.protection=true']) {
-  test(`a dry run fails as the deletion does with ${setting}`, (t) =>
+  test(
+    `a dry run fails as the deletion does with ${setting}`,
     onTwoBrokers(async (it) => {
       const ottla = commandLine(it)
       await it.fill('a')
@@ -88,7 +89,7 @@ for (const setting of ['cleanup.policy=compact', 'deletion.protection=true']) {
       assert.match(await ottla('topic describe a'), new RegExp(setting.replace('=', '[= ]')))
       await ottla(`${DELETE} 1`, { code: 1 })
       assert.equal(await it.starts('a'), '0 0')
-      t.todo('A preview can promise a deletion of records that the topic forbids')
       assert.match(await ottla(`${DELETE} 1 --dry-run`, { code: 1 }), new RegExp(setting))
-    })(t))
+    }),
+  )
 }

@@ -1,6 +1,12 @@
 /** Implements `ottla topic delete-records`. */
 import { formatIsoTime } from '@ottla/base/time'
-import { errorsOf, executeRecordDeletion, type PlannedDeletion, planRecordDeletion } from '@ottla/insight/changes'
+import {
+  checkDeletion,
+  errorsOf,
+  executeRecordDeletion,
+  type PlannedDeletion,
+  planRecordDeletion,
+} from '@ottla/insight/changes'
 import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
@@ -36,7 +42,10 @@ export async function deleteBefore(
   const plan = await planRecordDeletion(client, topic, { partitions: selected, before: position, signal })
   if (position.kind === 'time') rejectFuture(plan.deletions, position.timeMs, context.clock.wallMs())
   if (options.dryRun === true) {
+    const { refusal, cautions } = await checkDeletion(client, topic, { of: 'records', signal })
+    if (refusal !== null) throw refusal
     await show(context, plan.deletions, options)
+    for (const caution of cautions) context.streams.writeError(`${caution}\n`)
     return throwFirst(errorsOf(plan))
   }
   const result = await executeRecordDeletion(client, plan, { signal })

@@ -1,9 +1,10 @@
 /** Implements `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts implements `reset-offsets`. */
 import { deleteGroupOffsets } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { committedOffsets } from '../coordinators.ts'
+import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { offsetsFileWithTimes } from '../offsets-file.ts'
+import { warnOfHiddenTopics } from '../omissions.ts'
 import { NOTHING_DELETED, table } from '../output.ts'
 import { parseTopicPartitions, partitionsOf } from '../topic-partitions.ts'
 
@@ -15,6 +16,7 @@ export async function exportOffsets(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const committed = await committedOffsets(client, groupId, signal)
+  await warnOfHiddenTopics(context, client)
   if (committed.length === 0) throw new NotFoundError(`Group "${groupId}" has no committed offsets`)
   if (options.times === true) {
     const { readTimesOf } = await import('../reading/record-times.ts')
@@ -45,6 +47,10 @@ export async function deleteOffsets(
   if (unknown.length > 0)
     context.streams.writeError(`Group "${groupId}" has no committed offsets for ${partitionsOf(unknown)}\n`)
   if (options.dryRun === true) {
+    const { members } = await describeGroup(client, groupId, signal)
+    const consumed = new Set(members.flatMap(({ assignment }) => assignment.map(({ topic }) => topic)))
+    for (const topic of consumed.intersection(new Set(partitions.map(({ topic }) => topic))))
+      context.streams.writeError(`The offsets of "${topic}" cannot be deleted while the group consumes it.\n`)
     const rows = partitions.map(({ topic, partition, offset }) => [topic, partition, offset])
     return await print(context, `${table(['TOPIC', 'PARTITION', 'COMMITTED'], rows)}${NOTHING_DELETED}`)
   }

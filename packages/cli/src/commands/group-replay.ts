@@ -10,7 +10,7 @@ import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
 import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf } from '@ottla/client/consumer'
 import { Producer, sizeOf } from '@ottla/client/producer'
-import { errorsOf, executeRecordDeletion } from '@ottla/insight/changes'
+import { checkDeletion, errorsOf, executeRecordDeletion } from '@ottla/insight/changes'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { committedOffsets } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
@@ -140,6 +140,11 @@ class Replay {
           'A replay can repeat them once its progress has expired. If no group needs them, run: ' +
           `ottla topic delete-records ${topic} --partitions ${prefix.partition} --before ${progress.offset}`,
       )
+    }
+    if (dryRun === true && deletions.length > 0) {
+      const { refusal, cautions } = await checkDeletion(this.#client, topic, { of: 'records', signal })
+      if (refusal !== null) throw refusal
+      for (const caution of cautions) warn(caution)
     }
     const plan = { topic, topicId: this.#topicId, deletions }
     const result =

@@ -3,7 +3,7 @@
  * group-offsets.ts and group-settings.ts.
  */
 
-import { forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
   deleteGroups,
@@ -15,11 +15,14 @@ import {
   listGroups,
 } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
+import { ClusterMemory } from '@ottla/insight/cluster'
+import { uncommittedPartitions } from '@ottla/insight/groups'
 import { parseKnown } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { fields, json, NOTHING_DELETED, table } from '../output.ts'
+import { warnOfHiddenTopics, warnOfMissingCoordinators } from '../omissions.ts'
+import { countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
 
 const STATES = [
   ...['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Assigning', 'Reconciling', 'Stable', 'NotReady', 'Dead'],
@@ -36,6 +39,7 @@ export async function list(
   const types = (options.type ?? []).map((text) => parseKnown(text, TYPES, 'group type'))
   await using client = await context.openClient(options.bootstrap)
   const groups = await listGroups(client, { states, types, signal: context.signal })
+  await warnOfMissingCoordinators(context, client, 'groups')
   if (options.json === true) return await print(context, json(groups))
   const rows = groups.map((group) => [
     group.groupId,
@@ -49,7 +53,7 @@ export async function list(
 export async function describe(
   context: CommandContext,
   groupIds: readonly string[],
-  options: BrokerOptions & { json?: boolean },
+  options: BrokerOptions & { json?: boolean; dryRun?: boolean },
 ): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -61,7 +65,11 @@ export async function describe(
   const { results: details, errors } = await forEachAtOnce(groupIds, describeOne, { signal })
   if (details.length > 0)
     await print(context, options.json === true ? json(details) : details.map(detailsText).join('\n'))
-  for (const { group, partitions } of details) {
+  for (const { group, members: count, partitions } of details) {
+    if (partitions.every(({ members }) => members === 0))
+      await warnOfUncommitted(context, client, { groupId: group, committed: partitions })
+    if (count > 0 && options.dryRun === true)
+      context.streams.writeError(`Group "${group}" cannot be deleted while it has members.\n`)
     const beyond = partitions.filter(({ committed, end }) => committed !== null && end !== null && committed > end)
     if (beyond.length > 0)
       context.streams.writeError(
@@ -69,7 +77,29 @@ export async function describe(
           `${beyond.map(({ topic, partition }) => `${topic}:${partition}`).join(', ')}\n`,
       )
   }
+  // The assignments of a running group would show its other topics.
+  if (details.some(({ members }) => members === 0)) await warnOfHiddenTopics(context, client)
   throwFirst(errors)
+}
+
+/** The table of a group without assignments has only the partitions with a commit. */
+async function warnOfUncommitted(
+  { clock, streams }: CommandContext,
+  client: Client,
+  { groupId, committed }: { groupId: string; committed: readonly { topic: string; partition: number }[] },
+): Promise<void> {
+  const access = { client, memory: new ClusterMemory(clock) }
+  const rows = await uncommittedPartitions(access, { group: { groupId, members: [] }, committed }).catch((error) => {
+    streams.writeError(
+      `Cannot check for partitions in which group "${groupId}" has no commit: ${errorMessageOf(error)}\n`,
+    )
+    return []
+  })
+  for (const [topic, own] of Map.groupBy(rows, ({ topic }) => topic))
+    streams.writeError(
+      `The lag of group "${groupId}" is unknown in ${countOf(own.length, 'partition')} without a commit: ` +
+        `${topic}:${own.map(({ partition }) => partition)}\n`,
+    )
 }
 
 export async function members(

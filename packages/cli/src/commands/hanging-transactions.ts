@@ -22,6 +22,7 @@ import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { TRANSACTIONS_TOPIC } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
+import { warnOfHiddenTopics } from '../omissions.ts'
 import { json, table } from '../output.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
@@ -62,6 +63,7 @@ export async function findHanging(context: CommandContext, options: FindOptions)
     if (hanging.length > 0)
       await print(context, 'To abort a transaction: ottla transaction abort TOPIC:PARTITION --start-offset OFFSET\n')
   }
+  if (options.topic === undefined) await warnOfHiddenTopics(context, client)
   throwFirst(errors)
 }
 

@@ -19,6 +19,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { parseOffsetsFile } from '../offsets-file.ts'
+import { warnOfHiddenTopics } from '../omissions.ts'
 import { json, table } from '../output.ts'
 import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../topic-partitions.ts'
 
@@ -47,6 +48,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (fromFile !== null) await resolvePartitions(client, fromFile.map(alone), signal)
   const partitions = selected.length === 0 ? committed : await resolvePartitions(client, selected, signal)
   const resets = fromFile ?? partitions.map(({ topic, partition }) => ({ topic, partition, target: target! }))
+  if (options.allTopics === true) await warnOfHiddenTopics(context, client)
   if (resets.length === 0)
     throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
   const plan = await planOffsetReset(client, resets, { committed, signal })

@@ -3,14 +3,15 @@
  */
 
 import { assert, printable } from '@ottla/base'
+import { isHealthKnown } from '@ottla/insight/groups'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { json } from '../output.ts'
+import { countOf, json } from '../output.ts'
 import { padded, widthOf } from '../text-width.ts'
 import { BrokersReader } from '../top/cluster-reader.ts'
 import { showLive } from '../top/live-view.ts'
 import type { Page, Section } from '../top/page.ts'
-import { pageOf } from '../top/pages.ts'
+import { omissionsOf, pageOf } from '../top/pages.ts'
 import type { List, Reading } from '../top/readings.ts'
 
 interface TopOptions extends BrokerOptions {
@@ -42,11 +43,17 @@ export async function top(context: CommandContext, page: List, options: TopOptio
       ? json(jsonOf(reading))
       : plainText(pageOf(reading, { nowMs: clock.wallMs(), rows: Number.POSITIVE_INFINITY }))
   await print(context, text)
+  if (options.json === true) for (const note of omissionsOf(reading)) context.streams.writeError(`${note}\n`)
   if (options.check !== true) return
   const overview = page === 'overview' ? reading : await reader.read({ page: 'overview' }, 'all')
   assert(overview.page === 'overview', 'A reading must be of the requested page')
   const error = [...overview.problems, ...(overview.groupProblems ?? [])].find(({ severity }) => severity === 'error')
   if (error !== undefined) throw new CommandError(printable(error.message))
+  const unjudged = overview.groups?.filter((group) => !isHealthKnown(group)).length
+  if (unjudged !== 0)
+    context.streams.writeError(
+      `Could not check ${unjudged === undefined ? 'the groups' : countOf(unjudged, 'group')}.\n`,
+    )
 }
 
 /** Returns the JSON output of a page. For a page that shows a single list, this is an array. */

@@ -7,7 +7,8 @@ import { describeConfigs, listLeaderless, listTopics, type TopicDescription } fr
 import { isUnderReplicated, replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { parseWholeNamePattern } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { json, table } from '../output.ts'
+import { warnOfHiddenTopics } from '../omissions.ts'
+import { countOf, json, table } from '../output.ts'
 
 const MIN_IN_SYNC = 'min.insync.replicas'
 /** A leader that has just died is listed until its session expires, and must not delay the command for long. */
@@ -33,7 +34,10 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   const isShown = ({ name, isInternal }: TopicDescription): boolean =>
     matchesName(name) && (options.internal === true || onlyUnhealthy || !isInternal)
   const topics = await withReassignments(client, all.filter(isShown), { signal })
-  if (onlyUnhealthy) return await listUnhealthy(context, client, { topics, options })
+  if (onlyUnhealthy) {
+    await listUnhealthy(context, client, { topics, options })
+    return await warnOfHiddenTopics(context, client)
+  }
   if (options.json === true) {
     const rows = topics.map(({ name, topicId, isInternal, partitions }) => {
       return {
@@ -62,7 +66,7 @@ async function listUnhealthy(
   client: Client,
   { topics, options }: { readonly topics: readonly TopicDescription[]; readonly options: ListOptions },
 ): Promise<void> {
-  const least = options.underMinIsr === true ? await minInSyncByTopic(client, topics, context.signal) : null
+  const least = options.underMinIsr === true ? await minInSyncByTopic(context, client, topics) : null
   const listed = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition, leader, replicas, isr }) => ({ topic, partition, leader, replicas, isr })),
   )
@@ -107,11 +111,14 @@ async function withConfirmedLeaders<Row extends { topic: string; partition: numb
 
 /** The min.insync.replicas of each topic. */
 async function minInSyncByTopic(
+  { signal, streams }: CommandContext,
   client: Client,
   topics: readonly TopicDescription[],
-  signal: AbortSignal,
 ): Promise<Map<string, number>> {
   const resources = topics.map(({ name }) => ({ type: 'topic', name }) as const)
   const described = await describeConfigs(client, resources, { names: [MIN_IN_SYNC], signal })
+  const unread = described.flatMap(({ error }) => error ?? [])
+  if (unread.length > 0)
+    streams.writeError(`Cannot check the ${MIN_IN_SYNC} of ${countOf(unread.length, 'topic')}. ${unread[0]!.message}\n`)
   return new Map(described.map(({ resource, entries }) => [resource.name, Number(entries[0]?.value ?? 0)]))
 }

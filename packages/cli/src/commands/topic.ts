@@ -14,7 +14,7 @@ import {
   type Outcome,
   type TopicDescription,
 } from '@ottla/client/admin'
-import { errorsOf, retryChange } from '@ottla/insight/changes'
+import { checkDeletion, errorsOf, retryChange } from '@ottla/insight/changes'
 import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { offsetsWherePossible } from '@ottla/insight/offsets'
 import { parsePair, UsageError } from '../arguments.ts'
@@ -204,7 +204,7 @@ export async function describe(
   const errors: (Error | null)[] = topics.map(({ error }) => error)
   const details = []
   for (const topic of topics.filter(({ error }) => error === null)) {
-    const { detail, errors: missing } = await detailsOf(client, topic, context.signal)
+    const { detail, errors: missing } = await detailsOf(context, client, topic)
     details.push(detail)
     errors.push(...missing)
   }
@@ -256,10 +256,7 @@ export async function remove(
   names: readonly string[],
   options: BrokerOptions & { ifExists?: boolean; dryRun?: boolean },
 ): Promise<void> {
-  if (options.dryRun === true) {
-    await describe(context, names, options)
-    return await print(context, NOTHING_DELETED)
-  }
+  if (options.dryRun === true) return await previewRemoval(context, names, options)
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   // A topic that the user may not describe is not known to be missing.
@@ -298,6 +295,20 @@ export async function remove(
   throwFirst(outcomes.map(({ error }) => (isFine(error) ? null : error)))
 }
 
+async function previewRemoval(
+  context: CommandContext,
+  names: readonly string[],
+  options: BrokerOptions,
+): Promise<void> {
+  await describe(context, names, options)
+  await using client = await context.openClient(options.bootstrap)
+  for (const name of names) {
+    const { refusal, cautions } = await checkDeletion(client, name, { of: 'topic', signal: context.signal })
+    for (const text of refusal === null ? cautions : [refusal.message]) context.streams.writeError(`${text}\n`)
+  }
+  await print(context, NOTHING_DELETED)
+}
+
 export async function addPartitions(
   context: CommandContext,
   name: string,
@@ -318,9 +329,10 @@ export async function addPartitions(
   await print(context, `Topic ${name} now has ${total} partitions\n`)
 }
 
-async function detailsOf(client: Client, topic: TopicDescription, signal: AbortSignal) {
+async function detailsOf({ signal, streams }: CommandContext, client: Client, topic: TopicDescription) {
   const { name, topicId, isInternal, partitions } = topic
   const [description] = await describeConfigs(client, [{ type: 'topic', name }], { signal })
+  if (description?.error) streams.writeError(`The settings of "${name}" are omitted. ${description.error.message}\n`)
   const configs = (description?.entries ?? []).filter((entry) => entry.source === 'topic')
   const led = partitions.filter(({ leader }) => leader >= 0)
   const settings = Object.fromEntries(configs.map(({ name: key, value }) => [key, value]))

@@ -8,6 +8,7 @@ import { parseDuration, parseKnown } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { hasNoTransactions } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
+import { warnOfMissingCoordinators } from '../omissions.ts'
 import { fields, json, table } from '../output.ts'
 
 /** The states in which a transaction still lacks its end marker in at least one partition. */
@@ -34,6 +35,7 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   }
   await using client = await context.openClient(options.bootstrap)
   const found = await listTransactions(client, { ...filter, signal: context.signal })
+  await warnOfMissingCoordinators(context, client, 'transactions')
   if (options.json === true) return await print(context, json(found))
   const rows = found.map((row) => [row.transactionalId, row.state, row.producerId, row.coordinatorId])
   await print(context, table(['ID', 'STATE', 'PRODUCER', 'COORDINATOR'], rows))

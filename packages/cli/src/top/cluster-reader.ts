@@ -9,6 +9,8 @@ import { describeLogDirs, describeTopics, listOffsets, type TopicDescription } f
 import {
   ClusterMemory,
   type ClusterState,
+  mayOmitCoordinators,
+  mayOmitTopics,
   RESPONSE_MS_MAX,
   readCluster,
   withReassignments,
@@ -51,26 +53,47 @@ export class BrokersReader implements ClusterReader {
           () => true,
           () => false,
         )
-        const cluster = await this.#cluster(shown)
+        const [cluster, omission] = await Promise.all([this.#cluster(shown), this.#omissionOfGroups()])
         const isRead = await reading
         const groups = isRead ? this.#sortedGroups() : null
         const ofGroups = groupProblems(groups ?? [], this.#client.ports.clock.wallMs())
-        return { page: 'overview', ...cluster, groups, ...(ofGroups.length > 0 && { groupProblems: ofGroups }) }
+        return {
+          page: 'overview',
+          ...cluster,
+          groups,
+          ...omission,
+          ...(ofGroups.length > 0 && { groupProblems: ofGroups }),
+        }
       }
-      case 'groups':
-        await this.#readGroups(shown)
-        return { page: 'groups', groups: this.#sortedGroups() }
+      case 'groups': {
+        const [isPartial, omission] = await Promise.all([
+          this.#isPartial(),
+          this.#omissionOfGroups(),
+          this.#readGroups(shown),
+        ])
+        return { page: 'groups', groups: this.#sortedGroups(), isPartial, ...omission }
+      }
       case 'topic':
         return await this.#topic(location.name, shown)
       case 'group': {
         const access = { client: this.#client, memory: this.#memory }
-        return { page: 'group', name: location.name, group: await describe(access, location.name) }
+        const [group, isPartial] = await Promise.all([describe(access, location.name), this.#isPartial()])
+        return { page: 'group', name: location.name, group, isPartial }
       }
       case 'record':
         throw new Error('A record page must use the data of its topic page')
       default:
         return { page: location.page, ...(await this.#cluster(location.page === 'topics' ? shown : null)) }
     }
+  }
+
+  async #isPartial(): Promise<boolean> {
+    return await this.#memory.shared('partial', () => mayOmitTopics({ client: this.#client, memory: this.#memory }))
+  }
+
+  async #omissionOfGroups(): Promise<{ mayOmitGroups?: true }> {
+    const access = { client: this.#client, memory: this.#memory }
+    return (await mayOmitCoordinators(access, 'groups')) ? { mayOmitGroups: true } : {}
   }
 
   /** Fetches the cluster statistics. `shown` is null if no topic statistics are needed. */

@@ -14,6 +14,7 @@ import type {
   UnknownReason,
   Verdict,
 } from '@ottla/insight/views'
+import { missingCoordinatorsText, ONLY_VISIBLE_TOPICS } from '../omissions.ts'
 import { bytesText, countOf, countText } from '../output.ts'
 import { brokerSection } from './broker-section.ts'
 import { type Column, type Page, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
@@ -38,7 +39,21 @@ interface RenderContext {
   readonly rows: number
 }
 
-export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
+export function pageOf(reading: Reading, context: RenderContext): Page {
+  const { sentences, sections } = contentOf(reading, context)
+  const notes = omissionsOf(reading).map((text): Span => ({ text, style: 'dim' }))
+  return { sentences: [...sentences, ...notes], sections }
+}
+
+/** Returns a sentence for each part that the page's lists and totals may lack. */
+export function omissionsOf(reading: Reading): string[] {
+  return [
+    ...('isPartial' in reading && reading.isPartial === true ? [ONLY_VISIBLE_TOPICS] : []),
+    ...('mayOmitGroups' in reading ? [missingCoordinatorsText('groups')] : []),
+  ]
+}
+
+function contentOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   switch (reading.page) {
     case 'overview':
       return overviewPage(reading, { nowMs, rows })
@@ -62,7 +77,7 @@ function overviewPage(cluster: Overview, context: RenderContext): Page {
   )
   const unhealthyCount = (groups ?? []).filter(({ verdict }) => verdict !== null && verdict !== 'fine').length
   const judged = (groups ?? []).filter(isHealthKnown).length
-  const isKnown = judged === groups?.length
+  const isKnown = judged === groups?.length && cluster.mayOmitGroups !== true
   const ofGroups =
     unhealthyCount > 0
       ? `${countOf(unhealthyCount, 'group')} ${isOrAre(unhealthyCount)} behind.`
@@ -163,8 +178,8 @@ function groupSection(groups: readonly GroupSummary[]): Section {
         group.name,
         group.state,
         textOrDash(group.members, countText),
-        textOrDash(group.lag, (lag) => lagText(lag, group)),
-        textOrDash(group.lagSeconds, (seconds) => spanText(seconds * 1000)),
+        textOrDash(group.lag, (lag) => atLeast(countText(lag), group)),
+        textOrDash(group.lagSeconds, (seconds) => atLeast(spanText(seconds * 1000), group)),
         isHealthKnown(group) ? healthSpan(group.verdict) : { text: 'unknown', style: 'warning' },
       ],
       opens: { page: 'group', name: group.name },
@@ -214,14 +229,16 @@ function recordSection(topic: string, records: readonly RecordRow[] | null, nowM
 
 function groupPage(group: Group): Page {
   const { verdict, lag, lagSeconds } = group
-  const total = lag === null ? 'lag unknown' : lag === 0 ? 'no lag' : `lag ${lagText(lag, group)}`
-  const since = lagSeconds === null || lagSeconds === 0 ? '' : `, time lag ${spanText(lagSeconds * 1000)}`
+  const total = lag === null ? 'lag unknown' : lag === 0 ? 'no lag' : `lag ${atLeast(countText(lag), group)}`
+  const since =
+    lagSeconds === null || lagSeconds === 0 ? '' : `, time lag ${atLeast(spanText(lagSeconds * 1000), group)}`
   const about = `${group.state}, ${countOf(group.members ?? 0, 'member')}; ${total}${since}`
   const sentences: Span[] = [{ text: about, style: 'plain' }]
   if (verdict !== null) sentences.push({ text: HEALTH_TEXTS[verdict], style: HEALTH_STYLES[verdict] })
   for (const [reason, { length }] of Map.groupBy(group.offsets, ({ unknown }) => unknown)) {
-    if (reason !== undefined)
-      sentences.push({ text: `Unknown in ${countOf(length, 'partition')}: ${UNKNOWN_TEXTS[reason]}`, style: 'warning' })
+    if (reason === undefined) continue
+    const why = reason === 'no-commit' && group.members === 0 ? NO_COMMIT_WITHOUT_MEMBERS : UNKNOWN_TEXTS[reason]
+    sentences.push({ text: `Unknown in ${countOf(length, 'partition')}: ${why}`, style: 'warning' })
   }
   const clients = new Map(group.memberList.map(({ id, clientId, host }) => [id, `${clientId} ${host}`]))
   const rows = group.offsets
@@ -247,8 +264,8 @@ function groupPage(group: Group): Page {
 }
 
 /** Marks the lag as a lower bound if that of some partitions is unknown. */
-function lagText(lag: number, { unknownPartitions }: GroupSummary): string {
-  return `${unknownPartitions === undefined ? '' : '>='}${countText(lag)}`
+function atLeast(lag: string, { unknownPartitions }: GroupSummary): string {
+  return `${unknownPartitions === undefined ? '' : '>='}${lag}`
 }
 
 const UNKNOWN_TEXTS: Readonly<Record<UnknownReason, string>> = {
@@ -258,6 +275,8 @@ const UNKNOWN_TEXTS: Readonly<Record<UnknownReason, string>> = {
   'not-authorized': 'you are not authorized to describe the topic.',
   'no-history': 'the trend needs Read on __consumer_offsets, and share groups have none.',
 }
+
+const NO_COMMIT_WITHOUT_MEMBERS = 'there are records, but no commit, so the lag does not count them.'
 
 const OFFSET_COLUMNS: readonly Column[] = [
   { title: 'TOPIC', width: 0 },

@@ -62,12 +62,19 @@ export interface Overview extends ClusterStats {
   readonly groups: readonly GroupSummary[] | null
   /** Absent if there are none. */
   readonly groupProblems?: readonly GroupProblem[]
+  /** Set if groups may be missing, because their coordinator may be unavailable. */
+  readonly mayOmitGroups?: true
 }
 
 export type Reading =
   | Overview
   | (ClusterStats & { readonly page: 'topics' | 'brokers' })
-  | { readonly page: 'groups'; readonly groups: readonly GroupSummary[] }
+  | {
+      readonly page: 'groups'
+      readonly groups: readonly GroupSummary[]
+      readonly isPartial?: boolean
+      readonly mayOmitGroups?: true
+    }
   | {
       readonly page: 'topic'
       readonly name: string
@@ -76,7 +83,7 @@ export type Reading =
       /** The newest records, or null if the user is not authorized to read the topic. */
       readonly records: readonly RecordRow[] | null
     }
-  | { readonly page: 'group'; readonly name: string; readonly group: Group }
+  | { readonly page: 'group'; readonly name: string; readonly group: Group; readonly isPartial?: boolean }
 
 /** The visible rows. Expensive statistics are read only for these. */
 export interface Shown {

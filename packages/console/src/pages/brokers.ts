@@ -2,9 +2,11 @@
 import { h, type JSX } from 'preact'
 import type { BrokerSummary, ClusterOverview, HostSummary } from '../api.ts'
 import { addressOf, useConsole } from './console-context.ts'
+import { DISK_SHARE_LOW, DiskBar } from './disk-bar.ts'
 import type { Format } from './format.ts'
 import { planAddress } from './move-plan.ts'
 import { Moves, useSeesMoves } from './moves.ts'
+import { HiddenTopicsNote } from './omissions.ts'
 import { Icon, LoadingPage, Status } from './parts.ts'
 import { useIsHidden } from './permissions.ts'
 import { missingBrokers, problemText, unresponsiveBrokers } from './problem-text.ts'
@@ -13,7 +15,6 @@ import { type Column, table } from './table.ts'
 import type { Texts } from './texts-en.ts'
 import { usePageTitle } from './title.ts'
 
-const DISK_SHARE_LOW = 0.15
 /** From this utilization on, a broker has little room for a peak or for the partitions of a failed broker. */
 const BUSY_SHARE_HIGH = 0.8
 
@@ -51,6 +52,7 @@ export function BrokersPage(): JSX.Element {
       href: (row) => ('id' in row ? addressOf(['brokers', String(row.id)]) : null),
       columns: columnsOf(cluster, { t, format }),
     }),
+    omitted.length === 0 ? h(HiddenTopicsNote, {}) : null,
     h(Moves, {}),
     problems.length === 0 ? null : h('h2', null, t.unhealthyPartitions),
     problems.length === 0
@@ -159,7 +161,7 @@ function columnsOf(cluster: ClusterOverview, { t, format }: { t: Texts; format: 
       cell: ({ logBytes }) => format.bytes(logBytes),
       ...sortedBy(({ logBytes }) => logBytes ?? 0),
     },
-    { id: 'disk', title: t.diskFree, width: '10.5rem', phone: 'fact', cell: ({ disks }) => h(Disks, { disks }) },
+    { id: 'disk', title: t.disk, width: '11rem', phone: 'fact', cell: ({ disks }) => h(Disks, { disks }) },
   ]
 }
 
@@ -201,9 +203,9 @@ function Disks({ disks }: Pick<BrokerSummary, 'disks'>): JSX.Element {
   return h(
     'span',
     { class: 'disk', title: path },
-    h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: share, 'aria-label': t.diskFree }),
+    h(DiskBar, fullest),
     share < DISK_SHARE_LOW ? h(Icon, { name: 'bad', label: t.diskLow }) : null,
-    format.bytes(freeBytes),
+    t.free(format.bytes(freeBytes)),
   )
 }
 

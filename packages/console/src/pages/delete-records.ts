@@ -11,7 +11,8 @@ import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DAY_MS, ottlaCommand } from './format.ts'
-import { Failure, Field, inputOf } from './parts.ts'
+import { Caution, Failure, Field, inputOf } from './parts.ts'
+import { useDenial } from './permissions.ts'
 
 interface DeleteRecordsDialogProps {
   readonly topic: string
@@ -33,6 +34,7 @@ export function DeleteRecordsDialog({ topic, id, onClose, onDone }: DeleteRecord
   const beforeMs = timeOfInput(time, format.isUtc)
   const path = beforeMs === null ? null : `${apiPath('topics', topic, 'deletions')}?before=${beforeMs}`
   const { data: plan, failure } = useData<DeletionPlan>(path)
+  const denial = useDenial({ operation: 'describeConfigs', on: 'topic', name: topic })
   const count = (plan ?? []).reduce((sum, { start, before }) => sum + before - start, 0)
   const deletesAll = plan?.every(({ before, end }) => before === end) === true
   const warning = deletesAll ? [t.deletesAll] : []
@@ -69,6 +71,7 @@ export function DeleteRecordsDialog({ topic, id, onClose, onDone }: DeleteRecord
       }),
     ),
     failure === null ? null : h(Failure, { failure }),
+    count === 0 || denial === null ? null : h(Caution, {}, t.deletionUnchecked, ' ', denial),
     plan === null || count > 0 ? null : h('p', null, t.willDelete(format.count(0))),
   )
 }

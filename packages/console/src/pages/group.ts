@@ -7,10 +7,11 @@ import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
-import { isLate, lagText, stateName, totalLag, VerdictText } from './groups.ts'
+import { atLeast, isLate, lagText, lagTimeText, stateName, totalLag, VerdictText } from './groups.ts'
 import { Jobs } from './jobs.ts'
 import { type Line, LineChart } from './line-chart.ts'
 import { MoveOffsetsDialog } from './move-offsets.ts'
+import { HiddenTopicsNote } from './omissions.ts'
 import { Copy, failureText, Status, Waiting } from './parts.ts'
 import { Permitted, useIsHidden, useRefusal } from './permissions.ts'
 import { type Column, table } from './table.ts'
@@ -60,7 +61,7 @@ function withoutLag(group: Group): Group {
 
 function GroupView({ group }: { group: Group }): JSX.Element {
   const { t, format } = useConsole()
-  const { verdict, state, members, lag, lagSeconds, caughtUpSeconds } = group
+  const { verdict, state, members, caughtUpSeconds } = group
   const hidesHistory = useIsHidden('commits')
   return h(
     'div',
@@ -85,22 +86,18 @@ function GroupView({ group }: { group: Group }): JSX.Element {
               { key: reason, class: 'verdict' },
               // The group has one state, which is that of the lists.
               verdict === null ? [h(Status, { level: 'warning' }, isLate(group) ? t.lagging : t.unknown), ' '] : null,
-              t.unknownSentences[reason](length),
+              reason === 'no-commit' && members === 0 ? t.uncommitted(length) : t.unknownSentences[reason](length),
             ),
     ),
     h(
       'dl',
       { class: 'facts' },
       h('div', null, h('dt', { title: t.lagExplained }, t.lag), h('dd', null, lagText(group, format))),
-      h(
-        'div',
-        null,
-        h('dt', { title: t.lagTimeExplained }, t.lagTime),
-        h('dd', null, lagSeconds === null || lag === 0 ? '–' : format.span(lagSeconds * 1_000)),
-      ),
+      h('div', null, h('dt', { title: t.lagTimeExplained }, t.lagTime), h('dd', null, lagTimeText(group, format))),
       h('div', null, h('dt', { title: t.membersExplained }, t.members), h('dd', null, format.count(members))),
       h('div', null, h('dt', null, t.state), h('dd', null, stateName(state, t))),
     ),
+    h(HiddenTopicsNote, {}),
     group.protocol === 'share'
       ? h(
           Permitted,
@@ -109,7 +106,7 @@ function GroupView({ group }: { group: Group }): JSX.Element {
         )
       : null,
     group.subtopologies === undefined ? null : h(Topology, { subtopologies: group.subtopologies }),
-    hidesHistory ? null : h(LagChart, { name: group.name }),
+    hidesHistory ? null : h(LagChart, { group }),
     h('h2', null, t.partitions),
     h(Offsets, { group }),
     h('h2', null, t.members),
@@ -117,9 +114,9 @@ function GroupView({ group }: { group: Group }): JSX.Element {
   )
 }
 
-function LagChart({ name }: { name: string }): JSX.Element {
-  const { t, format } = useConsole()
-  const path = `${apiPath('groups', name, 'lag')}?minutes=60`
+function LagChart({ group }: { group: Group }): JSX.Element {
+  const { t } = useConsole()
+  const path = `${apiPath('groups', group.name, 'lag')}?minutes=60`
   const { data: response, failure } = useData<LagHistory>(path, HISTORY_EVERY_MS)
   const history = useMemo(() => (response === null ? null : knownPart(response)), [response])
   const lines = useMemo(() => (history === null ? [] : worstLines(history)), [history])
@@ -134,7 +131,7 @@ function LagChart({ name }: { name: string }): JSX.Element {
     history !== null && history.partitions.length > LINES_MAX
       ? h('p', { class: 'dim' }, t.worstOf(LINES_MAX, history.partitions.length))
       : null,
-    history === null || isEmpty ? null : h(HistoryTable, { history, format }),
+    history === null || isEmpty ? null : h(HistoryTable, { history, group }),
   )
 }
 
@@ -157,14 +154,8 @@ function worstLines({ partitions }: LagHistory): Line[] {
 }
 
 /** The chart as a table, for screen readers. */
-function HistoryTable({
-  history,
-  format,
-}: {
-  history: LagHistory
-  format: ReturnType<typeof useConsole>['format']
-}): JSX.Element {
-  const { t } = useConsole()
+function HistoryTable({ history, group }: { history: LagHistory; group: Group }): JSX.Element {
+  const { t, format } = useConsole()
   const totals = totalLag(history)
   const step = Math.max(1, Math.ceil(totals.length / TABLE_ROWS_MAX))
   const rows = history.timesMs.flatMap((timeMs, index) =>
@@ -191,7 +182,12 @@ function HistoryTable({
         'tbody',
         null,
         rows.map(({ timeMs, lag }) =>
-          h('tr', { key: timeMs }, h('td', null, format.time(timeMs).slice(0, 16)), h('td', null, format.count(lag))),
+          h(
+            'tr',
+            { key: timeMs },
+            h('td', null, format.time(timeMs).slice(0, 16)),
+            h('td', null, lag === null ? '–' : atLeast(format.count(lag), group)),
+          ),
         ),
       ),
     ),

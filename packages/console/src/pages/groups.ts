@@ -4,7 +4,9 @@ import { useCallback, useMemo } from 'preact/hooks'
 import type { GroupSummary, LagHistory, Verdict } from '../api.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData, useStats } from './data.ts'
+import type { Format } from './format.ts'
 import { Spark } from './line-chart.ts'
+import { HiddenTopicsNote, MissingGroupsNote } from './omissions.ts'
 import { Failure, inputOf, Status, Waiting } from './parts.ts'
 import { useIsHidden } from './permissions.ts'
 import { type Column, table } from './table.ts'
@@ -68,6 +70,7 @@ export function GroupsPage(): JSX.Element {
         onInput: (event: Event) => go(addressOf(['groups'], { filter: inputOf(event) }), { replace: true }),
       }),
     ),
+    h(MissingGroupsNote, {}),
     groups === null || failure === null ? null : h(Failure, { failure, retry: reload }),
     groups === null
       ? h(Waiting, { failure, retry: reload })
@@ -81,6 +84,7 @@ export function GroupsPage(): JSX.Element {
           onVisible: loadStats,
           empty: filter === '' ? t.noGroups : t.noGroupLike(filter),
         }),
+    rows.length === 0 ? null : h(HiddenTopicsNote, {}),
   )
 }
 
@@ -100,10 +104,6 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
     // A state such as Stable would read as a good verdict.
     const isUnknown = lag !== null || unknownPartitions !== undefined || whole(group).members === null
     return h('span', { class: 'dim' }, isUnknown ? t.unknown : stateName(name, t))
-  }
-  const lagTimeText = (group: GroupSummary): string => {
-    const { lag, lagSeconds } = whole(group)
-    return lagSeconds === null || lag === 0 ? '–' : format.span(lagSeconds * 1_000)
   }
   return [
     { id: 'name', title: t.name, phone: 'name', cell: ({ name }) => name, order: ({ name }) => name },
@@ -141,19 +141,25 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
       width: '8rem',
       kind: 'number',
       phone: 'fact',
-      cell: lagTimeText,
+      cell: (group) => lagTimeText(whole(group), format),
       order: (group) => whole(group).lagSeconds ?? -1,
     },
     { id: 'hour', title: t.lastHour, width: '8rem', cell: ({ name }) => h(LastHour, { name }) },
   ]
 }
 
-/** Marks the lag as a lower bound if that of some partitions is unknown. */
-export function lagText(
-  { lag, unknownPartitions }: GroupSummary,
-  format: ReturnType<typeof useConsole>['format'],
-): string {
-  return `${lag !== null && unknownPartitions !== undefined ? '≥ ' : ''}${format.count(lag)}`
+export function lagText(group: GroupSummary, format: Format): string {
+  return group.lag === null ? format.count(null) : atLeast(format.count(group.lag), group)
+}
+
+export function lagTimeText(group: GroupSummary, format: Format): string {
+  const { lag, lagSeconds } = group
+  return lagSeconds === null || lag === 0 ? '–' : atLeast(format.span(lagSeconds * 1_000), group)
+}
+
+/** Marks a lag as a lower bound if that of some partitions is unknown. */
+export function atLeast(lag: string, { unknownPartitions }: GroupSummary): string {
+  return unknownPartitions === undefined ? lag : `≥ ${lag}`
 }
 
 /** Translates Kafka's name of a group state into the language of the page. */

@@ -1,6 +1,6 @@
 /** The overview's charts of the last hour: the records that were produced, and the lag of the groups that lag most. */
 import { type ComponentChildren, h, type JSX } from 'preact'
-import type { LagHistory, LastHour } from '../api.ts'
+import type { GroupSummary, LagHistory, LastHour } from '../api.ts'
 import { useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { totalLag } from './groups.ts'
@@ -11,7 +11,8 @@ const EVERY_MS = 20_000
 /** The charts are low, so that the problems below them are on the first screen. */
 const HEIGHT = 130
 
-export function LastHourCharts(): JSX.Element {
+/** `summaries` tell which groups have partitions with an unknown lag. */
+export function LastHourCharts({ summaries }: { summaries: readonly GroupSummary[] }): JSX.Element {
   const { t } = useConsole()
   const { data, failure } = useData<LastHour>('last-hour', EVERY_MS)
   const hidesLag = useIsHidden('commits')
@@ -30,7 +31,10 @@ export function LastHourCharts(): JSX.Element {
   const lagChart = ({ groups }: LastHour) => {
     if (groups.length === 0) return note(t.noLagHistory)
     const timesMs = groups.map(({ history }) => history.timesMs).reduce((a, b) => (b.length < a.length ? b : a))
-    const lines = groups.map(({ name, history }): Line => ({ name, values: lagAt(timesMs, history) }))
+    const lines = groups.map(({ name, history }): Line => {
+      const unknown = summaries.find((group) => group.name === name)?.unknownPartitions
+      return { name: unknown === undefined ? name : t.lagWithout(name, unknown), values: lagAt(timesMs, history) }
+    })
     return h(LineChart, { label: t.lagOverTime, timesMs, lines, height: HEIGHT })
   }
   return h(

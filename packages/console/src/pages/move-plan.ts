@@ -128,7 +128,7 @@ function PlanView({ plan }: { plan: MovePlan }): JSX.Element {
           : []),
       ],
     }),
-    h('h2', null, plan.moves.length === 0 ? t.noMovesNeeded : summaryOf(plan, { t, format })),
+    h('h2', null, plan.moves.length > 0 ? summaryOf(plan, { t, format }) : verdictOf(plan, t)),
     table<PlannedMove>({
       label: t.plannedMoves,
       rows: plan.moves,
@@ -160,6 +160,12 @@ function summaryOf({ moves }: MovePlan, { t, format }: Pick<ReturnType<typeof us
   return t.planSummary(moves.length, format.bytes(moves.reduce((sum, { bytes }) => sum + bytes, 0)))
 }
 
+/** For a plan without moves. */
+function verdictOf({ lackingRoom, hidden }: MovePlan, t: Texts): string {
+  if (lackingRoom !== undefined) return t.noMovePossible
+  return hidden > 0 ? t.noVisibleMovesNeeded : t.noMovesNeeded
+}
+
 function cautionsOf(plan: MovePlan, { planCautions }: Texts): string[] {
   const counted = (['weakened', 'running', 'hidden', 'leaderless', 'kept', 'sharingHost'] as const).filter(
     (name) => plan[name] > 0,
@@ -168,6 +174,8 @@ function cautionsOf(plan: MovePlan, { planCautions }: Texts): string[] {
   return [
     ...counted.map((name) => planCautions[name](plan[name])),
     ...listed.map((name) => planCautions[name](plan[name].join(', '))),
+    ...(plan.lackingRoom === undefined ? [] : [planCautions.lackingRoom(plan.lackingRoom.join(', '))]),
+    ...(plan.unsized === undefined ? [] : [planCautions.unsized(plan.unsized)]),
   ]
 }
 

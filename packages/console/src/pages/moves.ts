@@ -189,7 +189,8 @@ interface EndingProps {
 
 function CancelDialog({ onClose, onDone }: EndingProps): JSX.Element {
   const { t } = useConsole()
-  const weakened = useData<MovesCancellation>('moves/cancellation', MOVES_EVERY_MS).data?.weakened ?? 0
+  const { data, failure } = useData<MovesCancellation>('moves/cancellation', MOVES_EVERY_MS)
+  const weakened = data?.weakened ?? 0
   const run = async (): Promise<string> => {
     remember('moves', null, 'tab')
     await fetchJson('moves', { method: 'DELETE' }).finally(onDone)
@@ -200,6 +201,7 @@ function CancelDialog({ onClose, onDone }: EndingProps): JSX.Element {
     { title: t.cancelMoves, action: t.cancelMoves, command: 'ottla cluster moves --cancel', run, onClose },
     h('p', null, t.cancelMovesExplained),
     weakened > 0 ? h(Caution, {}, t.planCautions.weakened(weakened)) : null,
+    failure === null ? null : h(Caution, {}, t.weakeningUnchecked, ' ', failureText(failure, t)),
   )
 }
 

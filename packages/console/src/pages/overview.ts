@@ -19,11 +19,13 @@ import { nowMs } from './browser.ts'
 import { Connect } from './connect.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
+import { DISK_SHARE_LOW, DiskBar } from './disk-bar.ts'
 import { FirstSteps, isFirstVisit } from './first-steps.ts'
 import { GroupState, isLate, lagText } from './groups.ts'
 import { LastHourCharts } from './last-hour.ts'
 import { Spark } from './line-chart.ts'
 import { MovesNotice } from './moves.ts'
+import { HiddenTopicsNote, MissingGroupsNote, UnreadDisksNote } from './omissions.ts'
 import { Icon, LoadingPage } from './parts.ts'
 import { useIsHidden } from './permissions.ts'
 import { problemText } from './problem-text.ts'
@@ -41,7 +43,6 @@ const TOPICS_EVERY_MS = 2_000
 const RATES_MAX = 60
 const OWN_ROWS_MAX = 5
 const TREND_VALUES_MIN = 6
-const DISK_SHARE_LOW = 0.15
 
 export function OverviewPage(): JSX.Element {
   const { t, cluster, isOld } = useConsole()
@@ -74,10 +75,12 @@ export function OverviewPage(): JSX.Element {
     isOld
       ? null
       : h(Health, { problems, isPartial: cluster.partial === true, groups: failure === null ? groups : failure }),
-    isFirst ? null : h(LastHourCharts, {}),
+    isFirst ? null : h(LastHourCharts, { summaries: groups?.furthest ?? [] }),
     isOld || problems.length === 0 ? null : h(Problems, { problems }),
     h(MovesNotice, {}),
     isFirst ? h(FirstSteps, { topics: topics ?? [] }) : h(Tiles, { cluster, groups, rates }),
+    isFirst || hidesBrokers ? null : [h(UnreadDisksNote, {}), h(HiddenTopicsNote, {})],
+    h(MissingGroupsNote, {}),
     h(
       'div',
       { class: 'columns' },
@@ -114,10 +117,10 @@ interface HealthProps {
 
 /** The cluster is reported as healthy only if every check has completed. */
 function Health({ problems, isPartial, groups }: HealthProps): JSX.Element {
-  const { t } = useConsole()
+  const { t, cluster } = useConsole()
   const hidesCommits = useIsHidden('commits')
   if (problems.length === 0) {
-    const note = lagNoteOf(groups, t)
+    const note = lagNoteOf(groups, t) ?? (cluster?.mayOmitGroups === true && !isPartial ? t.groupsSilent : null)
     if (note === null && isPartial) return h('h1', { class: 'health' }, t.partlyWell)
     if (note === null) return h('h1', { class: 'health good' }, h(Icon, { name: 'good' }), t.allWell)
     const link = h('a', { href: 'groups' }, note)
@@ -231,10 +234,8 @@ function Tiles({ cluster, groups, rates }: TilesProps): JSX.Element {
             isKnown: share !== null,
             isBad: share !== null && share < DISK_SHARE_LOW,
           },
-          share === null
-            ? null
-            : h('meter', { min: 0, max: 1, low: DISK_SHARE_LOW, value: share, 'aria-label': t.diskFree }),
-          share === null ? null : t.diskShare(Math.round(100 * share), format.bytes(fullest!.totalBytes)),
+          share === null ? null : h(DiskBar, fullest!),
+          share === null ? null : t.diskShare(Math.round(100 * (1 - share)), format.bytes(fullest!.totalBytes)),
         ),
     h(
       Tile,
@@ -246,6 +247,9 @@ function Tiles({ cluster, groups, rates }: TilesProps): JSX.Element {
         href: 'groups',
       },
       groups === null ? null : t.ofGroups(groups.counted || groups.total),
+      groups === null || [0, groups.total].includes(groups.counted)
+        ? null
+        : t.unjudgedGroups(groups.total - groups.counted),
     ),
   )
 }

@@ -97,10 +97,18 @@ export const english = {
   tooManyPartitions: 'This cluster has too many partitions for this chart. Use the Grafana dashboard.',
   historyUnavailable: 'The history cannot be read at the moment.',
   noLagHistory: 'No group has a known lag.',
+  disk: 'Disk',
+  free: (bytes: string) => `${bytes} free`,
+  diskUsed: 'Used disk space',
   diskLow: 'Nearly full',
-  diskShare: (percent: number, total: string) => `${percent} % of ${total}`,
+  diskShare: (percent: number, total: string) => `${percent} % of ${total} used`,
   groupsBehind: 'Lagging groups',
   ofGroups: (count: number) => `of ${count}`,
+  unjudgedGroups: (count: number) => `, ${count} more unknown`,
+  disksUnknown: (brokers: string) => `Brokers whose free disk space is unknown: ${brokers}.`,
+  lagWithout: (group: string, count: number) => `${group}, not counting ${partitionsText(count)}`,
+  onlyVisibleTopics: 'The figures and states cover only the topics that you are authorized to describe.',
+  groupsMayBeMissing: 'Some groups may be missing, because their coordinator may be unavailable.',
   ownTopics: 'Your topics',
   ownGroups: 'Your groups',
   lagging: 'Lagging',
@@ -187,6 +195,7 @@ export const english = {
   oldestExplained:
     'Retention deletes whole segments, and not the active segment, so some records outlive the retention period.',
   deleteOldRecords: 'Delete old records',
+  deletionUnchecked: 'The preview could not check whether the settings of the topic forbid the deletion.',
   deleteOldExplained:
     'Frees space in a topic that has grown too large. In each partition, the records before the offset for this timestamp are deleted.',
   olderThan: 'Older than',
@@ -376,6 +385,8 @@ export const english = {
     'no-history': (count: number) =>
       `Whether the lag of ${partitionsText(count)} is growing is unknown. That needs Read on __consumer_offsets, and a group other than a share group.`,
   },
+  uncommitted: (count: number) =>
+    `The lag omits ${partitionsText(count)} with records but no commit. There, auto.offset.reset decides where a consumer starts.`,
   caughtUpIn: (time: string) => `At this rate it will catch up in ${time}.`,
   silentMembers:
     'The group has lag, and its members have not committed offsets recently. Check the logs of its consumers.',
@@ -477,7 +488,7 @@ export const english = {
   balance: 'Balance',
   drain: 'Drain',
   balanceExplained:
-    'This plan evens out bytes and leaders, and spreads replicas over hosts and racks. Nothing moves until you start it.',
+    'This plan evens out bytes, replicas and leaders, and spreads replicas over hosts and racks. Nothing moves until you start it.',
   drainExplained:
     'This plan moves the replicas off the selected brokers. New partitions can still be placed there, so plan again before you stop them.',
   brokersToDrain: 'Brokers to drain',
@@ -486,7 +497,13 @@ export const english = {
   plannedMoves: 'Planned moves',
   planSummary: (moves: number, bytes: string) => `${many(moves, 'move', 'moves')}, ${bytes} to copy`,
   noMovesNeeded: 'No moves are needed',
+  noVisibleMovesNeeded: 'No moves are needed for the topics that you are authorized to describe',
+  noMovePossible: 'No move is possible, for lack of disk space',
+  weakeningUnchecked: 'Could not check whether this weakens partitions.',
   planCautions: {
+    lackingRoom: (brokers: string) =>
+      `Brokers that have no room for more replicas: ${brokers}. A tenth of each disk is reserved.`,
+    unsized: (count: number) => `The sizes omit ${partitionsText(count)} without a running replica.`,
     weakened: (count: number) =>
       `This weakens ${partitionsText(count)}: the failure of a broker, a host or a rack will leave fewer in-sync replicas.`,
     cordoned: (brokers: string) => `Cordoned brokers, which get no replicas: ${brokers}.`,

@@ -9,6 +9,7 @@ import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DeleteRecordsDialog } from './delete-records.ts'
 import { ottlaCommand } from './format.ts'
+import { MissingGroupsNote } from './omissions.ts'
 import { Copy, Field, inputOf, Status, Tabs, Waiting } from './parts.ts'
 import { Permitted, useDenial, useIsHidden, useRefusal } from './permissions.ts'
 import { RecordsTab } from './records.ts'
@@ -73,7 +74,7 @@ interface TabProps {
 }
 
 function Tab({ tab, name, topic, sent, reload }: TabProps): JSX.Element {
-  if (tab === 'groups') return h(GroupsTab, { name })
+  if (tab === 'groups') return h('div', null, h(MissingGroupsNote, {}), h(GroupsTab, { name }))
   if (tab === 'partitions')
     return topic === null ? h(Waiting, { failure: null, retry: reload }) : h(PartitionsTab, { topic, reload })
   if (tab === 'settings') return h(SettingsList, { of: 'topic', name })
@@ -90,6 +91,8 @@ function Summary({ name, topic }: { name: string; topic: Topic | null }): JSX.El
   const hidesSize = useIsHidden('brokers')
   const replicationFactor = topic?.replicationFactor ?? 1
   const stored = topic?.partitionList.flatMap((one) => one.stored ?? []) ?? []
+  const storedBytes = stored.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0)
+  const isStoredWhole = topic?.partitionList.every((one) => one.stored?.bytes != null) === true
   const copyError = stored.find(({ error }) => error !== null)?.error
   return h(
     'dl',
@@ -124,7 +127,11 @@ function Summary({ name, topic }: { name: string; topic: Topic | null }): JSX.El
           'div',
           null,
           h('dt', null, t.inObjectStore),
-          h('dd', null, format.bytes(stored.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0))),
+          h(
+            'dd',
+            null,
+            isStoredWhole ? format.bytes(storedBytes) : storedBytes > 0 ? `≥ ${format.bytes(storedBytes)}` : t.unknown,
+          ),
         ),
     h('div', null, h('dt', null, t.recordsPerSecond), h('dd', null, format.rate(stats?.recordsIn))),
     stats?.retentionMs === null ? null : h('div', null, h('dt', null, t.kept), h('dd', null, h(Retention, { stats }))),
@@ -336,6 +343,7 @@ function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => voi
       run,
       onClose,
     },
+    h(MissingGroupsNote, {}),
     readers === null
       ? h('p', { class: 'dim' }, failure === null ? t.loading : t.readersUnknown)
       : h(

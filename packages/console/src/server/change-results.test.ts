@@ -52,7 +52,6 @@ test('the preview of a deletion fails for a compacted topic, as the deletion doe
   await producer.sendBatch('c', [{ key: 'k', value: 'x', timestampMs: 1 }])
   assert.match(await send('POST /topics/c/deletions', { plan: [{ partition: 0, before: 1 }] }), /POLICY_VIOLATION/)
   const preview = await send('GET /topics/c/deletions?before=2')
-  t.todo('A preview can promise a deletion of records that the topic forbids')
   assert.match(preview, /POLICY_VIOLATION/)
 })
 

@@ -2,7 +2,7 @@
 
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
-import { errorsOf, executeRecordDeletion, planRecordDeletion } from '@ottla/insight/changes'
+import { checkDeletion, errorsOf, executeRecordDeletion, planRecordDeletion } from '@ottla/insight/changes'
 import type { Access } from '@ottla/insight/cluster'
 import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
@@ -10,11 +10,13 @@ import { objectOf, textIn, wholeIn } from './api/route.ts'
 import { failureOf, requireComplete } from './change-results.ts'
 
 /**
- * Rejects unless the plan covers every partition, because its execution would otherwise report a part of the topic as
- * the whole.
+ * Rejects if the topic forbids the deletion. Also rejects unless the plan covers every partition, because its execution
+ * would otherwise report a part of the topic as the whole.
  */
 export async function previewDeletion(client: Client, topic: string, timeMs: number): Promise<DeletionPlan> {
   const plan = await planRecordDeletion(client, topic, { before: { kind: 'time', timeMs } })
+  const { refusal } = await checkDeletion(client, topic, { of: 'records' })
+  if (refusal !== null) throw refusal
   if (plan.failed.length === 0) return plan.deletions
   throw failureOf(
     errorsOf(plan),
@@ -40,11 +42,15 @@ export async function carryOutDeletion(client: Client, topic: string, body: unkn
 }
 
 /**
- * Returns the timestamp of the oldest record, or null if the topic is empty or the caller is not authorized to read it.
+ * Returns the timestamp of the oldest record, or null if the topic is empty, a partition has no leader, or the
+ * caller is not authorized to read it.
  */
 export async function oldestRecordMs({ client, memory }: Access, topic: string): Promise<number | null> {
-  const partitions = await partitionsOf(client, topic)
-  const queries = (at: 'beginning' | 'end') => partitions.map((partition) => ({ topic, partition, at }))
+  const [described] = await describeTopics(client, [topic])
+  orThrow(described)
+  const { partitions } = described!
+  if (partitions.some(({ leader }) => leader < 0)) return null
+  const queries = (at: 'beginning' | 'end') => partitions.map(({ partition }) => ({ topic, partition, at }))
   const [starts, ends] = await Promise.all([
     listOffsets(client, queries('beginning')),
     listOffsets(client, queries('end')),
@@ -54,11 +60,4 @@ export async function oldestRecordMs({ client, memory }: Access, topic: string):
     .filter(({ offset, end }) => offset < end)
   const times = (await memory.recordTimes.timesOf(client, positions)).filter((time) => typeof time === 'number')
   return times.length === 0 ? null : Math.min(...times)
-}
-
-/** The partitions that have a leader. */
-async function partitionsOf(client: Client, name: string): Promise<number[]> {
-  const [topic] = await describeTopics(client, [name])
-  orThrow(topic)
-  return topic!.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition)
 }

@@ -28,13 +28,18 @@ export class KnownPermissions {
     this.#clock = clock
   }
 
+  /** Whether the last answer has shown that asking is needless, or that the brokers cannot answer. */
+  get isUnrestricted(): boolean {
+    return this.#clock.monotonicMs() < this.#unrestrictedUntilMs
+  }
+
   /**
    * Returns the items that the user is not known to be denied. If no broker responds, the last answers apply. Never
    * rejects.
    */
   async filter<T>(client: Client, items: readonly T[], needOf: (item: T) => AccessCheck): Promise<T[]> {
+    if (this.isUnrestricted) return [...items]
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs < this.#unrestrictedUntilMs) return [...items]
     const needs = new Map(items.map(needOf).map((need) => [keyOf(need), need]))
     const isStale = (key: string): boolean => nowMs - (this.#answers.get(key)?.atMs ?? -Infinity) >= ANSWER_AGE_MS_MAX
     const checks = [...needs].flatMap(([key, need]) => (isStale(key) ? [need] : []))

@@ -5,6 +5,7 @@
 export { addAcls, planAclRemoval, removeAcls } from './acl-changes.ts'
 export { type ChangeResult, errorsOf, StalePlanError } from './change-result.ts'
 export { credentialsOf, removeCredentials, setPassword } from './credential-changes.ts'
+export { checkDeletion } from './deletion-check.ts'
 export {
   executeOffsetReset,
   type OffsetReset,

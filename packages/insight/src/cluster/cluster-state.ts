@@ -2,16 +2,8 @@
 
 import { withTimeout } from '@ottla/base/time'
 import { type Client, isRetriable } from '@ottla/client'
-import {
-  type ClusterDescription,
-  describeCluster,
-  type LogDirectory,
-  listTopics,
-  type TopicDescription,
-} from '@ottla/client/admin'
-import { UnsupportedVersionError } from '@ottla/client/errors'
+import { type ClusterDescription, type LogDirectory, listTopics, type TopicDescription } from '@ottla/client/admin'
 import { onTopic } from '../access/known-permissions.ts'
-import { checkPermissions } from '../access/permissions.ts'
 import type { Access } from '../cluster-memory.ts'
 import type { BrokerSummary, HostSummary, Problem } from '../views.ts'
 import { brokerActivities } from './broker-activity.ts'
@@ -20,6 +12,7 @@ import { problemsOf } from './cluster-problems.ts'
 import { hostSummaries } from './host-summaries.ts'
 import { readMinimums } from './in-sync-minimums.ts'
 import { logDirectories, probeBrokers, RESPONSE_MS_MAX, taskFailures } from './log-directories.ts'
+import { hasHiddenTopics, withStoppedBrokers } from './omissions.ts'
 import { isUnderReplicated, withReassignments } from './replication.ts'
 
 export interface ClusterState {
@@ -36,9 +29,6 @@ export interface ClusterState {
   /** Whether the caller may not see all disks, background tasks or topics, so that there may be further problems. */
   readonly isPartial: boolean
 }
-
-/** The number of unlisted topics that are checked. The others may just have been created or deleted. */
-const UNLISTED_CHECKED_MAX = 10
 
 export async function readCluster({ client, memory }: Access): Promise<ClusterState> {
   const [cluster, topics, seesBrokers, seesSettings] = await Promise.all([
@@ -99,6 +89,8 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     problems: memory.problems.identify(findings, client.ports.clock.wallMs()),
     isPartial:
       brokers.some(({ id, logBytes }) => logBytes === null && !silent.includes(id)) ||
+      // The disks of a stopped broker cannot show whether it has replicas of hidden topics.
+      (alive.length < cluster.brokers.length && !(await memory.permissions.allows(client, onTopic('describe', '*')))) ||
       (await hasHiddenTopics(client, { topics, directories })),
   }
 }
@@ -126,35 +118,12 @@ async function learnAddresses(client: Client, brokers: ClusterDescription['broke
   if (!isKnown) await withTimeout(() => client.metadata.refresh(), bound).catch(() => {})
 }
 
-/** The log directories also list the topics that the caller may not describe. */
-async function hasHiddenTopics(
-  client: Client,
-  { topics, directories }: Pick<ClusterState, 'topics' | 'directories'>,
-): Promise<boolean> {
-  const stored = new Set(directories.flatMap(({ replicas }) => replicas.map(({ topic }) => topic)))
-  const unlisted = [...stored.difference(new Set(topics.map(({ name }) => name)))].slice(0, UNLISTED_CHECKED_MAX)
-  const checks = unlisted.map(
-    (resourceName) => ({ resourceType: 'topic', resourceName, operation: 'describe' }) as const,
-  )
-  return (await checkPermissions(client, checks)).some((isAllowed) => isAllowed !== true)
-}
-
 /** Returns all topics, including internal topics, sorted by name. */
 export async function allTopics({ client, memory }: Access): Promise<TopicDescription[]> {
   const mayAsk = () => memory.permissions.allowsOnCluster(client, 'describe')
   return await memory.shared('topics', async () => {
     return await withReassignments(client, await soon((bound) => listTopics(client, bound)), { mayAsk })
   })
-}
-
-/** Kafka before 4.0 lists only the running brokers. */
-async function withStoppedBrokers(client: Client, bound: { readonly timeoutMs: number }): Promise<ClusterDescription> {
-  try {
-    return await describeCluster(client, { ...bound, includeFenced: true })
-  } catch (error) {
-    if (!(error instanceof UnsupportedVersionError)) throw error
-    return await describeCluster(client, bound)
-  }
 }
 
 /**

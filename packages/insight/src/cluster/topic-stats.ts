@@ -64,7 +64,9 @@ export async function topicStats({ client, memory }: Access, names: readonly str
         // The count is inexact for compacted and transactional topics. A transaction marker occupies an offset, but is
         // not a record. A topic whose settings the caller may not describe may be compacted.
         exact: cleanupPolicy?.includes('compact') === false && own.every(({ timestampMs }) => timestampMs !== null),
-        newestMs: own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null),
+        newestMs: isComplete
+          ? own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null)
+          : null,
         recordsIn: isComplete
           ? memory.growth.of(`records of ${name}`, sum(partitions.map(({ end }) => end)), partitions.length)
           : null,

@@ -52,7 +52,7 @@ export async function withoutStats(client: Client, options: { signal?: AbortSign
  * so that these groups do not delay the rest.
  */
 export async function groupStats(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
-  return (await readGroups(access, names)).map(({ summary }) => summary)
+  return (await readGroups(access, names, allPartitions)).map(({ summary }) => summary)
 }
 
 /** What the metrics show of a group. */
@@ -65,9 +65,14 @@ export interface JudgedGroup extends GroupSummary {
   readonly isUnread: boolean
 }
 
-/** Omits the same groups as `groupStats`. */
+/**
+ * Omits the same groups as `groupStats`. A group without members is judged only where it has committed, because alerts
+ * are written against these values.
+ */
 export async function judgeGroups(access: GroupAccess, names: readonly string[]): Promise<JudgedGroup[]> {
-  return (await readGroups(access, names)).map(({ summary, partitions }) => ({
+  const partitionsOf: typeof allPartitions = async (_, group, committed) =>
+    group.members.length === 0 ? committed.toSorted(byPartition) : await allPartitions(access, group, committed)
+  return (await readGroups(access, names, partitionsOf)).map(({ summary, partitions }) => ({
     ...summary,
     // Alerts on the age must not fire for a share group's delayed records.
     ...(summary.protocol === 'share' && { lagSeconds: null }),
@@ -85,6 +90,7 @@ export async function judgeGroups(access: GroupAccess, names: readonly string[])
 async function readGroups(
   access: GroupAccess,
   names: readonly string[],
+  partitionsOf: typeof allPartitions,
 ): Promise<{ readonly summary: GroupSummary; readonly partitions: readonly PartitionLag[] }[]> {
   // Describe on the cluster lists all groups, but does not allow describing them.
   const allowed = await access.memory.permissions.filter(access.client, names, (name) => onGroup('describe', name))
@@ -95,19 +101,19 @@ async function readGroups(
   const groups = described.filter((group) => group !== null).filter(({ error }) => error === null)
   const lags = await groupLags(access, groups.map(lagQueryOf))
   const found = await inParallel(groups, async (group) => {
-    const all = await allPartitions(access, group, lags.get(group.groupId)!).catch(() => null)
+    const committed = lags.get(group.groupId)!
+    const all = committed instanceof Error ? null : await partitionsOf(access, group, committed).catch(() => null)
     return all === null ? [] : [{ summary: summaryOf(group, all), partitions: all }]
   })
   return found.flat()
 }
 
-/** Adds the partitions without a commit. Rejects if the committed offsets could not be read. */
+/** Adds the partitions without a commit. */
 async function allPartitions(
   access: GroupAccess,
   group: GroupDescription,
-  committed: readonly PartitionLag[] | Error,
+  committed: readonly PartitionLag[],
 ): Promise<PartitionLag[]> {
-  if (committed instanceof Error) throw committed
   const all = [...committed, ...(await uncommittedPartitions(access, { group, committed }))]
   return all.sort(byPartition)
 }
@@ -136,7 +142,9 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
     group!.type === 'share' ? recordsInFlight(access, name) : null,
     describeApplication(access.client, group!),
   ])
-  const lags = await allPartitions(access, group!, allLags.get(name)!)
+  const committed = allLags.get(name)!
+  if (committed instanceof Error) throw committed
+  const lags = await allPartitions(access, group!, committed)
   const withUnknownLag = new Set(lags.filter(({ lag }) => lag === null).map(({ topic }) => topic))
   const { current, left, shrinking } = progressOf(group!, lags)
   const owners = new Map(
@@ -205,7 +213,6 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
   const { current: lags, unconsumed, shrinking } = progressOf(group, all)
   const known = all.flatMap(({ lag }) => (lag === null ? [] : [lag]))
   const waiting = lags.flatMap(({ waitingMs }) => (waitingMs === null ? [] : [waitingMs]))
-  const verdicts = lags.map(({ verdict }) => verdict)
   const unknownPartitions = all.length - known.length
   // A lower bound of 0 says nothing, but would look like a group that has caught up.
   const bound = (value: number, isComplete: boolean): number | null =>
@@ -215,7 +222,7 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
     unknownPartitions === 0,
   )
   const waitingMs = waiting.reduce((longest, one) => Math.max(longest, one), 0)
-  const verdict = groupVerdict(verdicts, shrinking)
+  const verdict = overallVerdict(group, lags, shrinking)
   const stuck = lags.filter(isStuck).map(({ topic, partition }) => ({ topic, partition }))
   const unread = unconsumed.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
   const expired = Array.from(
@@ -242,6 +249,25 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
     ...(unread.length > 0 && { unsubscribed: [...new Set(unread.map(({ topic }) => topic))] }),
     ...(isEstimable ? { caughtUpSeconds: Math.round(backlog / shrinking / 1000) } : {}),
   }
+}
+
+/**
+ * A group without members that catches up has consumers with manual assignments, which may leave other partitions
+ * alone. Without that verdict, its backlog would count as an error.
+ */
+function overallVerdict(
+  { members }: GroupDescription,
+  lags: readonly PartitionLag[],
+  shrinking: number | null,
+): GroupSummary['verdict'] {
+  const over = (some: readonly PartitionLag[]) =>
+    groupVerdict(
+      some.map(({ verdict }) => verdict),
+      shrinking,
+    )
+  const isCatchingUp =
+    members.length === 0 && over(lags.filter(({ committed }) => committed !== null)) === 'catching-up'
+  return isCatchingUp ? 'catching-up' : over(lags)
 }
 
 /**

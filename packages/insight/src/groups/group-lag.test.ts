@@ -37,7 +37,7 @@ const at = (partition: number, offset: number) => ({ topic: 'orders', partition,
 test('a group with an unresponsive coordinator is not reported as caught up', async () => {
   await using opened = await open()
   const { client } = opened
-  for (const name of ['billing', 'silent']) await alterGroupOffsets(client, name, { offsets: [at(0, 5)] })
+  for (const name of ['billing', 'silent']) await alterGroupOffsets(client, name, { offsets: [at(0, 5), at(1, 5)] })
   const memory = new ClusterMemory()
   assert.equal((await memory.groups.laggingGroups({ client, memory })).counted, 2)
   const connections = withProperty(client.connections, 'any', () => {

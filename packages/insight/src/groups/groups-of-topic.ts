@@ -16,7 +16,7 @@ import { uncommittedPartitions } from './uncommitted-partitions.ts'
  */
 export async function groupsOfTopic(access: GroupAccess, name: string): Promise<TopicGroup[]> {
   const { client, memory } = access
-  const listed = (await listGroups(client)).filter(({ type }) => type !== 'streams')
+  const listed = await listGroups(client)
   const groups = await memory.permissions.filter(client, listed, ({ groupId }) => onGroup('describe', groupId))
   const found = await inParallel(groups, async (group): Promise<TopicGroup[]> => {
     const lags = await lagsOf(access, group, name).catch((error) =>
@@ -40,14 +40,16 @@ async function lagsOf(access: GroupAccess, { groupId, state }: GroupListing, nam
   const isOfTopic = ({ topic }: { readonly topic: string }): boolean => topic === name
   const committed = (await listGroupOffsets(client, groupId, options)).filter(isOfTopic)
   const lags = committed.map(({ lag }) => (lag < 0 ? null : lag))
-  if (state === 'Empty') return lags
-  const [described] = await describeGroups(client, [groupId], options)
+  const [described] =
+    state === 'Empty' ? [{ error: null, members: [] }] : await describeGroups(client, [groupId], options)
   // The description is denied if the user may not describe one of the group's other topics.
   if (described!.error !== null) return lags.map(() => null)
   // Members that have only partitions of other topics must not look like members without an assignment yet.
   const members = described!.members
     .filter(({ assignment }) => assignment.length === 0 || assignment.some(isOfTopic))
     .map((member) => ({ ...member, assignment: member.assignment.filter(isOfTopic) }))
+  // A running group has left the topic, so only a stopped one may resume in further partitions.
+  if (members.length === 0 && described!.members.length > 0) return lags
   const uncommitted = await uncommittedPartitions(access, { group: { groupId, members }, committed })
   return [...lags, ...uncommitted.map(({ lag }) => lag)]
 }

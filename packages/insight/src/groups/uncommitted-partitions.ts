@@ -14,8 +14,8 @@ interface Place {
 }
 
 /**
- * Returns a row for each assigned partition that is not in `committed`. Only a partition without records has a lag,
- * which is 0.
+ * Returns a row for each assigned partition that is not in `committed`. A group without assignments is taken to consume
+ * every partition of the topics in `committed`. Only a partition without records has a lag, which is 0.
  */
 export async function uncommittedPartitions(
   { client, memory }: GroupAccess,
@@ -23,16 +23,16 @@ export async function uncommittedPartitions(
 ): Promise<PartitionLag[]> {
   const known = new Set(committed.map(keyOf))
   const assigned = group.members.flatMap(({ assignment }) => assignment)
-  // The members of a classic group have no assignments while it rebalances, which a stuck member can prolong for
-  // minutes.
-  const isRebalancing = group.members.length > 0 && assigned.length === 0
-  const hints = isRebalancing ? committed : assigned.filter((place) => !known.has(keyOf(place)))
+  // A stopped group has no assignments. Neither has a classic group while it rebalances, which a stuck member can
+  // prolong for minutes.
+  const isUnassigned = assigned.length === 0
+  const hints = isUnassigned ? committed : assigned.filter((place) => !known.has(keyOf(place)))
   const options = { timeoutMs: GROUP_MS_MAX }
   const names = new Set(hints.map(({ topic }) => topic))
   const allowed = await memory.permissions.filter(client, [...names], (name) => onTopic('describe', name))
   const topics = await describeTopics(client, allowed, options)
   const existing = topics.flatMap(({ name: topic, partitions }) => partitions.map((one) => ({ ...one, topic })))
-  const wanted = new Map((isRebalancing ? existing : hints).map((place) => [keyOf(place), place]))
+  const wanted = new Map((isUnassigned ? existing : hints).map((place) => [keyOf(place), place]))
   for (const key of known) wanted.delete(key)
   const led = existing.filter((one) => one.leader >= 0 && wanted.has(keyOf(one)))
   const offsetsAt = async (at: 'beginning' | 'end'): Promise<ReadonlyMap<string, number>> => {
@@ -42,7 +42,7 @@ export async function uncommittedPartitions(
   }
   const [starts, ends] = await Promise.all([offsetsAt('beginning'), offsetsAt('end')])
   const hidden = names.difference(new Set(topics.filter(({ error }) => !isDenied(error)).map(({ name }) => name)))
-  return Array.from(wanted, ([key, { topic, partition }]): PartitionLag => {
+  const rows = Array.from(wanted, ([key, { topic, partition }]): PartitionLag => {
     const end = ends.get(key) ?? null
     const row = { group: group.groupId, topic, partition, committed: null, end }
     if (end !== null && end === starts.get(key)) return { ...row, lag: 0, waitingMs: 0, verdict: 'fine', shrinking: 0 }
@@ -56,6 +56,8 @@ export async function uncommittedPartitions(
       unknown: end === null ? unavailable : 'no-commit',
     }
   })
+  // An empty partition adds nothing to the lag of a stopped group, which may never have consumed it.
+  return group.members.length > 0 ? rows : rows.filter(({ lag }) => lag === null)
 }
 
 function keyOf({ topic, partition }: Place): string {

@@ -9,7 +9,14 @@ import {
   worstState,
 } from '@ottla/client/admin'
 import { CLUSTER, onTopic } from '@ottla/insight/access'
-import { type Access, allTopics, lastHour, RESPONSE_MS_MAX, readCluster } from '@ottla/insight/cluster'
+import {
+  type Access,
+  allTopics,
+  lastHour,
+  mayOmitCoordinators,
+  RESPONSE_MS_MAX,
+  readCluster,
+} from '@ottla/insight/cluster'
 import type { ClusterOverview, MirrorSummary } from '../../api.ts'
 import type { ApiContext, Route } from './route.ts'
 
@@ -92,12 +99,13 @@ async function overview({
   traffic: countTraffic,
 }: ApiContext): Promise<ClusterOverview> {
   const hidden = await hiddenParts({ client, memory })
-  const [{ clusterId, controllerId, brokers, hosts, topics, directories, problems, isPartial }, groups, traffic] =
-    await Promise.all([
-      readCluster({ client, memory }),
-      listGroups(client, { timeoutMs: RESPONSE_MS_MAX }).catch(() => null),
-      countTraffic(),
-    ])
+  const [state, groups, mayOmitGroups, traffic] = await Promise.all([
+    readCluster({ client, memory }),
+    listGroups(client, { timeoutMs: RESPONSE_MS_MAX }).catch(() => null),
+    mayOmitCoordinators({ client, memory }, 'groups'),
+    countTraffic(),
+  ])
+  const { clusterId, controllerId, brokers, hosts, topics, directories, problems, isPartial } = state
   return {
     clusterId,
     version: VERSION,
@@ -115,6 +123,7 @@ async function overview({
     applicationTopics: topics.filter(({ name, isInternal }) => !isInternal && name !== '_schemas').length,
     partitions: topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
     groups: groups?.length ?? null,
+    ...(mayOmitGroups && { mayOmitGroups }),
     problems,
     ...(isPartial && { partial: true }),
     rates: await memory.rates(client, {

@@ -145,10 +145,16 @@ test('applies the previewed offset reset exactly, or rejects it if the group has
   await using producer = new Producer(client)
   await producer.send('orders', { partition: 0, value: 'came after the plan' })
   await console.get('/groups/billing/offsets', { body: { plan } })
-  assert.deepEqual(await committed(), [[0, 5]])
+  assert.deepEqual(await committed(), [
+    [0, 5],
+    [1, null],
+  ])
   const rejected = await console.request('/api/v1/groups/billing/offsets', { body: { plan } })
   assert.deepEqual([rejected.status, JSON.parse(rejected.text).code], [409, 'PLAN_IS_OLD'])
-  assert.deepEqual(await committed(), [[0, 5]])
+  assert.deepEqual(await committed(), [
+    [0, 5],
+    [1, null],
+  ])
   for (const wrong of ['all', [1], [{ topic: 'orders', partition: 0, new: 1 }]]) {
     const { status } = await console.request('/api/v1/groups/billing/offsets', { body: { plan: wrong } })
     assert.equal(status, 400, JSON.stringify(wrong))

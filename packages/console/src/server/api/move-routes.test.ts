@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
 import type { StartOptions } from '@ottla/broker'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
@@ -63,6 +64,15 @@ test('a plan names the cordoned brokers, and the cancellation of an unfinished c
   assert.deepEqual([weakened, cordoned], [0, []])
   await it.start({ moves, bytesPerSecond: 1 })
   assert.deepEqual(await it.console.get('/moves/cancellation'), { weakened: 0 })
+})
+
+test('a plan names the brokers that would receive replicas if their disks had room', async (t) => {
+  await using it = await fixture()
+  await createTopics(it.client, [{ name: 'more', assignments: [[2], [2], [2]] }])
+  assert.equal((await it.console.get<MovePlan>('/moves/plan')).lackingRoom, undefined)
+  t.mock.method(MemoryDisk.prototype, 'space', () => ({ totalBytes: 100e9, usableBytes: 8e9 }))
+  const { moves, lackingRoom } = await it.console.get<MovePlan>('/moves/plan')
+  assert.deepEqual([moves, lackingRoom], [[], [1]])
 })
 
 /** Broker 2 is alone in its rack. */

@@ -1,6 +1,8 @@
 /** The routes that plan a balance or a drain, start its moves, follow them, and end them. */
 import {
+  brokersLackingRoom,
   cordonedBrokers,
+  countUnsized,
   hasBroker,
   isRunning,
   planBalance,
@@ -96,6 +98,8 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
   const measured = withTraffic(state, await sampleTraffic(client, stored.state, { signal }))
   try {
     const { moves, before, after, kept, leaderless, sharingHost } = planBalance(measured, { drain })
+    const lackingRoom = brokersLackingRoom(measured, { moves, drain })
+    const unsized = countUnsized(state)
     return {
       moves,
       before,
@@ -109,6 +113,8 @@ async function plan({ client, signal }: ApiContext, drain: readonly number[]): P
       running: running.length,
       offline: after.map(({ broker }) => broker).filter((id) => !drain.includes(id) && !isRunning(state, id)),
       unknownCapacity: state.brokers.filter(({ freeBytes }) => freeBytes === undefined).map(({ id }) => id),
+      ...(unsized > 0 && { unsized }),
+      ...(lackingRoom.length > 0 && { lackingRoom }),
     }
   } catch (error) {
     throw error instanceof TooFewBrokersError ? new HttpError(409, error.message, { cause: error }) : error
