@@ -20,4 +20,5 @@ export { cordonedBrokers, hasBroker, presentBrokers, readAssignments, readCluste
 export { findThrottle, fitsInThrottle, Throttle } from './throttle.ts'
 export { TieredSizes } from './tiered-sizes.ts'
 export { sampleTraffic, type TrafficByPartition, withTraffic } from './traffic.ts'
+export { unevenness, unevenTraffic } from './unevenness.ts'
 export { brokersLackingRoom, countUnsized, type HiddenPartition, hiddenPartitions } from './verdict.ts'

@@ -52,3 +52,9 @@ test('the size of a partition is unknown if none of its brokers is running', () 
   assert.equal(countUnsized(stateOf(3, [ROOMY, ROOMY, ROOMY])), 0)
   assert.equal(countUnsized(stateOf(3, [ROOMY, ROOMY])), 4)
 })
+
+test('a full broker lacks room for empty replicas too', () => {
+  const { brokers, partitions } = stateOf(2, [ROOMY, ROOMY, FULL])
+  const state = { brokers, partitions: partitions.map((one) => ({ ...one, bytes: 0 })) }
+  assert.deepEqual(brokersLackingRoom(state, { moves: planBalance(state).moves, drain: [] }), [3])
+})

@@ -6,9 +6,6 @@ import { type BalancedBroker, type ClusterState, isRunning, keyOf } from './clus
 import { type Move, planBalance } from './plan.ts'
 import { NO_CAPACITY, type Snapshot } from './snapshot.ts'
 
-/** The planner reserves space for empty replicas too, in all at most this share of the cluster's bytes. */
-const OVERHEAD_SHARE = 0.01
-
 /**
  * Returns the brokers that would receive other replicas than in `moves` if their disks had room. Plans a second time
  * only if the moves leave some disk too full for the largest partition.
@@ -18,14 +15,14 @@ export function brokersLackingRoom(
   { moves, drain }: { readonly moves: readonly Move[]; readonly drain: readonly number[] },
 ): number[] {
   const { brokers, partitions } = state
-  const largestBytes = partitions.reduce((largest, { bytes }) => Math.max(largest, bytes), 0)
-  const overheadBytes = partitions.reduce((sum, { bytes }) => sum + 1 + OVERHEAD_SHARE * bytes, 0)
+  // As in the planner, an empty replica needs one byte.
+  const largestBytes = partitions.reduce((largest, { bytes }) => Math.max(largest, bytes), 1)
   const planned = arrivalsOf(moves)
   const isShort = (broker: BalancedBroker, arrivals: Arrivals, moreBytes: number): boolean => {
     const { id, disk, freeBytes = Infinity, replicaBytesMax = Infinity } = broker
     const sharers = brokers.filter((one) => one.id === id || (disk !== undefined && one.disk === disk))
     const sizes = sharers.flatMap((one) => [...(arrivals.get(one.id)?.values() ?? [])])
-    const neededBytes = sizes.reduce((sum, bytes) => sum + bytes, moreBytes + overheadBytes)
+    const neededBytes = sizes.reduce((sum, bytes) => sum + Math.max(1, bytes), moreBytes)
     return freeBytes < neededBytes || replicaBytesMax < largestBytes
   }
   const open = brokers.filter(({ id, freeBytes }) => freeBytes !== NO_CAPACITY && !drain.includes(id))

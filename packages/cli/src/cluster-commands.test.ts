@@ -110,3 +110,17 @@ test('a host is drained and unregistered by its name', async () => {
   assert.notEqual(code, 0)
   assert.match(text, /No broker is on the host host-3\. The hosts are own, host-2/)
 })
+
+test('a plan does not call the brokers balanced if a large partition keeps them uneven', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create orders -p 1 -r 2')
+  assert.match(await cluster.ottla('cluster plan'), /the brokers are balanced/)
+  const { time, network } = cluster
+  const ports = { clock: time, timers: time, network: network.join('application') }
+  const client = await time.until(openClient({ bootstrap: 'own:9092', ports }))
+  const producer = new Producer(client)
+  for (let i = 0; i < 4; i++) await time.until(producer.send('orders', { value: 'x'.repeat(500_000) }))
+  await time.until(producer[Symbol.asyncDispose]())
+  await time.until(client[Symbol.asyncDispose]())
+  assert.match(await cluster.ottla('cluster plan'), /No moves are needed, although broker \d has 0% of the mean/)
+})

@@ -1,5 +1,5 @@
 /**
- * Manual test of the balancer, with 7 large partitions and 120 that are nearly empty. Under load with acks=all, three
+ * Tries the balancer on 7 large partitions and 120 that are nearly empty. Under load with acks=all, three
  * brokers grow to four, and then to six while the controller is killed. The balancer must then stay idle. Finally, one
  * broker fails permanently, and two are drained. Prints how long each step takes, the bytes that were copied beside the
  * least possible, and the producer's latency. Fails if the brokers end uneven, a send fails, or a record is missing or

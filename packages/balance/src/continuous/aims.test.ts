@@ -4,6 +4,7 @@ import type { LogDirectory } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
+import { unevenness, unevenTraffic } from '../unevenness.ts'
 import * as aims from './aims.ts'
 import { heal } from './healing.ts'
 import type { ReasonedMove } from './status.ts'
@@ -94,7 +95,7 @@ for (const [rule, state, shares, moves, isBlocked = false] of RELIEF) {
   })
 }
 
-const evenBytes = (state: ClusterState) => aims.evenPlacement(state, aims.unevenness(state, { isAfterJoin: true }))
+const evenBytes = (state: ClusterState) => aims.evenPlacement(state, unevenness(state, { isAfterJoin: true }))
 const PLANS: readonly (readonly [rule: string, typeof aims.spread, ClusterState, moves: string])[] = [
   ['a follower leaves the rack of its leader', aims.spread, stateOf('123', ['12'], racks('aab')), '0:13'],
   ['replicas share a rack if there is no other', aims.spread, stateOf('123', ['12'], racks('aaa')), ''],
@@ -137,7 +138,21 @@ const UNEVEN: readonly (readonly [rule: string, ClusterState, isAfterJoin: boole
 ]
 
 for (const [rule, state, isAfterJoin, expected] of UNEVEN)
-  test(`bytes: ${rule}`, () => assert.match(`${aims.unevenness(state, { isAfterJoin }).bytes}`, expected))
+  test(`bytes: ${rule}`, () => assert.match(`${unevenness(state, { isAfterJoin }).bytes}`, expected))
+
+test('the counts of replicas and leaders are uneven beyond a fifth of their mean', () => {
+  const countsOf = (...rows: string[]) => {
+    const { replicas, leaders } = unevenness(stateOf('123', rows), { isAfterJoin: false })
+    return [replicas, leaders]
+  }
+  const times = (count: number, row: string) => Array.from({ length: count }, () => row)
+  assert.deepEqual(countsOf(...times(12, '1'), ...times(10, '2'), ...times(8, '3')), [null, null])
+  assert.deepEqual(countsOf(...times(12, '1'), ...times(11, '2'), ...times(7, '3')), [
+    'broker 3 has 70% of the mean of 10 replicas',
+    'broker 3 has 70% of the mean of 10 leaders',
+  ])
+  assert.deepEqual(countsOf(...times(6, '123')), [null, 'broker 1 has 300% of the mean of 2 leaders'])
+})
 
 test('the ceiling follows the mean of the disks that report a size, and each broker keeps a share of its own disks free', () => {
   const state = stateOf('1234', [], { 1: { freeBytes: 5 * GB }, 2: { freeBytes: 0 }, 3: { freeBytes: NO_CAPACITY } })
@@ -173,10 +188,10 @@ test('a status names the broker that is furthest from the mean, and a move the b
     ['2', { bytes: 15 * GB }],
     ['3', { bytes: 7 * GB }],
   ])
-  assert.match(aims.unevenness(state, { isAfterJoin: false }).bytes!, /^broker 2 has 150%/)
-  assert.equal(aims.unevenness(sized(110 * GB, 90 * GB), { isAfterJoin: false }).bytes, null)
+  assert.match(unevenness(state, { isAfterJoin: false }).bytes!, /^broker 2 has 150%/)
+  assert.equal(unevenness(sized(110 * GB, 90 * GB), { isAfterJoin: false }).bytes, null)
   assert.deepEqual(
-    [aims.unevenTraffic(stateOf('12', [busy('2')])), aims.unevenTraffic(stateOf('', []))],
+    [unevenTraffic(stateOf('12', [busy('2')])), unevenTraffic(stateOf('', []))],
     ['broker 2 has 200% of the mean load', null],
   )
   assert.equal(heal(stateOf('12', ['19']), (_, id) => id === 9).moves[0]!.reason, 'replaces failed broker 9')

@@ -2,23 +2,18 @@
  * The plans of the continuous balancer, one for each of its aims after healing. They are pure functions on the steps of
  * the planner.
  */
-import { bytesText } from '@ottla/base'
 import type { LogDirectory } from '@ottla/client/admin'
 import { type ClusterState, keyOf } from '../cluster-state.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from '../even-traffic.ts'
 import { withAdded } from '../moves.ts'
-import { type Measure, Placement } from '../placement.ts'
+import { Placement } from '../placement.ts'
 import { even, type Move, movesOf } from '../plan.ts'
 import { evenLeaders } from '../preferred-leaders.ts'
 import { NO_CAPACITY, RESERVE_SHARE, replicaLimitOf } from '../snapshot.ts'
-import { BYTES_LIMIT, COUNT_LIMIT, countBounds, isWithin } from '../tolerances.ts'
+import { BYTES_LIMIT } from '../tolerances.ts'
+import type { Unevenness } from '../unevenness.ts'
 import type { ReasonedMove } from './status.ts'
 
-/**
- * Smaller differences come and go with a few records, so they count only when a broker has joined or the balancer has
- * started.
- */
-const UNEVEN_BYTES_MIN = 2 ** 20
 /**
  * Only the replicas of a failed broker may fill a disk beyond this share, or beyond the cluster's mean if that is
  * higher.
@@ -112,36 +107,6 @@ export function evenLeadership(state: ClusterState): ReasonedMove[] {
     evenTrafficByLeaders(placement)
     evenLeaders(placement)
   })
-}
-
-/** For each measure, a description of the broker that is furthest beyond its limit, or null. */
-export type Unevenness = Readonly<Record<Measure, string | null>>
-
-/** Cordoned brokers do not count. */
-export function unevenness(state: ClusterState, { isAfterJoin }: { readonly isAfterJoin: boolean }): Unevenness {
-  const placement = new Placement(state)
-  const open = state.brokers.filter(({ freeBytes = 0 }) => freeBytes >= 0).map(({ id }) => id)
-  const describe = (measure: Measure): string | null => {
-    const amounts = open.map((id) => ({ id, amount: placement.amountOn(id, measure) }))
-    const mean = amounts.reduce((sum, { amount }) => sum + amount, 0) / open.length
-    const slack = Math.max(BYTES_LIMIT * mean, isAfterJoin ? 0 : UNEVEN_BYTES_MIN)
-    const limits = measure === 'bytes' ? { least: mean - slack, most: mean + slack } : countBounds(mean, COUNT_LIMIT)
-    const [furthest] = amounts
-      .filter(({ amount }) => !isWithin(amount, limits))
-      .sort((a, b) => Math.abs(b.amount - mean) - Math.abs(a.amount - mean))
-    if (furthest === undefined) return null
-    const meanText = measure === 'bytes' ? bytesText(Math.round(mean)) : `${Math.round(10 * mean) / 10} ${measure}`
-    return `broker ${furthest.id} has ${Math.round((100 * furthest.amount) / mean)}% of the mean of ${meanText}`
-  }
-  return { bytes: describe('bytes'), replicas: describe('replicas'), leaders: describe('leaders') }
-}
-
-/** Describes the broker with the highest load, if it is overloaded. Otherwise returns null. */
-export function unevenTraffic(state: ClusterState): string | null {
-  const { loads } = new Placement(state)
-  const [id] = state.brokers.map(({ id }) => id).sort((a, b) => loads.of(b) - loads.of(a))
-  if (id === undefined || !loads.isOverloaded(id)) return null
-  return `broker ${id} has ${Math.round(100 * loads.shareOf(id))}% of the mean load`
 }
 
 /** Copies replicas to even out bytes, replicas and leaders. Each move names the measure that it serves. */

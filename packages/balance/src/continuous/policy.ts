@@ -10,6 +10,7 @@ import { brokersText, type Move } from '../plan.ts'
 import { harmless } from '../redundancy.ts'
 import { cordonedBrokers, NO_CAPACITY, type Snapshot } from '../snapshot.ts'
 import { type TrafficByPartition, withTraffic } from '../traffic.ts'
+import { unevenness, unevenTraffic } from '../unevenness.ts'
 import * as aims from './aims.ts'
 import { FailedLogs, type FailedLogsNow } from './failed-logs.ts'
 import { heal, type IsLost } from './healing.ts'
@@ -352,16 +353,16 @@ export class Policy {
   /** Returns the status for the case that no move is planned. */
   #planEvenness(usable: ClusterState, nowMs: number): string {
     const state = withTraffic(usable, this.#recentTraffic.byPartition)
-    const unevenness = aims.unevenness(state, { isAfterJoin: nowMs - this.#joinedMs < HOUR_MS })
-    const uneven = unevenness.bytes ?? unevenness.replicas ?? unevenness.leaders
+    const measures = unevenness(state, { isAfterJoin: nowMs - this.#joinedMs < HOUR_MS })
+    const uneven = measures.bytes ?? measures.replicas ?? measures.leaders
     if (nowMs - this.#ledMs >= LEADERSHIP_MS && this.#adopt('evenness', aims.evenLeadership(state))) {
       this.#ledMs = nowMs
-    } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, unevenness))) {
+    } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, measures))) {
       if (this.#dailyTraffic.ageMs >= HOUR_MS)
         this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.byPartition)))
     }
     if (uneven !== null) return `No move is possible now, although ${uneven}. ${LIMITS_OF_COPIES}`
-    const overload = aims.unevenTraffic(state)
+    const overload = unevenTraffic(state)
     return overload === null ? EVEN : `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
   }
 

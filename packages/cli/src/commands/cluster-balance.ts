@@ -27,6 +27,8 @@ import {
   TieredSizes,
   TooFewBrokersError,
   type TrafficByPartition,
+  unevenness,
+  unevenTraffic,
   weakenedBy,
   withTraffic,
 } from '@ottla/balance'
@@ -62,6 +64,8 @@ interface Work {
   /** The brokers that would receive other replicas if their disks had room. */
   readonly lackingRoom: readonly number[]
   readonly hidden: readonly HiddenPartition[]
+  /** Describes a broker that is beyond a limit before the moves, or is null. */
+  readonly uneven: string | null
 }
 
 export async function plan(context: CommandContext, options: BalanceOptions): Promise<void> {
@@ -236,9 +240,12 @@ async function workOf(
 ): Promise<Work> {
   const hidden = await hiddenPartitions(client, snapshot)
   const state = withTraffic(snapshot.state, traffic)
+  const staying = { ...state, brokers: state.brokers.filter(({ id }) => !drain.includes(id)) }
+  const { bytes, replicas, leaders } = unevenness(staying, { isAfterJoin: false })
+  const uneven = bytes ?? replicas ?? leaders ?? unevenTraffic(staying)
   try {
     const plan = planBalance(state, { drain })
-    return { snapshot, plan, hidden, lackingRoom: brokersLackingRoom(state, { moves: plan.moves, drain }) }
+    return { snapshot, plan, hidden, uneven, lackingRoom: brokersLackingRoom(state, { moves: plan.moves, drain }) }
   } catch (error) {
     if (error instanceof TooFewBrokersError) throw new CommandError(error.message, { cause: error })
     throw error
@@ -311,9 +318,9 @@ async function show(
     )
 }
 
-/** The brokers are called balanced only if the plan has covered every partition, and every disk had room. */
+/** The brokers are called balanced only if the plan has covered every partition, and they are within the limits. */
 function verdictText(
-  { snapshot: { state, running }, plan, lackingRoom, hidden }: Work,
+  { snapshot: { state, running }, plan, lackingRoom, hidden, uneven }: Work,
   drained: readonly number[],
 ): string {
   if (plan.moves.length > 0) return `${sumText(plan.moves)}.\n`
@@ -325,9 +332,11 @@ function verdictText(
   const isUp = plan.after.every(({ broker }) => drained.includes(broker) || isRunning(state, broker))
   const isWhole = isUp && running.length === 0 && state.partitions.every(({ leader }) => leader >= 0)
   if (!isWhole) return 'No moves are needed.\n'
-  return isLed
+  if (!isLed)
+    return 'No moves are needed, but some preferred leaders do not lead. To elect them: ottla cluster elect-leaders\n'
+  return uneven === null
     ? 'No moves are needed: the brokers are balanced.\n'
-    : 'No moves are needed, but some preferred leaders do not lead. To elect them: ottla cluster elect-leaders\n'
+    : `No moves are needed, although ${uneven}. Large partitions, racks or traffic prevent a move that would help.\n`
 }
 
 function sumText(moves: readonly Move[]): string {
