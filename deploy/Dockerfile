@@ -7,7 +7,7 @@ WORKDIR /source
 COPY . .
 RUN npm ci && mkdir /package && npm pack --pack-destination /package
 ARG TARGETARCH
-RUN sh scripts/node26 scripts/locked-dependencies.ts /package/*.tgz "$TARGETARCH" /ottla
+RUN sh scripts/node26 scripts/release/locked-dependencies.ts /package/*.tgz "$TARGETARCH" /ottla
 
 FROM $BASE
 # The Kerberos library for SASL GSSAPI, nc for health checks, and an init process. A base image without apt-get has to bring them, and Bash.

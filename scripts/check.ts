@@ -1,7 +1,7 @@
-/** `npm run check`: runs the checks in parallel: types, Biome, and tidy.ts, which enforces this project's own rules. */
+/** `npm run check`: runs the checks in parallel: types, Biome, and tidy/, which enforces this project's own rules. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { ROOT } from './test-tiers.ts'
+import { ROOT } from './test/tiers.ts'
 
 /** The names of the checks' npm scripts. */
 export const CHECK_SCRIPTS = ['check:types', 'check:tidy', 'check:lint']

@@ -8,7 +8,7 @@ import { describeCluster } from '@ottla/client/admin'
 import { BrokerProcess } from '../tests/support/broker-process.ts'
 import { run } from '../tests/support/processes.ts'
 import { TempDirectory } from '../tests/support/temp-directory.ts'
-import { ROOT } from './test-tiers.ts'
+import { ROOT } from './test/tiers.ts'
 
 const NPM = `
   const fs = require('node:fs')

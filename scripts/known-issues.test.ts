@@ -1,16 +1,16 @@
 /**
- * Checks that the known issues and the `todo` tests match one to one. test-process.ts fails a `todo` test that passes.
+ * Checks that the known issues and the `todo` tests match one to one. The test runner fails a `todo` test that passes.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ROOT, testFiles } from './test-tiers.ts'
+import { ROOT, testFiles } from './test/tiers.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
 /** These files have `todo` only in the tests of the test tools. */
-const TOOLS = /^scripts\/(known-issues|run-tests)\.test\.ts$/
+const TOOLS = /^scripts\/(known-issues|test\/main)\.test\.ts$/
 const MARK = /\bt\.todo\('([^'\\]+)'\)/g
 
 const issues = read('docs/reference/known-issues.md')

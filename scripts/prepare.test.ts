@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { Child } from '../tests/support/child.ts'
 import { run } from '../tests/support/processes.ts'
 import { TempDirectory } from '../tests/support/temp-directory.ts'
-import { ROOT } from './test-tiers.ts'
+import { ROOT } from './test/tiers.ts'
 
 test('the scripts that install, build, start, check and test need no POSIX shell', () => {
   const scripts: Record<string, string> = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).scripts

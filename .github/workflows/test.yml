@@ -48,7 +48,7 @@ jobs:
       - run: npm run check
       - run: |
           # shellcheck disable=SC2046 # Each line is an argument.
-          npm test -- $(grep -v '^#' scripts/slow-tests.txt)
+          npm test -- $(grep -v '^#' scripts/test/slow-tests.txt)
         shell: bash
       - run: npx ottla --version
       - run: npm pack

@@ -393,7 +393,7 @@ for (const [library, store] of [
       errors: advice,
     })
     assert.match(`${(await run(ottla, ['bucket', 'list', store])).errors}`, advice)
-    const installer = readFileSync(join(REPOSITORY, 'scripts/locked-dependencies.ts'), 'utf8')
+    const installer = readFileSync(join(REPOSITORY, 'scripts/release/locked-dependencies.ts'), 'utf8')
     assert.match(installer, new RegExp(`IMAGE_LIBRARIES = .*'${library}'`))
   })
 }

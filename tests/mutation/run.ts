@@ -14,7 +14,7 @@ import { availableParallelism } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
-import { entriesOf, TIERS, testFiles } from '../../scripts/test-tiers.ts'
+import { entriesOf, TIERS, testFiles } from '../../scripts/test/tiers.ts'
 import { REPOSITORY, succeed } from '../support/processes.ts'
 import { changedFiles, isProductCode, nearestTests } from './changed-files.ts'
 import { type Planted, plant, shuffled } from './mutants.ts'

@@ -8,9 +8,9 @@ import { join, relative } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
-import { ignoreStalls } from '../../scripts/test-clock.ts'
+import { ignoreStalls } from '../../scripts/test/clock.ts'
 // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
-import { forbidExternalAccess } from '../../scripts/test-hermetic.ts'
+import { forbidExternalAccess } from '../../scripts/test/hermetic.ts'
 import { type CollectedTest, collectTests } from './collected-tests.ts'
 
 export interface Setup {

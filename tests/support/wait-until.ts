@@ -1,5 +1,5 @@
 /**
- * The ways in which a test waits in real time. All of them use the clock of scripts/test-clock.ts, which ignores
+ * The ways in which a test waits in real time. All of them use the clock of scripts/test/clock.ts, which ignores
  * stalls.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'

@@ -22,7 +22,7 @@ import {
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 // tidy-ignore layers: The package under test must be built by the code that builds it for a release.
-import { buildDebianPackage } from '../../../scripts/debian-package.ts'
+import { buildDebianPackage } from '../../../scripts/release/debian-package.ts'
 import { REPOSITORY, run, succeed } from '../../support/processes.ts'
 import { commandOf, extract, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'

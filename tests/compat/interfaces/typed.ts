@@ -12,7 +12,7 @@ import {
 } from 'typescript/unstable/ast'
 import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
 // tidy-ignore layers: this check reads sources, as the scripts do
-import { descendants } from '../../../scripts/tidy-source.ts'
+import { descendants } from '../../../scripts/tidy/source.ts'
 import { type Checkout, read, runtimeExports } from './checkout.ts'
 import { fewest, ShapeComparison, type Use } from './shape-breaks.ts'
 import { type Shape, ShapeReader } from './shapes.ts'
