@@ -94,6 +94,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [
         'packages/bench/src/**/*',
         'scripts/**/*',
+        'tests/docs/*',
         ...within(
           'tests/compat',
           'authorizer/authorizer',
@@ -203,18 +204,20 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     {
       name: 'scripts',
-      files: within(
-        'scripts',
-        'docs',
-        'install',
-        'interop/main',
-        'prepare',
-        'reference/console-schemas',
-        'reference/main',
-        'test/main',
-        'tidy/biome-rules',
-        'tidy/main',
-      ),
+      files: [
+        ...within(
+          'scripts',
+          'install',
+          'interop/main',
+          'prepare',
+          'reference/console-schemas',
+          'reference/main',
+          'test/main',
+          'tidy/biome-rules',
+          'tidy/main',
+        ),
+        'tests/docs/links',
+      ],
     },
     { files: within('tests/e2e', 'job-queue-features', 'bearer-tokens', 'blocked-disk'), cores: 0.4 },
     { files: ['tests/e2e/*', 'tests/{compat,chaos,mutation,support}/**/*'] },

@@ -1,6 +1,6 @@
 /**
  * Follows docs/start/tutorial.md with real processes: runs each command verbatim, and compares the output with the
- * page. Only the ports and the process IDs are replaced. scripts/translations.test.ts checks that the Chinese page has
+ * page. Only the ports and the process IDs are replaced. tests/docs/translations.test.ts checks that the Chinese page has
  * the same blocks.
  */
 import assert from 'node:assert/strict'

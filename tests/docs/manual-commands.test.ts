@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
-import { dirname, join, sep } from 'node:path'
+import { join, sep } from 'node:path'
 import { test } from 'node:test'
 import { buildProgram, type Command } from '@ottla/cli/testing/reference.ts'
 import { START_OPTIONS } from '@ottla/server/testing/reference.ts'
+import { REPOSITORY } from '../support/processes.ts'
 
-const ROOT = dirname(import.meta.dirname)
 const PAGES = ['*.md', 'docs/**/*.md', '{deploy,examples}/**/README.md', 'packages/*/README.md']
 const PROGRAM = buildProgram(async () => {})
 
@@ -76,8 +76,12 @@ function problemOf(words: readonly string[]): string | null {
 }
 
 test('the ottla commands in the manual use only valid subcommands and options', (context) => {
-  const commands = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] }).flatMap((page) =>
-    commandsOf(readFileSync(join(ROOT, page), 'utf8')).map((words) => ({ page, words, problem: problemOf(words) })),
+  const commands = globSync(PAGES, { cwd: REPOSITORY, exclude: ['**/node_modules'] }).flatMap((page) =>
+    commandsOf(readFileSync(join(REPOSITORY, page), 'utf8')).map((words) => ({
+      page,
+      words,
+      problem: problemOf(words),
+    })),
   )
   context.diagnostic(`${commands.length} commands`)
   assert.ok(commands.length > 200)
@@ -97,15 +101,15 @@ const REGISTRY_INSTALL =
 
 /** Returns the pages that call Ottla unpublished. `.ci/publish` looks for the same phrases. */
 function unpublishedPages(): string[] {
-  const phrases = readFileSync(join(ROOT, '.ci/unpublished.txt'), 'utf8').trim().split(/\r?\n/)
+  const phrases = readFileSync(join(REPOSITORY, '.ci/unpublished.txt'), 'utf8').trim().split(/\r?\n/)
   const pattern = new RegExp(phrases.join('|').replaceAll(' ', '\\s+'))
-  return globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] }).filter((page) =>
-    pattern.test(readFileSync(join(ROOT, page), 'utf8')),
+  return globSync(PAGES, { cwd: REPOSITORY, exclude: ['**/node_modules'] }).filter((page) =>
+    pattern.test(readFileSync(join(REPOSITORY, page), 'utf8')),
   )
 }
 
 test('the owner’s steps name each page that calls Ottla unpublished', () => {
-  const steps = readFileSync(join(ROOT, 'CONTRIBUTING.md'), 'utf8')
+  const steps = readFileSync(join(REPOSITORY, 'CONTRIBUTING.md'), 'utf8')
   const unnamed = unpublishedPages().filter((page) => !steps.includes(`\`${page.replaceAll(sep, '/')}\``))
   assert.deepEqual(unnamed, [])
 })
@@ -113,9 +117,9 @@ test('the owner’s steps name each page that calls Ottla unpublished', () => {
 test('while Ottla is unpublished, no page installs its name from a registry, where it could belong to anyone', () => {
   for (const line of ['npm install --global ottla', 'pnpm add zod ottla@1', 'deno add npm:ottla', 'npx ottla@latest'])
     assert.match(line, REGISTRY_INSTALL)
-  const pages = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] })
+  const pages = globSync(PAGES, { cwd: REPOSITORY, exclude: ['**/node_modules'] })
   const installs = pages.flatMap((page) =>
-    codeOf(readFileSync(join(ROOT, page), 'utf8'))
+    codeOf(readFileSync(join(REPOSITORY, page), 'utf8'))
       .filter((line) => REGISTRY_INSTALL.test(line))
       .map((line) => `${page}: ${line}`),
   )

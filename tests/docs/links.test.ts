@@ -3,24 +3,23 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { REPOSITORY } from '../support/processes.ts'
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /**
  * The directories to which paths in ARCHITECTURE.md may be relative: that document omits the prefix
  * `packages/broker/src/`, and omits `packages/` and `src/` for other packages.
  */
 const PLACES = ['', 'packages/broker/src/', 'packages/']
 
-const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { cwd: ROOT })
+const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { cwd: REPOSITORY })
   .toString()
   .trim()
   .split('\n')
-  .filter((path) => existsSync(join(ROOT, path)))
+  .filter((path) => existsSync(join(REPOSITORY, path)))
 const pages = files.filter((path) => path.endsWith('.md'))
 
 function read(path: string): string {
-  return readFileSync(join(ROOT, path), 'utf8')
+  return readFileSync(join(REPOSITORY, path), 'utf8')
 }
 
 /** Returns the page without code blocks, whose comments look like headings and whose types look like links. */
@@ -45,7 +44,7 @@ function anchorsOf(path: string): ReadonlySet<string> {
 function brokenLink(page: string, link: string): string | null {
   const [path = '', anchor] = link.split('#')
   const target = path === '' ? page : join(dirname(page), path)
-  if (!existsSync(join(ROOT, target))) return `${page}: the link target ${target} does not exist`
+  if (!existsSync(join(REPOSITORY, target))) return `${page}: the link target ${target} does not exist`
   return anchor === undefined || anchorsOf(target).has(anchor) ? null : `${page}: ${target} has no heading #${anchor}`
 }
 
@@ -99,7 +98,7 @@ test('every file and folder that ARCHITECTURE.md mentions exists', () => {
   const named = [...read('ARCHITECTURE.md').matchAll(/`([\w./-]+(?:\.ts|\/))`/g)].map(([, path]) => path!)
   assert.ok(named.length > 0)
   assert.deepEqual(
-    named.filter((path) => !PLACES.some((place) => existsSync(join(ROOT, place + path)))),
+    named.filter((path) => !PLACES.some((place) => existsSync(join(REPOSITORY, place + path)))),
     [],
   )
 })

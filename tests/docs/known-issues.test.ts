@@ -5,12 +5,14 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ROOT, testFiles } from './test/tiers.ts'
+// tidy-ignore layers: The marks that count are in the files that the test runner runs.
+import { testFiles } from '../../scripts/test/tiers.ts'
+import { REPOSITORY } from '../support/processes.ts'
 
-const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+const read = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8')
 
 /** These files have `todo` only in the tests of the test tools. */
-const TOOLS = /^scripts\/(known-issues|test\/main)\.test\.ts$/
+const TOOLS = /^(tests\/docs\/known-issues|scripts\/test\/main)\.test\.ts$/
 const MARK = /\bt\.todo\('([^'\\]+)'\)/g
 
 const issues = read('docs/reference/known-issues.md')

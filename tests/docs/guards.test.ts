@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ROOT } from './test/tiers.ts'
+import { REPOSITORY } from '../support/processes.ts'
 
-const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+const read = (path: string): string => readFileSync(join(REPOSITORY, path), 'utf8')
 /**
  * A title may be assembled from a table of cases, so only this many of its first or last characters must appear in one
  * piece.
