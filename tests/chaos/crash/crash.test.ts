@@ -1,6 +1,6 @@
 /**
- * A short crash test that kills a broker a few times under load. `scripts/crash` is the long version, with hundreds of
- * kills.
+ * A short crash test that kills a broker a few times under load. `npm run interop -- crash` is the long version, with
+ * hundreds of kills.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
