@@ -18,17 +18,21 @@ test('the version is above the last release, so that no two products share a num
   assert.ok(number!.localeCompare(name, 'en', { numeric: true }) > 0, `${VERSION} must be above ${name}`)
 })
 
-test('every workspace has the version, and depends on that version of the others, also in the lock file', () => {
+test('the lock file has the version, and the workspaces have none that a release would have to change', () => {
   const read = (path: string) => JSON.parse(readFileSync(join(ROOT, path), 'utf8'))
   const lock = read('package-lock.json')
-  assert.equal(lock.version, VERSION)
-  for (const folder of Object.keys(lock.packages).filter((path) => !path.includes('node_modules'))) {
+  assert.deepEqual([lock.version, lock.packages[''].version], [VERSION, VERSION])
+  for (const folder of read('package.json').workspaces) {
     const own = read(join(folder, 'package.json'))
+    assert.equal(own.private, true, folder)
     for (const { version, dependencies, devDependencies } of [own, lock.packages[folder]]) {
-      // The adapter has the version of the kafkajs that it replaces.
-      if (folder !== 'packages/kafkajs') assert.equal(version, VERSION, folder)
-      for (const [name, range] of Object.entries({ ...dependencies, ...devDependencies }))
-        if (name.startsWith('@ottla/')) assert.equal(range, VERSION, `${name} in ${folder}`)
+      assert.equal(version, undefined, folder)
+      for (const [name, range] of Object.entries({ ...dependencies, ...devDependencies })) {
+        if (!name.startsWith('@ottla/')) continue
+        assert.equal(range, '*', `${name} in ${folder}`)
+        // Otherwise npm would take any version of that name from the registry.
+        assert.ok(lock.packages[`node_modules/${name}`]?.link, `${name} is no workspace`)
+      }
     }
   }
 })
