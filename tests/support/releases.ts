@@ -1,7 +1,4 @@
-/**
- * The releases whose programs and data must keep working, from the table in CONTRIBUTING.md, and the files of their
- * commits.
- */
+/** The releases whose programs and data must keep working (releases.json), and the files of their commits. */
 import { readFileSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -15,20 +12,12 @@ export interface Release {
   readonly format: number
 }
 
-const ROW = /^\| ([^|]+) \| `([0-9a-f]{7,40})` \| (\d+) \|/gm
 const INSTALLATIONS = join(homedir(), '.cache/ottla/releases')
 const INSTALL_MS_MAX = 300_000
 
 /** Returns the releases, oldest first. */
 export function releases(): Release[] {
-  const rows = readFileSync(`${REPOSITORY}CONTRIBUTING.md`, 'utf8').matchAll(ROW)
-  const found = Array.from(rows, ([, name, commit, format]) => ({
-    name: name!,
-    commit: commit!,
-    format: Number(format),
-  }))
-  if (found.length === 0) throw new Error('Cannot find the table of releases in CONTRIBUTING.md')
-  return found
+  return JSON.parse(readFileSync(new URL('releases.json', import.meta.url), 'utf8'))
 }
 
 /** Writes the files of a Git revision into a directory: all, or those at or below `paths`. */
