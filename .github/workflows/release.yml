@@ -1,4 +1,4 @@
-# Publishes a tag, once everything is built, tested and rehearsed. CONTRIBUTING.md lists what must be set up first.
+# Publishes a tag, once everything is built, tested and rehearsed. RELEASING.md lists what must be set up first.
 name: release
 
 on:

@@ -836,7 +836,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     name: 'rehearsal',
     path: 'compat/rehearsal.ts',
     summary: 'Publishes a release to registries on this machine, through two failures, and uses what they serve',
-    needs: ['npm run release', '.ci/build-image', 'root', 'Helm', 'the packages in CONTRIBUTING.md'],
+    needs: ['npm run release', '.ci/build-image', 'root', 'Helm', 'the packages in RELEASING.md'],
     least: 'a record through each published package and image',
   },
   {

@@ -40,7 +40,7 @@ export function searchOptions(index: string): DefaultTheme.LocalSearchOptions {
         fuzzy: (term) => (term.length > 5 ? 1 : false),
         boostDocument(id) {
           if (/\/(start|develop|operate|how-it-works|deploy)\//.test(id)) return 1.5
-          return /\/(api\/|log-events|CONTRIBUTING|ARCHITECTURE)/.test(id) ? 0.5 : 1
+          return /\/(api\/|log-events|CONTRIBUTING|RELEASING|ARCHITECTURE)/.test(id) ? 0.5 : 1
         },
       },
     },

@@ -83,7 +83,7 @@ await using _images = await serve(['docker-registry', 'serve'], imageAddress, {
 })
 {
   await using _npm = await startNpmRegistry({ writable: '{ottla,ottla-kafkajs}' })
-  // This is the owner's first step in CONTRIBUTING.md.
+  // This is the owner's first step in RELEASING.md.
   for (const name of ['ottla', 'ottla-kafkajs']) await publishEmpty(name, '0.0.0')
   await publishEmpty('ottla-kafkajs', ADAPTER_VERSION)
   await assert.rejects(publish(), /already published with other content/)

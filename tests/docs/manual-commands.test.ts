@@ -109,7 +109,7 @@ function unpublishedPages(): string[] {
 }
 
 test('the owner’s steps name each page that calls Ottla unpublished', () => {
-  const steps = readFileSync(join(REPOSITORY, 'CONTRIBUTING.md'), 'utf8')
+  const steps = readFileSync(join(REPOSITORY, 'RELEASING.md'), 'utf8')
   const unnamed = unpublishedPages().filter((page) => !steps.includes(`\`${page.replaceAll(sep, '/')}\``))
   assert.deepEqual(unnamed, [])
 })

@@ -5,8 +5,8 @@ import { TEST_PACKAGES } from './debian.ts'
 import { REPOSITORY, run, succeed } from './processes.ts'
 import { TempDirectory } from './temp-directory.ts'
 
-test('CONTRIBUTING.md lists the Debian packages that the test runner installs', () => {
-  const paragraphs = readFileSync(`${REPOSITORY}CONTRIBUTING.md`, 'utf8').split('\n\n')
+test('tests/guide.md lists the Debian packages that the test runner installs', () => {
+  const paragraphs = readFileSync(`${REPOSITORY}tests/guide.md`, 'utf8').split('\n\n')
   const paragraph = paragraphs.find((text) => text.includes('`apt-get`'))!
   const words = Array.from(paragraph.matchAll(/`([^`]+)`/g), ([, word]) => word!)
   assert.deepEqual(

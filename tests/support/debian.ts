@@ -85,7 +85,7 @@ export type ToolName = keyof typeof TOOLS
 const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev']
 export const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 
-/** The packages that the test runner installs. CONTRIBUTING.md has the same list. */
+/** The packages that the test runner installs. tests/guide.md has the same list. */
 export const TEST_PACKAGES: readonly string[] = packagesOf(TEST_TOOLS).toSorted()
 
 /** How long a test file waits while another test file uses apt-get, in seconds. */

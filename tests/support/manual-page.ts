@@ -3,7 +3,7 @@
  * page. The output of an `sh` block is the `text` block directly below it, and a command without such a block must
  * print nothing. A test selects a block by a part of its text, and gets the first one that it has not used yet.
  *
- * With `UPDATE_MANUAL=1`, an output that differs is written into the page instead (CONTRIBUTING.md).
+ * With `UPDATE_MANUAL=1`, an output that differs is written into the page instead (tests/guide.md).
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Lists the pages of the manual whose output a test compares with a real run. CONTRIBUTING.md describes how to add and
+ * Lists the pages of the manual whose output a test compares with a real run. tests/guide.md describes how to add and
  * update one.
  */
 import { describe, test } from 'node:test'
