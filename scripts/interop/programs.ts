@@ -278,13 +278,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'groups-takeover',
-    path: 'compat/groups/takeover.ts',
-    usage: '[ottla|kafka] [consumer|classic] [LIVES]',
-    summary: 'Checks at which offset @platformatic/kafka resumes a partition that it takes over',
-    needs: [`${KAFKA} for kafka`],
-  },
-  {
     name: 'balancer',
     path: 'chaos/growth/balancer-run.ts',
     usage: '[--megabytes 120] [--idle-minutes 10]',

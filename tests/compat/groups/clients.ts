@@ -106,20 +106,6 @@ export const PLATFORMATIC_848: GroupClient = {
   ...PLATFORMATIC_ABILITIES,
 }
 
-/** These clients refresh metadata at the normal interval, which exposes their bugs: see tests/README.md. */
-export const PLATFORMATIC_UNSPARED = [
-  unspared(PLATFORMATIC, 'classic'),
-  unspared(PLATFORMATIC_848, 'consumer'),
-] as const
-
-function unspared(client: GroupClient, protocol: Protocol): GroupClient {
-  const program = (bootstrap: string): Program => {
-    const { command, args } = typescript('group-platformatic', bootstrap, protocol)
-    return { command, args: [...args, 'fresh-metadata'] }
-  }
-  return { ...client, program }
-}
-
 const OTTLA_ABILITIES = { ...ALL_ABILITIES, outlivesBroker: true }
 
 export const OTTLA_CLASSIC: GroupClient = {

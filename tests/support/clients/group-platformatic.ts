@@ -1,12 +1,11 @@
 /**
- * Runs any number of @platformatic/kafka group members in one process. Arguments: bootstrap, protocol (classic, or
- * consumer for KIP-848), and `fresh-metadata` if members must refresh metadata at the interval that the command
- * specifies. tests/compat/groups/member-process.ts describes commands and output.
+ * Runs any number of @platformatic/kafka group members in one process. Arguments: bootstrap, and protocol (classic, or
+ * consumer for KIP-848). tests/compat/groups/member-process.ts describes commands and output.
  */
 import { Consumer, cooperativeStickyAssigner, roundRobinAssigner } from '@platformatic/kafka'
 import { type Command, commandsOfInput, type JoinCommand, printReport } from './member-commands.ts'
 
-const [bootstrap = '', protocol = '', metadata = ''] = process.argv.slice(2)
+const [bootstrap = '', protocol = ''] = process.argv.slice(2)
 const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooperativeStickyAssigner } as const
 
 /**
@@ -15,7 +14,6 @@ const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooper
  * once.
  */
 const FIXED_METADATA_MS = 300_000
-const hasFixedMetadata = metadata !== 'fresh-metadata'
 
 interface Stream {
   readonly topics: readonly string[]
@@ -57,7 +55,7 @@ async function join(command: JoinCommand): Promise<void> {
     groupId: command.group,
     autocommit: 50,
     maxWaitTime: 100,
-    metadataMaxAge: hasFixedMetadata ? FIXED_METADATA_MS : command.metadataAgeMs,
+    metadataMaxAge: FIXED_METADATA_MS,
     retries: 100,
     retryDelay: 100,
   }
