@@ -1,4 +1,4 @@
-# Generated from deploy/helm/ottla by "npm run interop -- chart-manifests". See docs/operate/kubernetes.md.
+# Generated from deploy/helm/ottla by "npm run record -- chart-manifests". See docs/operate/kubernetes.md.
 ---
 apiVersion: v1
 kind: ServiceAccount

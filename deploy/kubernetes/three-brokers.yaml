@@ -1,4 +1,4 @@
-# Generated from deploy/helm/ottla by "npm run interop -- chart-manifests". See docs/operate/kubernetes.md.
+# Generated from deploy/helm/ottla by "npm run record -- chart-manifests". See docs/operate/kubernetes.md.
 ---
 # Any process that can use this etcd can act as a broker. Without TLS, only this policy prevents that.
 apiVersion: networking.k8s.io/v1

@@ -1,20 +1,49 @@
 /**
- * `npm run interop` lists the test programs that are run by hand, and `npm run interop -- NAME [ARGUMENT…]` runs one.
+ * Lists and runs the programs in tests/ that the test runner does not run.
+ *
+ *   main.ts LIST                    describes the programs of an npm script: interop, measure or record
+ *   main.ts LIST NAME [ARGUMENT…]   runs one; an unknown name results in exit code 2
+ *   main.ts interop --nightly       prints the arguments of tonight's runs, as JSON
+ *
  * The program replaces this process, so it receives signals directly and its exit code becomes the command's exit code.
- * An unknown name results in exit code 2. `--nightly` prints the arguments of tonight's runs, as JSON.
  */
 import { fileURLToPath } from 'node:url'
+import { MEASUREMENTS } from './measurements.ts'
 import { INTEROP_PROGRAMS, type InteropProgram } from './programs.ts'
+import { RECORDERS } from './recorders.ts'
 
-const NAME_WIDTH = Math.max(...INTEROP_PROGRAMS.map(({ name }) => name.length)) + 2
+/** The programs of each npm script. */
+export const LISTS: Readonly<Record<string, readonly InteropProgram[]>> = {
+  interop: INTEROP_PROGRAMS,
+  measure: MEASUREMENTS,
+  record: RECORDERS,
+}
 
-function describe({ name, summary, needs, duration, usage, least, isMeasurement }: InteropProgram): string {
-  const cost = `needs: ${needs.join(', ') || 'nothing'}${duration === undefined ? '' : `; takes: ${duration}`}`
-  const lines = [summary, cost]
-  if (least !== undefined) lines.push(`fails without: ${least}`)
-  if (isMeasurement) lines.push('a measurement: it does not judge its figures')
-  if (usage !== undefined) lines.push(`arguments: ${usage}`)
-  return name.padEnd(NAME_WIDTH) + lines.join(`\n${' '.repeat(NAME_WIDTH)}`)
+const NAME_WIDTH = Math.max(...Object.values(LISTS).flatMap((list) => list.map(({ name }) => name.length))) + 2
+
+function main([list = '', name, ...args]: readonly string[]): void {
+  const programs = LISTS[list]
+  if (programs === undefined) throw new Error(`The first argument must be one of: ${Object.keys(LISTS).join(', ')}`)
+  const program = programs.find((one) => one.name === name)
+  if (program !== undefined) run(program, args)
+  else if (name === '--nightly') console.log(JSON.stringify(programs.flatMap(nightlyRunsOf)))
+  else if (name === undefined || name === '--help' || name === '-h') {
+    console.log(`Usage: npm run ${list} -- NAME [ARGUMENT…]    Details: tests/README.md\n`)
+    console.log(programs.map(describe).join('\n'))
+  } else {
+    const other = Object.keys(LISTS).find((key) => LISTS[key]!.some((one) => one.name === name))
+    const advice =
+      other === undefined
+        ? `Choose one of: ${programs.map((one) => one.name).join(', ')}. "npm run ${list}" describes them.`
+        : `Run "npm run ${other} -- ${name}".`
+    console.error(`Unknown program "${name}". ${advice}`)
+    process.exitCode = 2
+  }
+}
+
+function run({ path, nodeFlags = [] }: InteropProgram, args: readonly string[]): void {
+  const file = fileURLToPath(new URL(`../../tests/${path}`, import.meta.url))
+  process.execve!(process.execPath, [process.execPath, ...nodeFlags, file, ...args])
 }
 
 /** The seed is today's date in UTC, as a number, which every program accepts. */
@@ -25,20 +54,12 @@ function nightlyRunsOf({ name, usage = '', isNightly, nightlyVariant }: InteropP
   return nightlyVariant === undefined ? [plain] : [plain, `${plain} ${nightlyVariant}`]
 }
 
-function run({ path, nodeFlags = [] }: InteropProgram, args: readonly string[]): void {
-  const file = fileURLToPath(new URL(`../../tests/${path}`, import.meta.url))
-  process.execve!(process.execPath, [process.execPath, ...nodeFlags, file, ...args])
+function describe({ name, summary, needs, duration, usage, least }: InteropProgram): string {
+  const cost = `needs: ${needs.join(', ') || 'nothing'}${duration === undefined ? '' : `; takes: ${duration}`}`
+  const lines = [summary, cost]
+  if (least !== undefined) lines.push(`fails without: ${least}`)
+  if (usage !== undefined) lines.push(`arguments: ${usage}`)
+  return name.padEnd(NAME_WIDTH) + lines.join(`\n${' '.repeat(NAME_WIDTH)}`)
 }
 
-const [name, ...args] = process.argv.slice(2)
-const program = INTEROP_PROGRAMS.find((one) => one.name === name)
-if (program !== undefined) run(program, args)
-else if (name === '--nightly') console.log(JSON.stringify(INTEROP_PROGRAMS.flatMap(nightlyRunsOf)))
-else if (name === undefined || name === '--help' || name === '-h') {
-  console.log('Usage: npm run interop -- NAME [ARGUMENT…]    Details: tests/README.md\n')
-  console.log(INTEROP_PROGRAMS.map(describe).join('\n'))
-} else {
-  const names = INTEROP_PROGRAMS.map((one) => one.name).join(', ')
-  console.error(`Unknown program "${name}". Choose one of: ${names}. "npm run interop" describes them.`)
-  process.exitCode = 2
-}
+if (import.meta.main) main(process.argv.slice(2))

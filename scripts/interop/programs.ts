@@ -1,9 +1,9 @@
 /**
- * The test programs in tests/, which the test runner does not run. interop.ts lists and runs them, and its test checks
- * that none is missing.
+ * The programs of `npm run interop`: the checks in tests/ that the test runner does not run. measurements.ts and
+ * recorders.ts list the other programs there, and main.test.ts checks that none is missing.
  */
 
-export interface InteropProgram {
+export interface Program {
   readonly name: string
   /** The entry point, relative to tests/. */
   readonly path: string
@@ -15,22 +15,20 @@ export interface InteropProgram {
   readonly needs: readonly string[]
   /** The run time with the default arguments. It is omitted where it has not been measured. */
   readonly duration?: string
+}
+
+export interface InteropProgram extends Program {
   /** What it must have moved or compared, or else it fails. Each program that a workflow runs has this. */
   readonly least?: string
-  /** Whether it only prints its figures, and passes whatever they are. */
-  readonly isMeasurement?: true
-  /**
-   * Whether the nightly workflow runs it, with a new `--seed` if it takes one. It omits measurements, recordings, and
-   * programs that need a special host.
-   */
+  /** Whether the nightly workflow runs it, with a new `--seed` if it takes one. It must need no special host. */
   readonly isNightly?: true
   /** The arguments of a second nightly run. */
   readonly nightlyVariant?: string
 }
 
 /** The prerequisites for running Apache Kafka. Maven downloads its jars on first use. */
-const KAFKA = 'Java, Maven'
-const LIBRDKAFKA = 'python3-confluent-kafka'
+export const KAFKA = 'Java, Maven'
+export const LIBRDKAFKA = 'python3-confluent-kafka'
 const VENV = 'python3-venv'
 const PARTS = '[NAME…] [--transcript FILE]'
 
@@ -50,12 +48,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [VENV],
     least: '10 stored events, and three broken ones that the validator rejects',
     isNightly: true,
-  },
-  {
-    name: 'authorizer-record',
-    path: 'compat/authorizer/record.ts',
-    summary: 'Records the decisions of Kafka’s authorizer for random ACLs',
-    needs: [KAFKA],
   },
   {
     name: 'avro-oracle',
@@ -82,12 +74,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['chromium-headless-shell', KAFKA],
     least: 'each task, with its result on the page',
     isNightly: true,
-  },
-  {
-    name: 'console-speed',
-    path: 'compat/console/speed.ts',
-    summary: 'Measures how long each page of the console takes to open with 5,000 topics, ACLs and subjects',
-    needs: ['chromium-headless-shell'],
   },
   {
     name: 'nextjs',
@@ -128,29 +114,12 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'first-record',
-    path: 'compat/first-record.ts',
-    summary:
-      'Measures the time from starting a broker to the first record of a Python test, beside Apache Kafka. Build the package first',
-    needs: [KAFKA, LIBRDKAFKA],
-    isMeasurement: true,
-  },
-  {
     name: 'dex',
     path: 'compat/sign-in/dex.ts',
     summary: 'Signs in to the console and out with Dex, whose access tokens are opaque in this version',
     needs: ['go', 'chromium-headless-shell'],
     least: 'a rejected and an accepted sign-in, and a sign-out',
     isNightly: true,
-  },
-  {
-    name: 'gateway-load',
-    path: 'e2e/gateway-load.ts',
-    usage: '[SECONDS_PER_CASE [flood]]',
-    summary: 'Compares POSTs with the native client, and measures the cost of 1,000 followers and of a flood of POSTs',
-    needs: ['wrk'],
-    duration: '2 min',
-    isMeasurement: true,
   },
   {
     name: 'crash',
@@ -200,14 +169,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     duration: '1 min',
     least: 'acknowledgements beside each fault, and an error or a delay from it',
     isNightly: true,
-  },
-  {
-    name: 'etcd-scale',
-    path: 'chaos/etcd/scale.ts',
-    usage: '[--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]',
-    summary: 'Measures the load that a large cluster puts on etcd or PostgreSQL',
-    needs: ['etcd or PostgreSQL'],
-    isMeasurement: true,
   },
   {
     name: 'events',
@@ -362,13 +323,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'hosts-kafka',
-    path: 'chaos/hosts/unresponsive-kafka.ts',
-    summary: 'Measures how long clients wait for an unresponsive Apache Kafka leader',
-    needs: [KAFKA, LIBRDKAFKA],
-    isMeasurement: true,
-  },
-  {
     name: 'links',
     path: 'compat/links/run.ts',
     usage: '[SECONDS] [ottla] [kills]',
@@ -397,14 +351,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'links-throughput',
-    path: 'compat/links/throughput.ts',
-    usage: '[GB] [CLASSPATH]',
-    summary: 'Compares the throughput of a link with that of a consumer and of MirrorMaker 2',
-    needs: [KAFKA],
-    isMeasurement: true,
-  },
-  {
     name: 'kerberos',
     path: 'compat/kerberos/run.ts',
     summary: 'Java’s client authenticates with Kerberos, and a link migrates from a Kafka that has only Kerberos',
@@ -431,33 +377,11 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'oracle-coverage',
-    path: 'compat/oracle/coverage.ts',
-    summary: 'Lists the rules of Kafka that no oracle scenario covers',
-    needs: [],
-    duration: 'seconds',
-    isMeasurement: true,
-  },
-  {
-    name: 'oracle-record-removed',
-    path: 'compat/oracle/record-removed-versions.ts',
-    usage: '[API…]',
-    summary: 'Records the responses of Kafka 3.9 to the request versions that Kafka 4 has removed',
-    needs: [KAFKA],
-  },
-  {
     name: 'old-clients',
     path: 'compat/old-clients/run.ts',
     usage: '[BROKER…]',
     summary: 'Runs old clients with their defaults on Kafka 2.8, the current Kafka and Ottla, and prints the table',
     needs: [KAFKA, 'Go', 'Python 3.7 or 3.8, which OTTLA_OLD_PYTHON names'],
-  },
-  {
-    name: 'oracle-record',
-    path: 'compat/oracle/record.ts',
-    usage: '[--new] [API…]',
-    summary: 'Records Apache Kafka’s responses for the oracle tests',
-    needs: [KAFKA],
   },
   {
     name: 'protoc',
@@ -469,32 +393,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'queues-bullmq',
-    path: 'compat/queues/beside-bullmq.ts',
-    usage: '[--seconds 4] [--jobs 200000] [--concurrency 1,50] [--handler-ms 0]',
-    summary: 'Compares the throughput and latency of job queues on Ottla with BullMQ on Redis',
-    needs: ['redis-server'],
-    duration: '2 min',
-    isMeasurement: true,
-  },
-  {
-    name: 'queues-compare',
-    path: 'compat/queues/run.ts',
-    usage: '[--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME…]',
-    summary: 'Compares the throughput of share groups on Ottla and Kafka with RabbitMQ',
-    needs: [KAFKA, 'rabbitmq-server'],
-    isMeasurement: true,
-  },
-  {
-    name: 'queues-delayed',
-    path: 'compat/queues/delayed-jobs.ts',
-    usage: '[--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]',
-    summary: 'Measures memory, lateness and the pause after SIGKILL for delayed jobs in random order',
-    needs: [],
-    duration: '3 min',
-    isMeasurement: true,
-  },
-  {
     name: 'queues-kills',
     path: 'compat/queues/kills.ts',
     usage: '[--seconds 90] [--seed N]',
@@ -503,14 +401,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     duration: '2 min',
     least: '20 acknowledged and 20 finished records a second',
     isNightly: true,
-  },
-  {
-    name: 'queues-shop',
-    path: 'compat/queues/shop.ts',
-    usage: '[--systems ottla,bullmq] [--rounds 10]',
-    summary: 'Runs one shop on Ottla and on BullMQ through rollouts and kills, and counts lost and repeated jobs',
-    needs: ['redis-server'],
-    duration: '4 min',
   },
   {
     name: 'queues-traces',
@@ -539,15 +429,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd'],
     least: '10 registrations, 10 reads at another broker, and a fault',
     isNightly: true,
-  },
-  {
-    name: 'registry-scale',
-    path: 'chaos/registry/scale.ts',
-    usage: '[--schemas 100000] [--seconds 5] [--other COMMAND]',
-    summary:
-      'Measures startup, memory, lookups and registrations with many schemas, optionally against another registry',
-    needs: [],
-    isMeasurement: true,
   },
   {
     name: 'fsyncs',
@@ -624,15 +505,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'postgres-size',
-    path: 'chaos/postgres/size.ts',
-    usage: '[--commits 100000]',
-    summary: 'Measures the size of the tables in PostgreSQL during many commits',
-    needs: ['PostgreSQL'],
-    duration: '5 min',
-    isMeasurement: true,
-  },
-  {
     name: 'secured-migration',
     path: 'chaos/secured/migration.ts',
     summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
@@ -700,22 +572,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
-    name: 'table-speed',
-    path: 'compat/tables/speed.ts',
-    usage: '[ottla] [sink] [--records 1000000,10000000]',
-    summary: 'Compares the CPU time and memory of ottla table sync with those of Iceberg’s Connect sink',
-    needs: [KAFKA, '6 GB of disk'],
-    isMeasurement: true,
-  },
-  {
-    name: 'streams-backlog',
-    path: 'compat/streams/backlog.ts',
-    usage: '[OPERATOR…] [--records 300000,3000000]',
-    summary:
-      'Measures the CPU time and memory of each stateful operator of ottla/streams over a small and a large backlog',
-    needs: ['3 GB of disk space'],
-  },
-  {
     name: 'streams-oracle',
     path: 'compat/streams/oracle.ts',
     usage: '[OPERATOR…] [--cases 1000] [--seed TEXT]',
@@ -743,15 +599,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     ],
     least: 'records of both clients in each step',
     isNightly: true,
-  },
-  {
-    name: 'nexmark',
-    path: 'compat/nexmark/run.ts',
-    usage:
-      '[QUERY… | state] [--systems ottla,kafka] [--events 10000000] [--keys 1000000] [--commit-ms 1000] [--seed 1] [--directory DIR]',
-    summary:
-      'Measures Nexmark queries, a restore and a takeover in ottla/streams and in Kafka Streams, and compares the results',
-    needs: [KAFKA, '5 GB of disk space'],
   },
   {
     name: 'tiered',
@@ -813,12 +660,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     least: 'two records through each pattern that starts',
   },
   {
-    name: 'scripts-record',
-    path: 'compat/kafka-scripts/record.ts',
-    summary: "Records the output of Kafka's scripts, with which a test compares the image's scripts",
-    needs: [KAFKA],
-  },
-  {
     name: 'image',
     path: 'compat/image/run.ts',
     usage: 'DEBIAN_DIRECTORY',
@@ -847,12 +688,6 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Takes a release of the chart under load through an upgrade, a typo, a lost node and scaling',
     needs: ['Helm', 'kubectl', 'openssl', 'a Kubernetes cluster with three nodes'],
     least: '500 records of each client after each step',
-  },
-  {
-    name: 'chart-manifests',
-    path: 'chaos/kubernetes/manifests.ts',
-    summary: 'Generates the manifests in deploy/kubernetes from the Helm chart',
-    needs: ['Helm'],
   },
   {
     name: 'upgrade',

@@ -26,7 +26,7 @@ test('the chart and the manifests have the version of the package', () => {
   const chart = parse(read('helm/ottla/Chart.yaml'))
   assert.deepEqual([chart.version, chart.appVersion], [version, version])
   for (const name of ['one-broker', 'three-brokers']) {
-    const message = 'Run npm run interop -- chart-manifests'
+    const message = 'Run npm run record -- chart-manifests'
     assert.ok(read(`kubernetes/${name}.yaml`).includes(`"localhost/ottla:${version}"`), message)
   }
 })

@@ -1,6 +1,6 @@
 /**
  * Manual scale test of a large cluster on a real etcd or PostgreSQL:
- * `npm run interop -- etcd-scale [--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]`.
+ * `npm run measure -- etcd-scale [--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]`.
  * The brokers are full brokers, but run in this process, with in-memory logs and their own connections. They share one
  * core, so the results are worse than on separate machines. Prints a table.
  */

@@ -1,6 +1,6 @@
 /**
  * Measures how long librdkafka and kafkajs wait for an unresponsive Apache Kafka leader, for comparison with run.ts:
- * `npm run interop -- hosts-kafka`. Runs three local brokers. The first is also the controller; the second is the
+ * `npm run measure -- hosts-kafka`. Runs three local brokers. The first is also the controller; the second is the
  * leader, and is paused for longer than the client timeouts. Needs Java and, the first time, Maven.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'

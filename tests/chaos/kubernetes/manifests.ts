@@ -1,10 +1,10 @@
-/** Generates the plain manifests in deploy/kubernetes from the chart: `npm run interop -- chart-manifests`. */
+/** Generates the plain manifests in deploy/kubernetes from the chart: `npm run record -- chart-manifests`. */
 import { writeFileSync } from 'node:fs'
 import { REPOSITORY, succeed } from '../../support/processes.ts'
 import { CHART, THREE_BROKERS } from './release.ts'
 
 const HEADER =
-  '# Generated from deploy/helm/ottla by "npm run interop -- chart-manifests". See docs/operate/kubernetes.md.\n'
+  '# Generated from deploy/helm/ottla by "npm run record -- chart-manifests". See docs/operate/kubernetes.md.\n'
 const VARIANTS = { 'one-broker': ['ottla-single'], 'three-brokers': ['ottla-cluster', THREE_BROKERS] }
 
 /** Returns the text of each file by its path. */

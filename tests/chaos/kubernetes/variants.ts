@@ -76,7 +76,7 @@ export async function existingSecrets(cluster: TestCluster): Promise<string> {
 
 export async function plainManifests(cluster: TestCluster): Promise<string> {
   for (const [path, text] of await manifests()) {
-    assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date: run npm run interop -- chart-manifests`)
+    assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date: run npm run record -- chart-manifests`)
   }
   await using release = await Release.prepare(cluster, 'ottla')
   for (const path of (await manifests()).keys()) {

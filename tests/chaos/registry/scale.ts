@@ -1,6 +1,6 @@
 /**
  * Manual benchmark: the startup time, memory usage, lookup rate and registration rate of a registry with many schemas.
- * The machine must be idle. Usage: `npm run interop -- registry-scale [--schemas 100000] [--seconds 5] [--other
+ * The machine must be idle. Usage: `npm run measure -- registry-scale [--schemas 100000] [--seconds 5] [--other
  * COMMAND]`.
  *
  * The topic is filled directly, as another registry would have written it. `--other` first measures another registry,

@@ -1,5 +1,5 @@
 /**
- * Re-records the decisions of Kafka's authorizer: `npm run interop -- authorizer-record`. Needs Java and, the first
+ * Re-records the decisions of Kafka's authorizer: `npm run record -- authorizer`. Needs Java and, the first
  * time, Maven.
  */
 import { writeFileSync } from 'node:fs'

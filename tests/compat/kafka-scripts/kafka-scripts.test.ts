@@ -1,5 +1,5 @@
 /**
- * Tests the image's versions of Kafka's scripts. `npm run interop -- scripts-record` records what Kafka's own print.
+ * Tests the image's versions of Kafka's scripts. `npm run record -- kafka-scripts` records what Kafka's own print.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, symlinkSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Measures link throughput: `npm run interop -- links-throughput [GB] [CLASSPATH]`. The source is Apache Kafka with
+ * Measures link throughput: `npm run measure -- links-throughput [GB] [CLASSPATH]`. The source is Apache Kafka with
  * 1 KB records in 8 partitions. The same data is read by a consumer, mirrored by a link, and, if CLASSPATH includes
  * MirrorMaker 2, mirrored by that tool to another Ottla broker. Finally, the idle link is measured.
  */

@@ -1,5 +1,5 @@
 /**
- * Reports how well the scenarios cover the rules in rules.md. `npm run interop -- oracle-coverage` prints the counts
+ * Reports how well the scenarios cover the rules in rules.md. `npm run measure -- oracle-coverage` prints the counts
  * for each API, and the rules without a scenario.
  */
 import { readFileSync } from 'node:fs'

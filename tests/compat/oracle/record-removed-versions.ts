@@ -1,5 +1,5 @@
 /**
- * Records the responses of Kafka 3.9 for removed-versions.test.ts: `npm run interop -- oracle-record-removed [API …]`.
+ * Records the responses of Kafka 3.9 for removed-versions.test.ts: `npm run record -- oracle-removed [API …]`.
  */
 import { mavenJars } from '../../support/apache-kafka.ts'
 import { Kafka } from './kafka.ts'

@@ -1,5 +1,5 @@
 /**
- * Re-records Apache Kafka's responses: `npm run interop -- oracle-record [--new] [API …]`. Without names, records the
+ * Re-records Apache Kafka's responses: `npm run record -- oracle [--new] [API …]`. Without names, records the
  * scenarios of all APIs; with --new, only those without a recording from this Kafka version. Needs Java and, the first
  * time, Maven; see kafka.ts.
  */

@@ -49,7 +49,7 @@ for (const [profile, scenarios] of Map.groupBy(OLD_SCENARIOS, ({ profile = 'plai
 
 async function differencesAt(scenario: Scenario, version: number, broker: Ottla) {
   const kafka = Recording.of(scenario.api, OLD_KAFKA_VERSION).outcomes(scenario, version)
-  assert.ok(kafka, `Version ${version} was not recorded: run "npm run interop -- oracle-record-removed"`)
+  assert.ok(kafka, `Version ${version} was not recorded: run "npm run record -- oracle-removed"`)
   const ottla = JSON.parse(JSON.stringify(await runScenario(scenario, version, withOldVersions(broker.target))))
   return differences(kafka, ottla).map(({ path, kafka, ottla }) => {
     const values = `Kafka ${JSON.stringify(kafka)}, Ottla ${JSON.stringify(ottla)}`

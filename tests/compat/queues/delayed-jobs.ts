@@ -2,7 +2,7 @@
  * Benchmarks delayed jobs with random due times in one partition. It measures the broker's memory, how late jobs start,
  * and how long delivery pauses after SIGKILL.
  *
- *   npm run interop -- queues-delayed [--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]
+ *   npm run measure -- queues-delayed [--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]
  *
  * The due times are spread evenly over the next `--hours`. One worker runs throughout, in the producer's process. Once
  * all jobs are added and indexed, lateness is measured for `--seconds`; then the broker is killed and restarted. The

@@ -1,7 +1,7 @@
 /**
  * Compares job queues: share groups on Ottla and on Apache Kafka, and RabbitMQ's classic and quorum queues.
  *
- *   npm run interop -- queues-compare [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
+ *   npm run measure -- queues-compare [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
  *
  * A new queue is created for each worker count. All jobs are added, and then processed. Each worker takes one job at a
  * time, and acknowledges it without doing any work. The workers and the producer share one Node process. A run fails if

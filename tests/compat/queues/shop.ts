@@ -1,5 +1,5 @@
 /**
- * One shop application on Ottla and on BullMQ: `npm run interop -- queues-shop [--systems ottla,bullmq] [--rounds 10]`.
+ * One shop application on Ottla and on BullMQ: `npm run measure -- queues-shop [--systems ottla,bullmq] [--rounds 10]`.
  * It uses job ids, priorities, retries, unrecoverable errors, a schedule, results, progress, a rate limit and a pause.
  * In each round, one of two workers is rolled out, one is killed, and the server is killed. Both servers fsync before
  * they respond. Fails if Ottla loses a job, a result or a slot.
