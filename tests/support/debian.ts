@@ -81,7 +81,7 @@ const TOOLS = {
 
 export type ToolName = keyof typeof TOOLS
 
-/** Only manual tests and benchmarks need these. */
+/** Only interop programs and measurements need these. */
 const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev']
 export const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 

@@ -1,5 +1,5 @@
 /**
- * Manual test of the client's memory usage: `npm run interop -- faults-memory [RECORDS [CODEC]]`. Default: 10,000,000
+ * Tests the client's memory usage: `npm run interop -- faults-memory [RECORDS [CODEC]]`. Default: 10,000,000
  * uncompressed records. One process concurrently produces and consumes 100-byte records. Fails if the memory in use
  * after garbage collection grows.
  */

@@ -1,5 +1,5 @@
 /**
- * Manual test: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED
+ * Runs disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED
  * is the path of its binary). kcat reads the records. Usage: `npm run interop -- disaster`.
  */
 import { writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * Manual test, as root, of the cost and durability of a diskless topic. Runs three brokers on separate hosts
+ * Tests, as root, the cost and durability of a diskless topic. Runs three brokers on separate hosts
  * (../hosts/hosts.ts) with etcd, and an in-memory S3 server with 100 ms PUT and 30 ms GET latency. Measures the latency
  * at 1,000 records per second, the throughput, the object store requests and the inter-broker traffic. Then kills all
  * brokers and wipes two of the three disks. Every acknowledged record must survive.

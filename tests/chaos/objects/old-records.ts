@@ -1,5 +1,5 @@
 /**
- * Manual test of a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory
+ * Tests a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory
  * object store, and retain about 1 GB each. A consumer then reads and verifies all of it in order while a producer
  * keeps writing. Finally, one broker restarts with an empty disk and serves all records on its own.
  *

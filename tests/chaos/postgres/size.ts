@@ -1,5 +1,5 @@
 /**
- * Manual test of the store's growth: `npm run measure -- postgres-size [--commits 100000]`. Rewrites 400 documents of
+ * Measures the store's growth: `npm run measure -- postgres-size [--commits 100000]`. Rewrites 400 documents of
  * 1 KB as fast as PostgreSQL commits, with its default autovacuum settings, and prints the size and the rows of the
  * tables after each twentieth.
  */

@@ -1,5 +1,5 @@
 /**
- * Manual test: clients register schemas concurrently on three brokers, while brokers are killed and paused. No id may
+ * Clients register schemas concurrently on three brokers, while brokers are killed and paused. No id may
  * map to two schemas, no version may map to two ids, and every acknowledged schema must be readable immediately on
  * another broker, and eventually on all brokers.
  * Usage: `npm run interop -- registry-faults [--seconds 60] [--seed TEXT]`.

@@ -1,5 +1,5 @@
 /**
- * Manual test of securing a running cluster: `npm run interop -- secured-migration`. Initially, inter-broker traffic
+ * Tests securing a running cluster: `npm run interop -- secured-migration`. Initially, inter-broker traffic
  * uses neither TLS nor SASL, and authorization is disabled. Rolling restarts then enable authorization, and move the
  * brokers to a listener with TLS and SASL. Clients produce and consume throughout, and a topic is created through each
  * broker after every restart.
