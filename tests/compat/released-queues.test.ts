@@ -21,7 +21,7 @@ const { Kafka: Released } = (await import(new URL('../../client/src/kafka.ts', c
   Kafka: typeof Kafka
 }
 
-async function fixture() {
+async function startFixture() {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await TestCluster.start())
   const events: ClientEvent[] = []
@@ -86,57 +86,57 @@ for (const [rule, deployments, days] of [
   ],
 ] as const) {
   test(rule, async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     for (const [Client, day, dayOfMonth] of deployments) {
-      const { kafka, queue } = it.open(Client, `2025-${day}T12:00:00Z`)
+      const { kafka, queue } = fixture.open(Client, `2025-${day}T12:00:00Z`)
       await queue.schedule('invoices', { name: 'monthly', cron: `0 9 ${dayOfMonth} * *` })
       await kafka.close()
     }
     assert.deepEqual(
-      (await it.slots()).map((slot) => new Date(slot).toISOString().slice(5, 10)),
+      (await fixture.slots()).map((slot) => new Date(slot).toISOString().slice(5, 10)),
       days,
     )
   })
 }
 
 test('an upgrade that also adds a day to the schedule adds no job for the past', async (t) => {
-  await using it = await fixture()
+  await using fixture = await startFixture()
   for (const [Client, day, days] of [
     [Released, '01-05', '10'],
     [Released, '01-11', '10'],
     [Kafka, '01-20', '10,15'],
   ] as const) {
-    const { kafka, queue } = it.open(Client, `2025-${day}T12:00:00Z`)
+    const { kafka, queue } = fixture.open(Client, `2025-${day}T12:00:00Z`)
     await queue.schedule('invoices', { name: 'monthly', cron: `0 9 ${days} * *` })
     await kafka.close()
   }
-  const days = (await it.slots()).map((slot) => new Date(slot).getUTCDate())
+  const days = (await fixture.slots()).map((slot) => new Date(slot).getUTCDate())
   assert.equal(days[0], 10)
   t.todo('A schedule that changes together with the upgrade from 0.3.0 can get a job for the past')
   assert.deepEqual(days, [10])
 })
 
 test('each slot gets one job while processes of both releases start, overlap and stop', async () => {
-  await using it = await fixture()
+  await using fixture = await startFixture()
   const passSlots = async (): Promise<void> => {
     const untilMs = Date.now() + 4 * TICK.everyMs
-    await until(async () => (await it.slots()).at(-1)! > untilMs)
+    await until(async () => (await fixture.slots()).at(-1)! > untilMs)
   }
   let running: Kafka | null = null
   for (const Client of [Released, Kafka, Released, Kafka]) {
-    const { kafka, queue } = it.open(Client)
+    const { kafka, queue } = fixture.open(Client)
     await queue.schedule('tick', TICK)
     await passSlots()
     await running?.close()
     running = kafka
     await passSlots()
   }
-  const slots = await it.slots()
+  const slots = await fixture.slots()
   assert.deepEqual(
     slots,
     slots.map((_, index) => slots[0]! + index * TICK.everyMs),
   )
-  assert.deepEqual(it.failures(), [])
+  assert.deepEqual(fixture.failures(), [])
 })
 
 for (const [direction, First, Second] of [
@@ -144,59 +144,61 @@ for (const [direction, First, Second] of [
   ['a rollback', Kafka, Released],
 ] as const) {
   test(`ids, results, delayed jobs and retries continue after ${direction}`, async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     const runs: string[] = []
     const handler = ({ value, attempt }: { value: string; attempt: number }): string => {
       runs.push(`${value} ${attempt}`)
       if (value === 'retried' && attempt === 1) throw new Error('Not yet')
       return `sent ${value}`
     }
-    const first = it.open(First)
+    const first = fixture.open(First)
     const added = [
       await first.queue.add('done', { id: 'a' }),
       await first.queue.add('retried'),
       await first.queue.add('delayed', { delayMs: 600_000 }),
     ]
     void first.queue.work(handler, { backoff: { firstMs: 60_000, maxMs: 60_000 } })
-    await until(() => it.events.some(({ type }) => type === 'record-released'))
+    await until(() => fixture.events.some(({ type }) => type === 'record-released'))
     await first.kafka.close()
-    const { queue } = it.open(Second)
+    const { queue } = fixture.open(Second)
     assert.equal((await queue.add('again', { id: 'a' })).isDuplicate, true)
-    await it.cluster.advanceClock(601_000)
+    await fixture.cluster.advanceClock(601_000)
     void queue.work(handler)
     assert.deepEqual(await Promise.all(added.map((job) => queue.result(job))), [
       'sent done',
       'sent retried',
       'sent delayed',
     ])
-    assert.deepEqual([runs.toSorted(), it.failures()], [['delayed 1', 'done 1', 'retried 1', 'retried 2'], []])
+    assert.deepEqual([runs.toSorted(), fixture.failures()], [['delayed 1', 'done 1', 'retried 1', 'retried 2'], []])
   })
 
   test(`a rate limit counts the attempts from before ${direction}`, async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     // The brokers' clock moves to the start of a window, so that the test stays within it.
-    await it.cluster.advanceClock(DAY_MS - (Date.now() % DAY_MS) + 1_000)
+    await fixture.cluster.advanceClock(DAY_MS - (Date.now() % DAY_MS) + 1_000)
     let runs = 0
     for (const [Client, total] of [
       [First, 2],
       [Second, 3],
     ] as const) {
-      const queue = it.open(Client).kafka.queue('mails', { value: formats.text, priorities: true })
+      const queue = fixture.open(Client).kafka.queue('mails', { value: formats.text, priorities: true })
       await Promise.all([queue.add('a'), queue.add('b')])
       const draining = new AbortController()
       const working = queue.work(() => void runs++, { rateLimit: { max: 3, perMs: DAY_MS }, signal: draining.signal })
-      await until(async () => runs >= total && (await it.cluster.records('mails.tickets')).length >= 2 * (total - 1))
+      await until(
+        async () => runs >= total && (await fixture.cluster.records('mails.tickets')).length >= 2 * (total - 1),
+      )
       draining.abort()
       await assert.rejects(working, { name: 'AbortError' })
     }
-    const { waiting, active, dead } = await it.open(Kafka).queue.counts()
+    const { waiting, active, dead } = await fixture.open(Kafka).queue.counts()
     assert.deepEqual({ runs, left: waiting + active, dead }, { runs: 3, left: 1, dead: 0 })
   })
 }
 
 test('a caller of 0.3.0 learns that a result was rejected', async () => {
-  await using it = await fixture()
-  void it.open(Kafka).queue.work(() => 'x'.repeat(2_000_000))
-  const { queue } = it.open(Released)
+  await using fixture = await startFixture()
+  void fixture.open(Kafka).queue.work(() => 'x'.repeat(2_000_000))
+  const { queue } = fixture.open(Released)
   await assert.rejects(queue.result(await queue.add('mail')), { name: 'JobFailedError', message: /has finished/ })
 })

@@ -16,7 +16,7 @@ const HOUR_MS = 3_600_000
 const NO_BACKOFF = { firstMs: 1, maxMs: 1 }
 const WITH_RESULTS = { result: formats.json() }
 
-async function fixture(definition: Partial<QueueOptions<string, string>> = {}, brokers = 1) {
+async function startFixture(definition: Partial<QueueOptions<string, string>> = {}, brokers = 1) {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await TestCluster.start({ brokers }))
   const events: ClientEvent[] = []
@@ -33,33 +33,33 @@ const until = (condition: () => boolean | Promise<boolean>) => waitUntil(String(
 
 describe('a job queue', { concurrency: 4 }, () => {
   test('adds one job for each id, from any number of processes', async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     const ids = ['a', 'b', 'a', 'c']
-    const queues = [it.queue, it.open().queue, it.open().queue]
+    const queues = [fixture.queue, fixture.open().queue, fixture.open().queue]
     const added = await Promise.all(queues.flatMap((queue) => ids.map((id) => queue.add(id, { id }))))
     assert.equal(added.filter(({ isDuplicate }) => !isDuplicate).length, 3)
-    assert.equal((await it.open().queue.add('late', { id: 'b' })).isDuplicate, true)
-    assert.deepEqual((await it.values()).toSorted(), ['a', 'b', 'c'])
+    assert.equal((await fixture.open().queue.add('late', { id: 'b' })).isDuplicate, true)
+    assert.deepEqual((await fixture.values()).toSorted(), ['a', 'b', 'c'])
   })
 
   test('forgets an id after its window, and rejects only the job that the broker refuses', async () => {
-    await using it = await fixture({ idWindowMs: 200 })
-    await it.queue.add('first', { id: 'a' })
-    await until(async () => !(await it.queue.add('second', { id: 'a' })).isDuplicate)
+    await using fixture = await startFixture({ idWindowMs: 200 })
+    await fixture.queue.add('first', { id: 'a' })
+    await until(async () => !(await fixture.queue.add('second', { id: 'a' })).isDuplicate)
     const [large, small] = await Promise.allSettled([
-      it.queue.add('x'.repeat(2_000_000), { id: 'large' }),
-      it.queue.add('third', { id: 'small' }),
+      fixture.queue.add('x'.repeat(2_000_000), { id: 'large' }),
+      fixture.queue.add('third', { id: 'small' }),
     ])
     assert.deepEqual([large.status, small.status], ['rejected', 'fulfilled'])
-    assert.deepEqual(await it.values(), ['first', 'second', 'third'])
+    assert.deepEqual(await fixture.values(), ['first', 'second', 'third'])
   })
 
   test('adds one job for each slot of a schedule, and makes up for slots while no process ran', async () => {
-    await using it = await fixture()
-    const start = () => it.open().queue.schedule('tick', { name: 'ticks', everyMs: 100 })
+    await using fixture = await startFixture()
+    const start = () => fixture.open().queue.schedule('tick', { name: 'ticks', everyMs: 100 })
     const schedules = await Promise.all([start(), start(), start()])
     const slots: number[] = []
-    void it.queue.work(({ slotMs }) => void slots.push(slotMs!))
+    void fixture.queue.work(({ slotMs }) => void slots.push(slotMs!))
     await until(() => slots.length >= 3)
     await Promise.all(schedules.map((schedule) => schedule.stop()))
     const restartMs = Date.now() + 400
@@ -74,47 +74,47 @@ describe('a job queue', { concurrency: 4 }, () => {
   })
 
   test('follows the clock of the test cluster with its schedules, also in a later client and after a reset', async () => {
-    await using it = await fixture()
-    await using other = await fixture()
+    await using fixture = await startFixture()
+    await using other = await startFixture()
     const hourly = { name: 'hourly', cron: `${(new Date().getUTCMinutes() + 30) % 60} * * * *`, catchUpMs: 0 }
-    const schedule = await it.queue.schedule('first', hourly)
+    const schedule = await fixture.queue.schedule('first', hourly)
     await other.queue.schedule('elsewhere', hourly)
     const firstMs = schedule.nextMs
-    await it.cluster.advanceClock(24 * HOUR_MS)
-    assert.deepEqual([await it.values(), await other.values()], [Array(24).fill('first'), []])
+    await fixture.cluster.advanceClock(24 * HOUR_MS)
+    assert.deepEqual([await fixture.values(), await other.values()], [Array(24).fill('first'), []])
     assert.equal(schedule.nextMs, firstMs + 24 * HOUR_MS)
-    await it.kafka.close()
-    const { queue } = it.open()
+    await fixture.kafka.close()
+    const { queue } = fixture.open()
     await queue.schedule('second', hourly)
-    await it.cluster.advanceClock(HOUR_MS)
+    await fixture.cluster.advanceClock(HOUR_MS)
     const slots: number[] = []
     void queue.work(({ value, slotMs }) => void (value === 'second' && slots.push(slotMs!)))
     await until(() => slots.length > 0)
     assert.deepEqual(slots, [firstMs + 24 * HOUR_MS])
-    await it.cluster.reset()
-    await it.cluster.advanceClock(2 * HOUR_MS)
-    assert.deepEqual(await it.values(), ['second', 'second'])
+    await fixture.cluster.reset()
+    await fixture.cluster.advanceClock(2 * HOUR_MS)
+    assert.deepEqual(await fixture.values(), ['second', 'second'])
   })
 
   test('returns results, progress and failures to any process', async () => {
-    await using it = await fixture(WITH_RESULTS)
+    await using fixture = await startFixture(WITH_RESULTS)
     const seen = deferred<unknown>()
-    void it.open().queue.work(async ({ value, progress }) => {
+    void fixture.open().queue.work(async ({ value, progress }) => {
       if (value === 'bad') throw new UnrecoverableError('No such mailbox')
       if (value === 'nothing') return undefined
       await progress({ percent: 50 })
       await seen.promise
       return value.repeat(100)
     })
-    const added = await it.queue.add('good', { id: 'a' })
-    assert.equal(await it.queue.result(added, { onProgress: seen.resolve }), 'good'.repeat(100))
+    const added = await fixture.queue.add('good', { id: 'a' })
+    assert.equal(await fixture.queue.result(added, { onProgress: seen.resolve }), 'good'.repeat(100))
     assert.deepEqual(await seen.promise, { percent: 50 })
-    const { queue: other } = it.open()
+    const { queue: other } = fixture.open()
     assert.equal(await other.result((await other.add('again', { id: 'a' })).resultKey!), 'good'.repeat(100))
     assert.equal(await other.result(await other.add('nothing')), undefined)
     const failure = await other.result(await other.add('bad')).catch((error) => error)
     assert.ok(failure instanceof JobFailedError && /No such mailbox/.test(failure.message))
-    assert.equal(it.events.filter(({ type }) => type === 'record-released').length, 0)
+    assert.equal(fixture.events.filter(({ type }) => type === 'record-released').length, 0)
     await assert.rejects(other.result('unknown', { timeoutMs: 10 }), { name: 'TimeoutError' })
   })
 
@@ -122,26 +122,26 @@ describe('a job queue', { concurrency: 4 }, () => {
     test(
       brokers === 1 ? 'runs jobs of a higher priority first' : 'runs the jobs of all priorities from three brokers',
       async () => {
-        await using it = await fixture({ priorities: true, partitions: 2 }, brokers)
+        await using fixture = await startFixture({ priorities: true, partitions: 2 }, brokers)
         const order = ['high', 'normal', 'low'] as const
         const addAll = async (count: number): Promise<void> => {
           for (const priority of order.toReversed())
-            await Promise.all(Array.from({ length: count }, () => it.queue.add(priority, { priority })))
+            await Promise.all(Array.from({ length: count }, () => fixture.queue.add(priority, { priority })))
         }
         await addAll(1)
-        assert.equal((await it.queue.counts()).waiting, 3)
+        assert.equal((await fixture.queue.counts()).waiting, 3)
         const [ranks, blocked, unblocked] = [[] as number[], deferred<void>(), deferred<void>()]
-        void it.queue.work(async ({ value }) => {
+        void fixture.queue.work(async ({ value }) => {
           if (value !== 'block') return void ranks.push(order.indexOf(value as 'high'))
           blocked.resolve()
           await unblocked.promise
         })
         await until(() => ranks.length === 3)
-        await it.queue.add('block')
+        await fixture.queue.add('block')
         await blocked.promise
         ranks.length = 0
         await addAll(8)
-        await until(async () => (await it.queue.counts()).waiting === 24)
+        await until(async () => (await fixture.queue.counts()).waiting === 24)
         unblocked.resolve()
         await until(() => ranks.length === 24)
         // With several brokers, the order depends on which responds first, so only the simulator checks it.
@@ -151,76 +151,77 @@ describe('a job queue', { concurrency: 4 }, () => {
   }
 
   test('starts no job while it is paused, in running and in new workers', async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     const done: string[] = []
-    void it.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
-    await it.queue.add('before')
+    void fixture.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
+    await fixture.queue.add('before')
     await until(() => done.length === 1)
-    await it.queue.pause()
-    await it.queue.add('during')
-    void it.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
-    const admin = await it.kafka.admin()
+    await fixture.queue.pause()
+    await fixture.queue.add('during')
+    void fixture.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
+    const admin = await fixture.kafka.admin()
     await until(async () => (await admin.describeGroups(['mails']))[0]!.members.length === 2)
-    await until(async () => (await it.queue.counts()).waiting === 1)
-    assert.deepEqual([await it.queue.isPaused(), done], [true, ['before 1']])
-    await it.queue.resume()
+    await until(async () => (await fixture.queue.counts()).waiting === 1)
+    assert.deepEqual([await fixture.queue.isPaused(), done], [true, ['before 1']])
+    await fixture.queue.resume()
     await until(() => done.length === 2)
     assert.deepEqual(done, ['before 1', 'during 1'])
   })
 
   test('limits the rate of all workers together', async () => {
-    await using it = await fixture()
-    await Promise.all(Array.from({ length: 12 }, () => it.queue.add('mail')))
+    await using fixture = await startFixture()
+    await Promise.all(Array.from({ length: 12 }, () => fixture.queue.add('mail')))
     const [beginMs, startsMs] = [Date.now(), [] as number[]]
     const options = { concurrency: 5, rateLimit: { max: 3, perMs: 300 } }
-    for (const { queue } of [it.open(), it.open()]) void queue.work(() => void startsMs.push(Date.now()), options)
+    for (const { queue } of [fixture.open(), fixture.open()])
+      void queue.work(() => void startsMs.push(Date.now()), options)
     await until(() => startsMs.length === 12)
     for (const [index, startMs] of startsMs.entries())
       assert.ok(Math.floor(startMs / 300) - Math.floor(beginMs / 300) >= Math.floor(index / 3))
   })
 
   test('makes more attempts than the broker allows deliveries, and keeps the identity of the job', async () => {
-    await using it = await fixture()
-    const { offset } = await it.queue.add('bad')
+    await using fixture = await startFixture()
+    const { offset } = await fixture.queue.add('bad')
     const seen: string[] = []
     const handler = (job: ActiveJob<string>): never => {
       seen.push(`${job.offset} ${job.attempt}`)
       throw new Error('No')
     }
-    void it.queue.work(handler, { attempts: 27, backoff: NO_BACKOFF })
-    await until(async () => (await it.queue.counts()).dead === 1)
+    void fixture.queue.work(handler, { attempts: 27, backoff: NO_BACKOFF })
+    await until(async () => (await fixture.queue.counts()).dead === 1)
     assert.deepEqual(
       seen,
       Array.from({ length: 27 }, (_, index) => `${offset} ${index + 1}`),
     )
-    await it.queue.retryDead()
+    await fixture.queue.retryDead()
     await until(() => seen.length > 27)
     assert.equal(seen[27], `${offset} 1`)
   })
 
   for (const backoffMs of [30_000, 3 * HOUR_MS]) {
     test(`keeps a backoff of ${backoffMs} ms across a rollout`, async () => {
-      await using it = await fixture()
-      await it.queue.add('bad')
-      const old = it.open()
+      await using fixture = await startFixture()
+      await fixture.queue.add('bad')
+      const old = fixture.open()
       void old.queue.work(() => Promise.reject(new Error('No')), { backoff: { firstMs: backoffMs, maxMs: backoffMs } })
-      await until(() => it.events.some(({ type }) => type === 'record-released'))
+      await until(() => fixture.events.some(({ type }) => type === 'record-released'))
       await old.kafka.close()
       const attempts: number[] = []
-      void it.queue.work(({ attempt }) => void attempts.push(attempt))
-      await until(async () => (await it.queue.counts()).delayed === 1)
+      void fixture.queue.work(({ attempt }) => void attempts.push(attempt))
+      await until(async () => (await fixture.queue.counts()).delayed === 1)
       assert.deepEqual(attempts, [])
-      await it.cluster.advanceClock(1.2 * backoffMs)
+      await fixture.cluster.advanceClock(1.2 * backoffMs)
       await until(() => attempts.length > 0)
       assert.deepEqual(attempts, [2])
     })
   }
 
   test('hands a job back without using an attempt, whether or not its handler obeys the signal', async () => {
-    await using it = await fixture()
-    await it.queue.add('long')
+    await using fixture = await startFixture()
+    await fixture.queue.add('long')
     for (const obeys of [true, false, true]) {
-      const { kafka, queue } = it.open()
+      const { kafka, queue } = fixture.open()
       const started = deferred<number>()
       const handler = async (job: ActiveJob<string>) => {
         started.resolve(job.attempt)
@@ -231,45 +232,45 @@ describe('a job queue', { concurrency: 4 }, () => {
       assert.equal(await started.promise, 1)
       await Promise.all([kafka.close(obeys ? {} : { timeoutMs: 20 }), working])
     }
-    assert.deepEqual(await it.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
+    assert.deepEqual(await fixture.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
   })
 
   test('hands a job back if its handler returns early because close has aborted the signal', async () => {
-    await using it = await fixture()
-    await it.queue.add('long')
-    const { kafka, queue } = it.open()
+    await using fixture = await startFixture()
+    await fixture.queue.add('long')
+    const { kafka, queue } = fixture.open()
     await queue.work(async ({ signal }) => {
       void kafka.close()
       await aborted(signal)
     })
     await kafka.close()
-    assert.deepEqual(await it.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
+    assert.deepEqual(await fixture.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
   })
 
   test('stores no result of a handler that returns early because its lock is lost', async () => {
-    await using it = await fixture(WITH_RESULTS)
-    const added = await it.queue.add('long')
+    await using fixture = await startFixture(WITH_RESULTS)
+    const added = await fixture.queue.add('long')
     const started = deferred<void>()
     let runs = 0
-    void it.queue.work(async (job) => {
+    void fixture.queue.work(async (job) => {
       if (++runs > 1) return 'whole'
       const lost = aborted(job.signal)
       started.resolve()
       return await lost.then(() => 'partial')
     })
     await started.promise
-    await it.cluster.stopBroker(1)
-    await it.cluster.startBroker(1)
-    assert.equal(await it.queue.result(added), 'whole')
+    await fixture.cluster.stopBroker(1)
+    await fixture.cluster.startBroker(1)
+    assert.equal(await fixture.queue.result(added), 'whole')
   })
 
   test('runs a job at most once more if its worker crashes right after it has stored the retry', async () => {
-    await using it = await fixture()
-    await it.queue.add('bad')
+    await using fixture = await startFixture()
+    await fixture.queue.add('bad')
     const crashed = deferred<void>()
     // The event follows the stored retry, and precedes the request that finishes the old record.
     const onEvent = ({ type }: ClientEvent) => type === 'record-released' && crashed.resolve(crash())
-    await using kafka = new Kafka({ brokers: it.cluster.bootstrap, onEvent })
+    await using kafka = new Kafka({ brokers: fixture.cluster.bootstrap, onEvent })
     const { connections } = await kafka.client()
     const crash = async (): Promise<void> => await connections[Symbol.asyncDispose]()
     const backoff = { firstMs: HOUR_MS, maxMs: HOUR_MS }
@@ -277,24 +278,24 @@ describe('a job queue', { concurrency: 4 }, () => {
     queue.work(() => Promise.reject(new Error('No')), { backoff }).catch(() => {})
     await crashed.promise
     // The clock advances before the next worker starts, because it would also end that worker's locks.
-    await it.cluster.advanceClock(1.2 * HOUR_MS)
+    await fixture.cluster.advanceClock(1.2 * HOUR_MS)
     const attempts: number[] = []
-    void it.queue.work(({ attempt }) => void attempts.push(attempt))
-    await it.cluster.caughtUp('mails')
+    void fixture.queue.work(({ attempt }) => void attempts.push(attempt))
+    await fixture.cluster.caughtUp('mails')
     assert.ok(['2', '2,2'].includes(attempts.join()), `The job ran as the attempts [${attempts}]`)
   })
 
   test('stores the jobs whose add is pending when close is called', async () => {
-    await using it = await fixture()
-    const added = Promise.all([it.queue.add('plain'), it.queue.add('identified', { id: 'a' })])
-    await Promise.all([it.kafka.close({ timeoutMs: HOUR_MS }), added])
-    assert.deepEqual((await it.values()).toSorted(), ['identified', 'plain'])
+    await using fixture = await startFixture()
+    const added = Promise.all([fixture.queue.add('plain'), fixture.queue.add('identified', { id: 'a' })])
+    await Promise.all([fixture.kafka.close({ timeoutMs: HOUR_MS }), added])
+    assert.deepEqual((await fixture.values()).toSorted(), ['identified', 'plain'])
   })
 
   test('lets a handler use the client while close waits for it', async () => {
-    await using it = await fixture()
-    await it.queue.add('job')
-    const { kafka, queue } = it.open()
+    await using fixture = await startFixture()
+    await fixture.queue.add('job')
+    const { kafka, queue } = fixture.open()
     await queue.work(async () => {
       void kafka.close()
       await (await kafka.admin()).createTopics([{ name: 'out' }])
@@ -302,45 +303,45 @@ describe('a job queue', { concurrency: 4 }, () => {
       void (await kafka.producer({ lingerMs: 5_000 })).send('out', { value: 'own' })
     })
     await kafka.close()
-    assert.deepEqual(await it.values('out'), ['shared', 'own'])
+    assert.deepEqual(await fixture.values('out'), ['shared', 'own'])
     await assert.rejects(kafka.producer(), { name: 'DisposedError' })
   })
 
   test('works after a reset of the cluster, with nothing remembered from before', async () => {
-    await using it = await fixture(WITH_RESULTS)
-    void it.open().queue.work(({ value }) => value)
+    await using fixture = await startFixture(WITH_RESULTS)
+    void fixture.open().queue.work(({ value }) => value)
     for (const round of ['first', 'second', 'third']) {
-      const added = await it.queue.add(round, round === 'third' ? {} : { id: 'same' })
-      assert.equal(await it.queue.result(added), round)
-      await it.kafka.send('orders', { value: round })
-      assert.deepEqual(await it.values('orders'), [round])
-      await it.cluster.reset()
+      const added = await fixture.queue.add(round, round === 'third' ? {} : { id: 'same' })
+      assert.equal(await fixture.queue.result(added), round)
+      await fixture.kafka.send('orders', { value: round })
+      assert.deepEqual(await fixture.values('orders'), [round])
+      await fixture.cluster.reset()
     }
   })
 
   test('stops waiting for an unreachable broker at a timeout or a signal', async () => {
-    await using it = await fixture()
-    await it.queue.add('first')
-    await it.cluster.stopBroker(1)
-    await assert.rejects(it.queue.add('x', { timeoutMs: 10 }), { name: 'TimeoutError' })
-    await assert.rejects(it.queue.add('x', { id: 'a', signal: AbortSignal.timeout(10) }), { name: 'TimeoutError' })
-    await assert.rejects(it.kafka.send('mails', { value: 'x' }, { timeoutMs: 10 }), { name: 'TimeoutError' })
-    await it.kafka.close({ timeoutMs: 0 })
+    await using fixture = await startFixture()
+    await fixture.queue.add('first')
+    await fixture.cluster.stopBroker(1)
+    await assert.rejects(fixture.queue.add('x', { timeoutMs: 10 }), { name: 'TimeoutError' })
+    await assert.rejects(fixture.queue.add('x', { id: 'a', signal: AbortSignal.timeout(10) }), { name: 'TimeoutError' })
+    await assert.rejects(fixture.kafka.send('mails', { value: 'x' }, { timeoutMs: 10 }), { name: 'TimeoutError' })
+    await fixture.kafka.close({ timeoutMs: 0 })
   })
 
   test('rejects invalid options with their remedy', async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     const rows: [Promise<unknown>, RegExp][] = [
-      [it.queue.add('x', { priority: 'high' }), /priorities: true/],
-      [it.queue.add('x', { id: '' }), /1 to 256 bytes/],
-      [it.queue.add('x', { jobId: 'a' } as object), /use the "id" option/],
-      [it.queue.add('x', { timeoutMs: -1 }), /Invalid timeoutMs/],
-      [it.queue.result('key'), /result: formats.json/],
-      [it.queue.schedule('x', { name: 'a' }), /either cron/],
-      [it.queue.schedule('x', { name: 'a', cron: '61 * * * *' }), /Invalid cron/],
-      [it.queue.schedule('x', { name: 'a', cron: '0 0 30 2 *' }), /matches no time/],
-      [it.queue.schedule('x', { name: 'a', cron: '0 3 * * *', timeZone: 'Mars/Olympus' }), /Mars/],
-      [it.queue.work(() => {}, { rateLimit: { max: 0, perMs: 1 } }), /Invalid rateLimit/],
+      [fixture.queue.add('x', { priority: 'high' }), /priorities: true/],
+      [fixture.queue.add('x', { id: '' }), /1 to 256 bytes/],
+      [fixture.queue.add('x', { jobId: 'a' } as object), /use the "id" option/],
+      [fixture.queue.add('x', { timeoutMs: -1 }), /Invalid timeoutMs/],
+      [fixture.queue.result('key'), /result: formats.json/],
+      [fixture.queue.schedule('x', { name: 'a' }), /either cron/],
+      [fixture.queue.schedule('x', { name: 'a', cron: '61 * * * *' }), /Invalid cron/],
+      [fixture.queue.schedule('x', { name: 'a', cron: '0 0 30 2 *' }), /matches no time/],
+      [fixture.queue.schedule('x', { name: 'a', cron: '0 3 * * *', timeZone: 'Mars/Olympus' }), /Mars/],
+      [fixture.queue.work(() => {}, { rateLimit: { max: 0, perMs: 1 } }), /Invalid rateLimit/],
     ]
     await Promise.all(rows.map(([call, message]) => assert.rejects(call, message)))
   })

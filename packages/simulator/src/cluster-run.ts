@@ -183,7 +183,7 @@ class ClusterRun {
     while (time.monotonicMs() < endMs && this.#watch.anomalies.length === 0) await this.#step()
     if (this.#watch.anomalies.length > 0) return
     faults.heal()
-    for (const workload of this.#workloads) workload.calmDown()
+    for (const workload of this.#workloads) workload.quiesce()
     // Producers keep writing during the recovery. This exposes a follower that can rejoin the ISR only while the
     // partition is idle.
     const recoveredMs = time.monotonicMs() + RECOVERY_MS_MAX + RESTART_MS_MAX

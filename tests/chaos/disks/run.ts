@@ -29,9 +29,9 @@ const FILES_WHILE_SHORT = 16
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
 
-process.exitCode = (await isToBeUnshared()) ? runUnshared() : await runHere()
+process.exitCode = (await needsMountNamespace()) ? runUnshared() : await runHere()
 
-async function isToBeUnshared(): Promise<boolean> {
+async function needsMountNamespace(): Promise<boolean> {
   if (process.env[OWN_MOUNTS] !== undefined || process.platform !== 'linux') return false
   return (await run('unshare', ['--mount', 'true']).catch(() => null))?.exitCode === 0
 }

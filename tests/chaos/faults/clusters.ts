@@ -7,7 +7,7 @@ export interface FaultyCluster extends AsyncDisposable {
   readonly bootstrap: string
   readonly brokerIds: readonly number[]
   /** The brokers that `kill` may target. */
-  readonly mortalIds: readonly number[]
+  readonly killableIds: readonly number[]
   /**
    * Kills a broker and restarts it with the same data directory, without waiting for startup. May do nothing while
    * another broker is starting.
@@ -42,7 +42,7 @@ async function startOttla(dataDir: string, settings: Settings = {}): Promise<Fau
   return {
     bootstrap: cluster.bootstrap,
     brokerIds: IDS,
-    mortalIds: IDS,
+    killableIds: IDS,
     kill: async (id) => signal(pidOf(id), 'SIGKILL'),
     signal: (id, name) => signal(pidOf(id), name),
     [Symbol.asyncDispose]: async () => {
@@ -79,7 +79,7 @@ async function startKafka(more: Settings = {}): Promise<FaultyCluster> {
   return {
     bootstrap: cluster.bootstrap,
     brokerIds: IDS,
-    mortalIds: IDS.slice(1),
+    killableIds: IDS.slice(1),
     kill: async (id) => {
       // Skip the kill while another broker is starting, which can take minutes. With two brokers down, the cluster is
       // unavailable.

@@ -26,7 +26,7 @@ const MEMBERS_MAX = 4
 export const FAULTS: readonly Fault[] = [
   {
     name: 'a broker is killed',
-    act: async ({ cluster, random }) => await cluster.kill(oneOf(cluster.mortalIds, random)),
+    act: async ({ cluster, random }) => await cluster.kill(oneOf(cluster.killableIds, random)),
   },
   { name: 'a broker stands still', act: async (scene) => await standStill(scene, STOPPED_MS) },
   { name: 'a broker stands still for a moment', act: async (scene) => await standStill(scene, STOPPED_SHORTLY_MS) },

@@ -10,29 +10,29 @@ const record = (offset: number, value: string, partition = 0): ConsumerRecord =>
 /** A ledger with two stored records, whose clock reads `it.nowMs`. */
 function ledger() {
   const clock = { nowMs: 0 }
-  const it = new Ledger(() => clock.nowMs)
-  for (const offset of [0, 1]) it.stored({ partition: 0, offset }, `k:${offset}`)
-  return { it, clock }
+  const fixture = new Ledger(() => clock.nowMs)
+  for (const offset of [0, 1]) fixture.stored({ partition: 0, offset }, `k:${offset}`)
+  return { fixture, clock }
 }
 
 test('reports no violation when each stored record is handled once, in order', () => {
-  const { it } = ledger()
-  for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
-  it.inLog([record(0, 'k:0'), record(1, 'k:1')])
-  it.close()
-  assert.deepEqual(it.faults, [])
+  const { fixture } = ledger()
+  for (const offset of [0, 1]) fixture.handled('a', record(offset, `k:${offset}`))
+  fixture.inLog([record(0, 'k:0'), record(1, 'k:1')])
+  fixture.close()
+  assert.deepEqual(fixture.faults, [])
 })
 
 test('reports a record that is lost, duplicated, reordered or unexpectedly redelivered', () => {
-  const { it, clock } = ledger()
-  it.handled('a', record(1, 'k:1'))
-  it.handled('a', record(0, 'k:0'))
+  const { fixture, clock } = ledger()
+  fixture.handled('a', record(1, 'k:1'))
+  fixture.handled('a', record(0, 'k:0'))
   clock.nowMs = 5
-  it.handled('b', record(0, 'k:0'))
-  it.stored({ partition: 0, offset: 2 }, 'k:2')
-  it.inLog([record(0, 'k:0'), record(1, 'k:0')])
-  it.close()
-  assert.deepEqual(it.faults, [
+  fixture.handled('b', record(0, 'k:0'))
+  fixture.stored({ partition: 0, offset: 2 }, 'k:2')
+  fixture.inLog([record(0, 'k:0'), record(1, 'k:0')])
+  fixture.close()
+  assert.deepEqual(fixture.faults, [
     'k:0 came after k:1',
     'k:0 is stored twice, at 0@0 and 0@1',
     'k:0 was acknowledged at 0@0, and is at 0@1',
@@ -44,21 +44,21 @@ test('reports a record that is lost, duplicated, reordered or unexpectedly redel
 })
 
 test('allows redelivery of the records of a member that lost its partitions', () => {
-  const { it, clock } = ledger()
-  for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
+  const { fixture, clock } = ledger()
+  for (const offset of [0, 1]) fixture.handled('a', record(offset, `k:${offset}`))
   clock.nowMs = 5
-  it.handled('b', record(1, 'k:1'))
-  it.excuse('a')
-  it.close()
-  assert.deepEqual(it.faults, [])
-  assert.equal(it.redeliveredCount, 1)
+  fixture.handled('b', record(1, 'k:1'))
+  fixture.excuse('a')
+  fixture.close()
+  assert.deepEqual(fixture.faults, [])
+  assert.equal(fixture.redeliveredCount, 1)
 })
 
 test('detects a stalled partition while others make progress', () => {
-  const { it, clock } = ledger()
-  it.stored({ partition: 1, offset: 0 }, 'l:0')
+  const { fixture, clock } = ledger()
+  fixture.stored({ partition: 1, offset: 0 }, 'l:0')
   clock.nowMs = 50
-  it.handled('a', record(0, 'l:0', 1))
-  it.checkStalls()
-  assert.equal(it.longestStallMs, 50)
+  fixture.handled('a', record(0, 'l:0', 1))
+  fixture.checkStalls()
+  assert.equal(fixture.longestStallMs, 50)
 })

@@ -11,7 +11,7 @@ import { run } from '../../support/processes.ts'
 import { Hosts } from './hosts.ts'
 import { BROKER_PORT, type NetworkPartition, rulesOf } from './network-partitions.ts'
 
-const options = Hosts.areToBeHad() ? {} : { skip: 'needs root, iproute2, iptables and network namespaces' }
+const options = Hosts.areAvailable() ? {} : { skip: 'needs root, iproute2, iptables and network namespaces' }
 /** The connect timeout. Packets that are not dropped arrive much sooner than this. */
 const CONNECT_MS = 500
 const SERVER = `require('node:net').createServer((socket) => socket.destroy()).listen(${BROKER_PORT}, () => console.log('listens'))`

@@ -31,7 +31,7 @@ export class Hosts implements Disposable {
   }
 
   /** Whether this process may create namespaces and drop packets in them. */
-  static areToBeHad(): boolean {
+  static areAvailable(): boolean {
     if (process.platform !== 'linux' || process.getuid?.() !== 0) return false
     try {
       using hosts = new Hosts(1)

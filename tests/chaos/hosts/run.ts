@@ -12,7 +12,7 @@ import { Hosts } from './hosts.ts'
 import type { ClientResult } from './result.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
 import { trial } from './trial.ts'
-import { brokenPromises } from './verdict.ts'
+import { violations } from './verdict.ts'
 
 const COLUMNS = [
   'scenario',
@@ -36,7 +36,7 @@ endProcess(await main())
 
 async function main(): Promise<number> {
   const { skip } = await needs('etcd-server', 'kcat', 'python3-confluent-kafka')
-  if (skip !== undefined || !Hosts.areToBeHad()) {
+  if (skip !== undefined || !Hosts.areAvailable()) {
     process.stderr.write(`Cannot run: ${skip ?? 'root, iproute2 and iptables are needed to make hosts'}\n`)
     return 1
   }
@@ -59,7 +59,7 @@ async function runOne(scenario: Scenario): Promise<number> {
 }
 
 function report(scenario: Scenario, client: ClientResult): number {
-  const broken = brokenPromises(scenario, client)
+  const broken = violations(scenario, client)
   const { kind, gapMs, groupGapMs, acknowledged, lost, twice, reordered, unread } = client
   const row = [
     scenario.name,

@@ -18,7 +18,7 @@ export interface SteadyKind {
    * Whether the client keeps retrying the cached leader while the connection is open, however long the leader is
    * unresponsive.
    */
-  readonly isFaithful?: true
+  readonly retriesSameBroker?: true
 }
 
 const HERE = `${REPOSITORY}tests/chaos/hosts`
@@ -35,7 +35,7 @@ export const STEADY_KINDS: readonly SteadyKind[] = [
     name: 'kafkajs',
     command: [NODE26, `${HERE}/steady-kafkajs.ts`],
     readsAssigned: false,
-    isFaithful: true,
+    retriesSameBroker: true,
   },
 ]
 

@@ -84,7 +84,7 @@ class Trial {
     const { strike, mend, leftMs, isUnresponsive, isMendedUnresumed } = this.#scenario
     await strike(scene)
     await systemTimers.sleep(leftMs)
-    const able = participants.filter(({ steady }) => !(isUnresponsive && steady.kind.isFaithful))
+    const able = participants.filter(({ steady }) => !(isUnresponsive && steady.kind.retriesSameBroker))
     if (isMendedUnresumed !== true) await this.#flowing(able)
     await mend(scene)
     await this.#flowing(participants)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { ClientResult } from './result.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
 import { STEADY_KINDS, type SteadyKind } from './steady-client.ts'
-import { brokenPromises, gapMsMax } from './verdict.ts'
+import { gapMsMax, violations } from './verdict.ts'
 
 const kind = (name: string): SteadyKind => STEADY_KINDS.find((one) => one.name === name)!
 const scenario = (name: string): Scenario => SCENARIOS.find((one) => one.name === name)!
@@ -27,12 +27,12 @@ test('scenario names are unique', () => {
 })
 
 test('reports no violation for a clean result, and one violation for each anomaly', () => {
-  assert.deepEqual(brokenPromises(KILL, FINE), [])
+  assert.deepEqual(violations(KILL, FINE), [])
   for (const fault of ['lost', 'twice', 'reordered', 'misplaced', 'unread']) {
-    assert.deepEqual(brokenPromises(KILL, { ...FINE, [fault]: 2 }), [`2 ${fault}`])
+    assert.deepEqual(violations(KILL, { ...FINE, [fault]: 2 }), [`2 ${fault}`])
   }
-  assert.equal(brokenPromises(KILL, { ...FINE, failures: ['refused'] }).length, 1)
-  assert.equal(brokenPromises(KILL, { ...FINE, gapMs: 3_001 }).length, 1)
+  assert.equal(violations(KILL, { ...FINE, failures: ['refused'] }).length, 1)
+  assert.equal(violations(KILL, { ...FINE, gapMs: 3_001 }).length, 1)
 })
 
 test('with an unresponsive leader, Ottla’s client resumes after the session timeout, and other clients after the request timeout', () => {

@@ -10,14 +10,14 @@ import type { SteadyKind } from './steady-client.ts'
  */
 export function gapMsMax(
   { isUnresponsive, gapMsMax: max }: Scenario,
-  { requestTimeoutMs, isFaithful }: SteadyKind,
+  { requestTimeoutMs, retriesSameBroker }: SteadyKind,
 ): number {
   if (isUnresponsive !== true) return max
-  if (isFaithful) return Number.POSITIVE_INFINITY
+  if (retriesSameBroker) return Number.POSITIVE_INFINITY
   return max + (requestTimeoutMs ?? 0)
 }
 
-export function brokenPromises(scenario: Scenario, result: ClientResult): string[] {
+export function violations(scenario: Scenario, result: ClientResult): string[] {
   const max = gapMsMax(scenario, result.kind)
   const { gapMs, lost, twice, reordered, misplaced, unread, failures } = result
   return [

@@ -123,7 +123,7 @@ export const OTTLA_848: GroupClient = {
 }
 
 /** The clients that Debian and npm install. */
-export const CLIENTS_AT_HAND = [KCAT, CONFLUENT, KAFKAJS, PLATFORMATIC, PLATFORMATIC_848, OTTLA_CLASSIC, OTTLA_848]
+export const INSTALLED_CLIENTS = [KCAT, CONFLUENT, KAFKAJS, PLATFORMATIC, PLATFORMATIC_848, OTTLA_CLASSIC, OTTLA_848]
 
 /**
  * The clients that must be downloaded first. `python` has librdkafka 2.12 or later. `jars` are those of Apache Kafka.

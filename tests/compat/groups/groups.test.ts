@@ -24,7 +24,7 @@ import {
 import { GroupObserver } from './group-view.ts'
 import { HeartbeatMember } from './heartbeat-member.ts'
 import { GroupLifecycle } from './lifecycle.ts'
-import { DELETION_EPOCHS_MAX, livePattern } from './pattern-lifecycle.ts'
+import { DELETION_EPOCHS_MAX, runPatternLifecycle } from './pattern-lifecycle.ts'
 import { QUICK_TIMES, TestGroup } from './test-group.ts'
 import { addPartitions, deleteTopic } from './topic-changes.ts'
 import { TopicFeed } from './topic-feed.ts'
@@ -91,7 +91,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
         const lifecycle = parties.use(
           new GroupLifecycle({ observer, bootstrap: broker.bootstrap, group, client, assignor }),
         )
-        await lifecycle.live()
+        await lifecycle.run()
         lifecycles.push(lifecycle)
       })
     }
@@ -99,7 +99,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
     for (const { client, assignor } of PATTERN_CASES) {
       test(`${client.name}, ${assignor}: a pattern subscription adds created topics and drops deleted ones`, async () => {
         const group = nameOf('pattern', client, assignor)
-        await livePattern({ observer, bootstrap: broker.bootstrap, group, client, assignor })
+        await runPatternLifecycle({ observer, bootstrap: broker.bootstrap, group, client, assignor })
       })
     }
 
@@ -141,7 +141,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
       assert.equal(members.filter(({ partitions }) => partitions.length === 0).length, 2)
       await feed.add(observer.connection, { partitions: 3, records: RECORDS })
       await testGroup.hasAll([feed])
-      await testGroup.rests()
+      await testGroup.assertStable()
     })
   })
 
@@ -180,7 +180,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
     const settled = await Promise.all(settling)
     await feed.add(observer.connection, { partitions: CROWD_PARTITIONS, records: RECORDS })
     for (const testGroup of settled) await testGroup.hasAll([feed])
-    for (const testGroup of settled) await testGroup.rests()
+    for (const testGroup of settled) await testGroup.assertStable()
   })
 
   test('groups keep their members and resume from their committed offsets after the broker is killed', async () => {

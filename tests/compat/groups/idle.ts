@@ -10,7 +10,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
 import { connect, createTopic } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { CLIENTS_AT_HAND, type GroupClient, type Rebalance } from './clients.ts'
+import { type GroupClient, INSTALLED_CLIENTS, type Rebalance } from './clients.ts'
 import { GroupObserver } from './group-view.ts'
 import { fetchNewerClients } from './newer-clients.ts'
 import { TestGroup } from './test-group.ts'
@@ -71,7 +71,7 @@ interface Idle {
 async function main(seconds: number): Promise<number> {
   const { skip } = await needs('kcat', 'python3-confluent-kafka')
   if (skip !== undefined) throw new Error(`Cannot run: ${skip}`)
-  const clients = [...CLIENTS_AT_HAND, ...(await fetchNewerClients())]
+  const clients = [...INSTALLED_CLIENTS, ...(await fetchNewerClients())]
   using directory = new TempDirectory('groups-idle')
   const args = ['--set', 'offsets.topic.num.partitions=1']
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
@@ -119,7 +119,7 @@ async function report(observer: GroupObserver, idle: readonly Idle[]): Promise<n
   console.log('| --- | --- | --- | --- | --- |')
   let failures = 0
   for (const { group, testGroup, feed, roundBefore } of idle) {
-    const { round } = await testGroup.rests().catch(() => ({ round: testGroup.rounds.at(-1)!.round }))
+    const { round } = await testGroup.assertStable().catch(() => ({ round: testGroup.rounds.at(-1)!.round }))
     const written = testGroup.rounds.filter((one) => one.round > roundBefore)
     if (written.length > 0) failures++
     const times = written.map((one) => `${one.round} at ${new Date(one.timestampMs).toISOString()}`)

@@ -55,7 +55,7 @@ const LEAVE_AND_JOIN = { eager: ONE_OR_TWO, cooperative: { least: 1, most: 3 }, 
 export type Change = keyof (typeof ROUNDS)['eager']
 
 /** The measurements of one change, for the results table. */
-export interface LivedChange {
+export interface MeasuredChange {
   readonly what: Change | 'create' | 'delete'
   readonly rounds: number
   readonly tookMs: number
@@ -69,7 +69,7 @@ export class GroupLifecycle implements AsyncDisposable {
   readonly #rebalance: Rebalance
   #partitions = PARTITIONS
   /** The changes, in chronological order. */
-  readonly changes: LivedChange[] = []
+  readonly changes: MeasuredChange[] = []
 
   constructor(options: LifecycleOptions) {
     const { client, assignor, group } = options
@@ -86,7 +86,7 @@ export class GroupLifecycle implements AsyncDisposable {
   }
 
   /** Runs all changes. At the end, one process with two idle members remains. */
-  async live(): Promise<void> {
+  async run(): Promise<void> {
     const { client, observer, bootstrap, group } = this.#options
     const topics = [`${group}.main`, `${group}.other`]
     const [main = '', other = ''] = topics
@@ -118,14 +118,14 @@ export class GroupLifecycle implements AsyncDisposable {
   }
 
   /** Checks that the group has not rebalanced since it stabilized. */
-  async rests(): Promise<void> {
-    await this.#testGroup.rests()
+  async assertStable(): Promise<void> {
+    await this.#testGroup.assertStable()
   }
 
   /** Checks the group after a broker restart: the group must receive new records and have the same members. */
   async checkResumed(): Promise<void> {
     await this.getsRecords()
-    if (this.#options.client.outlivesBroker) await this.#testGroup.rests()
+    if (this.#options.client.outlivesBroker) await this.#testGroup.assertStable()
     else await this.#testGroup.settled({ partitions: this.#owned() })
   }
 
@@ -151,7 +151,7 @@ export class GroupLifecycle implements AsyncDisposable {
     const isQuiet = client.commitsEarly && what !== 'join' && what !== 'partitions'
     await using _load = isQuiet ? null : this.#load()
     await (isQuiet ? this.getsRecords() : systemTimers.sleep(BEFORE_MS))
-    const { round } = await this.#testGroup.rests()
+    const { round } = await this.#testGroup.assertStable()
     const startMs = systemClock.monotonicMs()
     await make()
     const { least: rounds, most: roundsMax } = this.#roundsOf(what)
@@ -159,7 +159,7 @@ export class GroupLifecycle implements AsyncDisposable {
     const tookMs = Math.round(systemClock.monotonicMs() - startMs)
     log?.(`${group}: stable ${tookMs} ms after ${what}`)
     await (isQuiet ? this.getsRecords() : this.#testGroup.hasAll([this.#main, this.#other]))
-    const after = await this.#testGroup.rests()
+    const after = await this.#testGroup.assertStable()
     this.changes.push({ what, rounds: after.round - round, tookMs })
   }
 

@@ -11,13 +11,13 @@ import { assertAtLeast } from '../../support/least-work.ts'
 import { connect } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'
-import { CLIENTS_AT_HAND, type GroupClient } from './clients.ts'
+import { type GroupClient, INSTALLED_CLIENTS } from './clients.ts'
 import { GroupObserver } from './group-view.ts'
 import { GroupLifecycle } from './lifecycle.ts'
 
 const SECONDS_DEFAULT = 600
 
-interface Surroundings {
+interface Context {
   readonly observer: GroupObserver
   readonly bootstrap: string
 }
@@ -31,13 +31,13 @@ async function main(seconds: number, only: RegExp): Promise<number> {
   await using observer = new GroupObserver(await connect(broker))
   const startMs = systemClock.monotonicMs()
   const ends = { lifecyclesMs: startMs + seconds * 500, restMs: startMs + seconds * 1000 }
-  const kinds = CLIENTS_AT_HAND.flatMap((client) =>
+  const kinds = INSTALLED_CLIENTS.flatMap((client) =>
     Object.keys(client.assignors).map((assignor) => ({ client, assignor })),
   )
   const wanted = kinds.filter(({ client, assignor }) => only.test(`${client.name} ${assignor}`))
   assertAtLeast(1, { 'kinds of clients': wanted.length })
-  const surroundings = { observer, bootstrap: broker.bootstrap }
-  const runs = wanted.map(async (kind) => await runKind(kind, { ...surroundings, ...ends }))
+  const context = { observer, bootstrap: broker.bootstrap }
+  const runs = wanted.map(async (kind) => await runKind(kind, { ...context, ...ends }))
   const failures = (await Promise.all(runs)).filter((isFine) => !isFine).length
   console.log(`${failures} of ${wanted.length} failed`)
   return failures
@@ -48,14 +48,14 @@ interface Kind {
   readonly assignor: string
 }
 
-async function runKind({ client, assignor }: Kind, options: Surroundings & { lifecyclesMs: number; restMs: number }) {
+async function runKind({ client, assignor }: Kind, options: Context & { lifecyclesMs: number; restMs: number }) {
   const { observer, bootstrap, lifecyclesMs, restMs } = options
   const title = `${client.name} ${assignor}`
   try {
     for (let round = 1; ; round++) {
       const group = `${title} ${round}`.replace(/[^A-Za-z0-9.-]+/g, '-')
       await using lifecycle = new GroupLifecycle({ observer, bootstrap, group, client, assignor })
-      await lifecycle.live()
+      await lifecycle.run()
       console.log(`${title}: lifecycle ${round} completed`)
       if (systemClock.monotonicMs() < lifecyclesMs) continue
       const batches = await rest(lifecycle, restMs)
@@ -72,7 +72,7 @@ async function rest(lifecycle: GroupLifecycle, endMs: number): Promise<number> {
   let batches = 0
   do {
     await lifecycle.getsRecords()
-    await lifecycle.rests()
+    await lifecycle.assertStable()
     batches++
   } while (systemClock.monotonicMs() < endMs)
   return batches

@@ -14,11 +14,11 @@ import { connect, createTopic } from '../../support/requests.ts'
 import { chosenParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'
-import { CLIENTS_AT_HAND, type GroupClient } from './clients.ts'
+import { type GroupClient, INSTALLED_CLIENTS } from './clients.ts'
 import { GroupObserver } from './group-view.ts'
-import { GroupLifecycle, type LifecycleOptions, type LivedChange } from './lifecycle.ts'
+import { GroupLifecycle, type LifecycleOptions, type MeasuredChange } from './lifecycle.ts'
 import { fetchNewerClients } from './newer-clients.ts'
-import { livePattern } from './pattern-lifecycle.ts'
+import { runPatternLifecycle } from './pattern-lifecycle.ts'
 import { TestGroup } from './test-group.ts'
 import { TopicFeed } from './topic-feed.ts'
 
@@ -41,7 +41,7 @@ interface Row {
   readonly kind: Kind
   /** The smallest and largest number of partitions per member, in a group of twenty members. */
   readonly shares: string
-  readonly changes: readonly LivedChange[]
+  readonly changes: readonly MeasuredChange[]
   readonly redelivered: number
   readonly failures: readonly string[]
 }
@@ -49,7 +49,7 @@ interface Row {
 async function main(wanted: readonly string[]): Promise<number> {
   const { skip } = await needs('kcat', 'python3-confluent-kafka')
   if (skip !== undefined) throw new Error(`Cannot run: ${skip}`)
-  const kinds = chosenParts(kindsOf([...CLIENTS_AT_HAND, ...(await newerIfAny())]), wanted)
+  const kinds = chosenParts(kindsOf([...INSTALLED_CLIENTS, ...(await newerIfAny())]), wanted)
   using directory = new TempDirectory('groups-matrix')
   await using broker = await startBrokerOfGroups({ dataDir: directory.of('data') })
   await using observer = new GroupObserver(await connect(broker))
@@ -84,15 +84,15 @@ function kindsOf(clients: readonly GroupClient[]): Kind[] {
   )
 }
 
-type Surroundings = Pick<LifecycleOptions, 'observer' | 'bootstrap'>
+type Context = Pick<LifecycleOptions, 'observer' | 'bootstrap'>
 
-async function runKind(kind: Kind, surroundings: Surroundings): Promise<Row> {
+async function runKind(kind: Kind, context: Context): Promise<Row> {
   const { client, assignor } = kind
   const failures: string[] = []
   const attempt = async <T>(what: string, act: (options: LifecycleOptions) => Promise<T>): Promise<T | null> => {
     const group = `${what}.${kind.name}`.replace(/[^A-Za-z0-9.-]+/g, '-')
     try {
-      return await act({ ...surroundings, group, client, assignor })
+      return await act({ ...context, group, client, assignor })
     } catch (error) {
       failures.push(`${what}: ${error instanceof Error ? error.message : String(error)}`)
       return null
@@ -100,7 +100,7 @@ async function runKind(kind: Kind, surroundings: Surroundings): Promise<Row> {
   }
   const shares = (await attempt('crowd', crowdOf)) ?? 'failed'
   const lifecycle = await attempt('life', runLifecycle)
-  const pattern = client.followsPatterns ? await attempt('pattern', livePattern) : []
+  const pattern = client.followsPatterns ? await attempt('pattern', runPatternLifecycle) : []
   const changes = [...(lifecycle?.changes ?? []), ...(pattern ?? [])]
   return { kind, shares, changes, redelivered: lifecycle?.redelivered ?? Number.NaN, failures }
 }
@@ -118,7 +118,7 @@ async function crowdOf(options: LifecycleOptions): Promise<string> {
   const { members } = await testGroup.settled({ partitions, waitMs: START_MS_MAX })
   await feed.add(observer.connection, { partitions: CROWD_PARTITIONS, records: RECORDS })
   await testGroup.hasAll([feed])
-  await testGroup.rests()
+  await testGroup.assertStable()
   const counts = members.map((member) => member.partitions.length)
   assert.deepEqual([members.length, Math.min(...counts), Math.max(...counts)], [CROWD, 5, 5])
   return `${members.length} × ${Math.min(...counts)}`
@@ -126,10 +126,10 @@ async function crowdOf(options: LifecycleOptions): Promise<string> {
 
 async function runLifecycle(options: LifecycleOptions): Promise<GroupLifecycle> {
   await using lifecycle = new GroupLifecycle(options)
-  await lifecycle.live()
+  await lifecycle.run()
   await lifecycle.getsRecords()
   await systemTimers.sleep(1000)
-  await lifecycle.rests()
+  await lifecycle.assertStable()
   return lifecycle
 }
 

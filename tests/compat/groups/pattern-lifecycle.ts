@@ -5,7 +5,7 @@
 import { systemClock } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
 import type { Rebalance } from './clients.ts'
-import type { LifecycleOptions, LivedChange } from './lifecycle.ts'
+import type { LifecycleOptions, MeasuredChange } from './lifecycle.ts'
 import { Load } from './load.ts'
 import { TestGroup } from './test-group.ts'
 import { deleteTopic } from './topic-changes.ts'
@@ -30,7 +30,7 @@ class PatternLifecycle implements AsyncDisposable {
   readonly #testGroup: TestGroup
   readonly #first: TopicFeed
   readonly #second: TopicFeed
-  readonly changes: LivedChange[] = []
+  readonly changes: MeasuredChange[] = []
 
   constructor(options: LifecycleOptions) {
     this.#options = options
@@ -79,7 +79,7 @@ class PatternLifecycle implements AsyncDisposable {
 
   async #change(what: 'create' | 'delete', left: readonly TopicFeed[], make: () => Promise<void>): Promise<void> {
     const { client, assignor } = this.#options
-    const { round } = await this.#testGroup.rests()
+    const { round } = await this.#testGroup.assertStable()
     const startMs = systemClock.monotonicMs()
     await make()
     const partitions = left.flatMap((feed) => feed.partitions(PARTITIONS))
@@ -88,13 +88,13 @@ class PatternLifecycle implements AsyncDisposable {
     await this.#testGroup.settled({ partitions, rounds: 1, roundsMax, after: what })
     const tookMs = Math.round(systemClock.monotonicMs() - startMs)
     await this.#testGroup.hasAll(left)
-    const after = await this.#testGroup.rests()
+    const after = await this.#testGroup.assertStable()
     this.changes.push({ what, rounds: after.round - round, tookMs })
   }
 }
 
 /** Resolves with the measurements of each change. */
-export async function livePattern(options: LifecycleOptions): Promise<readonly LivedChange[]> {
+export async function runPatternLifecycle(options: LifecycleOptions): Promise<readonly MeasuredChange[]> {
   await using lifecycle = new PatternLifecycle(options)
   await lifecycle.begin()
   await lifecycle.seesCreation()

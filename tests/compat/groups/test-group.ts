@@ -148,7 +148,7 @@ export class TestGroup implements AsyncDisposable {
    * Checks that the group has not rebalanced since it stabilized. Late rebalances that the last change caused are
    * allowed.
    */
-  async rests(): Promise<GroupView> {
+  async assertStable(): Promise<GroupView> {
     const { group } = this.#options
     const mayStillRebalance = this.#roundMax > this.#round
     const view = mayStillRebalance

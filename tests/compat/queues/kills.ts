@@ -86,7 +86,7 @@ class Workers {
   }
 
   /** Makes the consumers accept every record from now on. */
-  calmDown(): void {
+  stopFaults(): void {
     this.#child.write('calm\n')
   }
 
@@ -176,7 +176,7 @@ interface Scene {
   readonly ledger: QueueLedger
 }
 
-async function fight({ cluster, client, workers, ledger }: Scene): Promise<void> {
+async function injectFaults({ cluster, client, workers, ledger }: Scene): Promise<void> {
   const random = seededRandom(`fire ${values.seed}`)
   await waitUntil('the first delivery', () => ledger.deliveryCount > 0)
   const endMs = systemClock.monotonicMs() + Number(values.seconds) * 1000
@@ -186,7 +186,7 @@ async function fight({ cluster, client, workers, ledger }: Scene): Promise<void>
     const progress = `${ledger.deliveryCount} deliveries, ${ledger.finishedCount} records finished`
     const mayKill = random.below(2) === 0 && systemClock.monotonicMs() > nextKillMs
     if (mayKill && (await isWhole(client))) {
-      const id = cluster.mortalIds[random.below(cluster.mortalIds.length)]!
+      const id = cluster.killableIds[random.below(cluster.killableIds.length)]!
       print(`${progress}; broker ${id} is killed`)
       await cluster.kill(id)
       nextKillMs = systemClock.monotonicMs() + NOTICED_MS_MAX
@@ -227,7 +227,7 @@ function storiesOf(ledger: QueueLedger, faults: readonly string[]): string[] {
   const kinds = new Map(faults.map((fault) => [fault.replaceAll(/\d+/g, ''), fault.split(' ')[0]!]))
   return [...new Set(kinds.values())]
     .slice(0, STORIES_MAX)
-    .flatMap((key) => ledger.story(key).map((line) => `${key}: ${line}`))
+    .flatMap((key) => ledger.history(key).map((line) => `${key}: ${line}`))
 }
 
 async function run(): Promise<readonly string[]> {
@@ -245,10 +245,10 @@ async function run(): Promise<readonly string[]> {
     const names = Array.from({ length: CONSUMERS_EACH }, (_, i) => `consumer ${at * CONSUMERS_EACH + i + 1}`)
     return new Workers({ ...shared, names }, ledger)
   })
-  await fight({ cluster, client, workers, ledger })
+  await injectFaults({ cluster, client, workers, ledger })
   print('no more faults')
   feeding.abort()
-  for (const one of workers) one.calmDown()
+  for (const one of workers) one.stopFaults()
   const acknowledged = await stored
   const isEmpty = await becomesEmpty(client)
   watching.abort()

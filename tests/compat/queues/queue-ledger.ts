@@ -109,7 +109,7 @@ export class QueueLedger {
   }
 
   /** The history of the record, for debugging a violation. */
-  story(key: string): string[] {
+  history(key: string): string[] {
     return (this.#deliveries.get(key) ?? []).map((delivery) => {
       const { by, count, gotMs, decision, acknowledgedMs, storedMs } = delivery
       const after = (ms: number): string => (ms === Infinity ? 'never' : `after ${ms - gotMs} ms`)

@@ -33,7 +33,7 @@ const SETTINGS = {
 }
 
 /** A broker in this process, with a topic of three partitions. */
-async function fixture() {
+async function startFixture() {
   const stack = new AsyncDisposableStack()
   const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS }))
   const bootstrap = broker.bootstrap
@@ -84,41 +84,41 @@ async function member(client: Client, options: Partial<GroupConsumerOptions>, se
 
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: a second member is assigned some partitions, and no record is lost or read twice`, async () => {
-    await using it = await fixture()
+    await using fixture = await startFixture()
     const seen: string[] = []
-    await it.produce(0, 300)
-    const first = await member(it.client, { protocol }, seen)
+    await fixture.produce(0, 300)
+    const first = await member(fixture.client, { protocol }, seen)
     await waitUntil('the records', () => seen.length === 300)
     assert.equal(first.consumer.assignment.length, PARTITIONS)
-    const second = await member(it.client, { protocol }, seen)
+    const second = await member(fixture.client, { protocol }, seen)
     await second.nextAssignment()
-    await it.produce(300, 600)
+    await fixture.produce(300, 600)
     await waitUntil('the records', () => seen.length >= 600)
     const shares = [first, second].map(({ consumer }) => consumer.assignment.length).sort()
     assert.deepEqual(shares, [1, 2])
     await first.consumer.leave()
     await waitUntil('the assignment', () => second.consumer.assignment.length === PARTITIONS)
-    await it.produce(600, 900)
+    await fixture.produce(600, 900)
     await waitUntil('the records', () => seen.length >= 900)
     await second.consumer.leave()
     await Promise.all([first.reading, second.reading])
     assert.equal(seen.length, 900)
     assert.equal(new Set(seen).size, 900)
-    const offsets = await listGroupOffsets(it.client, 'g')
+    const offsets = await listGroupOffsets(fixture.client, 'g')
     assert.deepEqual(
       offsets.map(({ offset, lag }) => [offset, lag]),
       Array.from({ length: PARTITIONS }, () => [300, 0]),
     )
-    const [group] = await describeGroups(it.client, ['g'])
+    const [group] = await describeGroups(fixture.client, ['g'])
     assert.deepEqual([group?.state, group?.members.length], ['Empty', 0])
   })
 
   test(`${protocol}: uncommitted records are redelivered, and committed records are not`, async () => {
-    await using it = await fixture()
-    await it.produce(0, 30)
+    await using fixture = await startFixture()
+    await fixture.produce(0, 30)
     const options = { group: 'g', topics: ['t'], protocol, from: 'beginning', autoCommit: false } as const
     const read = async (count: number, commitAt: number): Promise<string[]> => {
-      await using consumer = await GroupConsumer.join(it.client, options)
+      await using consumer = await GroupConsumer.join(fixture.client, options)
       const seen: string[] = []
       for await (const { value } of consumer.records()) {
         seen.push(String(value))
@@ -134,27 +134,27 @@ for (const protocol of ['classic', 'consumer'] as const) {
 }
 
 test('protocol auto selects the consumer protocol if the broker supports it, and the broker resolves a pattern subscription', async () => {
-  await using it = await fixture()
-  await createTopics(it.client, [
+  await using fixture = await startFixture()
+  await createTopics(fixture.client, [
     { name: 'more-1', partitions: 2 },
     { name: 'less', partitions: 1 },
   ])
-  const { consumer, reading } = await member(it.client, { pattern: 't|more-.*' }, [])
+  const { consumer, reading } = await member(fixture.client, { pattern: 't|more-.*' }, [])
   await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 2)
-  const [group] = await describeGroups(it.client, ['g'])
+  const [group] = await describeGroups(fixture.client, ['g'])
   assert.equal(group?.type, 'consumer')
   await consumer.leave()
   await reading
 })
 
 test('classic: a member also consumes topics and partitions that are created later', async () => {
-  await using it = await fixture()
-  const { consumer, reading } = await member(it.client, { pattern: 't|later-.*', protocol: 'classic' }, [])
+  await using fixture = await startFixture()
+  const { consumer, reading } = await member(fixture.client, { pattern: 't|later-.*', protocol: 'classic' }, [])
   await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS)
-  await createTopics(it.client, [{ name: 'later-1', partitions: 2 }])
+  await createTopics(fixture.client, [{ name: 'later-1', partitions: 2 }])
   await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 2)
-  await createPartitions(it.client, [{ name: 't', total: PARTITIONS + 1 }])
-  await it.client.metadata.refresh()
+  await createPartitions(fixture.client, [{ name: 't', total: PARTITIONS + 1 }])
+  await fixture.client.metadata.refresh()
   await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 3)
   await consumer.leave()
   await reading
@@ -162,25 +162,25 @@ test('classic: a member also consumes topics and partitions that are created lat
 
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: an admin can remove a member and delete offsets, except those of subscribed topics`, async () => {
-    await using it = await fixture()
-    await it.produce(0, 30)
+    await using fixture = await startFixture()
+    await fixture.produce(0, 30)
     const seen: string[] = []
-    const { consumer, reading } = await member(it.client, { protocol }, seen)
+    const { consumer, reading } = await member(fixture.client, { protocol }, seen)
     await waitUntil('the records', () => seen.length === 30)
     await consumer.commit()
     const partitions = [{ topic: 't', partition: 0 }]
-    const [rejected] = await deleteGroupOffsets(it.client, 'g', { partitions })
+    const [rejected] = await deleteGroupOffsets(fixture.client, 'g', { partitions })
     assert.equal(rejected?.error?.error, 'GROUP_SUBSCRIBED_TO_TOPIC')
-    const [altered] = await alterGroupOffsets(it.client, 'g', { offsets: [{ ...partitions[0]!, offset: 1 }] })
+    const [altered] = await alterGroupOffsets(fixture.client, 'g', { offsets: [{ ...partitions[0]!, offset: 1 }] })
     assert.match(altered?.error?.message ?? '', /has active members/)
-    const [removed] = await removeMembers(it.client, 'g', { members: [{ memberId: consumer.memberId }] })
+    const [removed] = await removeMembers(fixture.client, 'g', { members: [{ memberId: consumer.memberId }] })
     assert.equal(removed?.error, null)
     await consumer.leave()
     await reading
-    const [deleted] = await deleteGroupOffsets(it.client, 'g', { partitions })
+    const [deleted] = await deleteGroupOffsets(fixture.client, 'g', { partitions })
     assert.equal(deleted?.error, null)
     assert.deepEqual(
-      (await listGroupOffsets(it.client, 'g')).map(({ partition }) => partition),
+      (await listGroupOffsets(fixture.client, 'g')).map(({ partition }) => partition),
       [1, 2],
     )
   })
@@ -232,18 +232,18 @@ async function output(bootstrap: string, args: readonly string[], files: Readonl
 }
 
 test('consume --group commits the printed records, leaves the group when interrupted, and resumes from the commit', async () => {
-  await using it = await fixture()
-  await it.produce(0, 30)
+  await using fixture = await startFixture()
+  await fixture.produce(0, 30)
   for (const [protocol, expected] of [
     ['classic', 30],
     ['consumer', 60],
   ] as const) {
-    const run = command(it.bootstrap, ['consume', 't', '--group', 'g', '--protocol', protocol])
+    const run = command(fixture.bootstrap, ['consume', 't', '--group', 'g', '--protocol', protocol])
     await waitUntil('the output', () => run.text().split('\n').length > 30)
-    const during = await output(it.bootstrap, ['group', 'describe', 'g'])
+    const during = await output(fixture.bootstrap, ['group', 'describe', 'g'])
     assert.match(during, /ottla-cli/)
     assert.match(during, /members: +1\n/)
-    const rejected = command(it.bootstrap, ['group', 'reset-offsets', 'g', '--all-topics', '--to', 'earliest'])
+    const rejected = command(fixture.bootstrap, ['group', 'reset-offsets', 'g', '--all-topics', '--to', 'earliest'])
     assert.equal(await rejected.code, 1)
     assert.match(
       rejected.error(),
@@ -252,26 +252,26 @@ test('consume --group commits the printed records, leaves the group when interru
     run.interrupt()
     assert.equal(await run.code, 0, run.error())
     assert.equal(run.text().split('\n').length, 31)
-    const after = JSON.parse(await output(it.bootstrap, ['group', 'describe', 'g', '--json']))
+    const after = JSON.parse(await output(fixture.bootstrap, ['group', 'describe', 'g', '--json']))
     assert.equal(after[0].members, 0)
     assert.deepEqual(
       after[0].partitions.map(({ lag }: { lag: number }) => lag),
       [0, 0, 0],
     )
-    await it.produce(expected, expected + 30)
+    await fixture.produce(expected, expected + 30)
   }
 })
 
 test('consume --group fails if its output cannot be written, and does not commit the unwritten records', async () => {
-  await using it = await fixture()
-  await it.produce(0, 30)
-  const run = command(it.bootstrap, ['consume', 't', '--group', 'g'])
+  await using fixture = await startFixture()
+  await fixture.produce(0, 30)
+  const run = command(fixture.bootstrap, ['consume', 't', '--group', 'g'])
   await waitUntil('the output', () => run.text().split('\n').length > 30)
   run.fillDisk()
-  await it.produce(30, 60)
+  await fixture.produce(30, 60)
   assert.equal(await run.code, 1)
   assert.match(run.error(), /Cannot write the output: no space left on device/)
-  const offsets = await listGroupOffsets(it.client, 'g')
+  const offsets = await listGroupOffsets(fixture.client, 'g')
   assert.deepEqual(
     offsets.map(({ offset }) => offset),
     [10, 10, 10],
@@ -279,10 +279,10 @@ test('consume --group fails if its output cannot be written, and does not commit
 })
 
 test('consume --group --count commits exactly the records that it wrote', async () => {
-  await using it = await fixture()
-  await it.produce(0, 30)
+  await using fixture = await startFixture()
+  await fixture.produce(0, 30)
   const lines = async (count: number): Promise<string[]> => {
-    const text = await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', String(count)])
+    const text = await output(fixture.bootstrap, ['consume', 't', '--group', 'g', '--count', String(count)])
     return text.trim().split('\n')
   }
   const first = await lines(17)
@@ -291,20 +291,20 @@ test('consume --group --count commits exactly the records that it wrote', async 
 })
 
 test('groups can be listed and deleted with their offsets, and an unknown group causes exit code 4', async () => {
-  await using it = await fixture()
-  await it.produce(0, 3)
-  await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '3', '--protocol', 'classic'])
+  await using fixture = await startFixture()
+  await fixture.produce(0, 3)
+  await output(fixture.bootstrap, ['consume', 't', '--group', 'g', '--count', '3', '--protocol', 'classic'])
   assert.match(
-    await output(it.bootstrap, ['group', 'list']),
+    await output(fixture.bootstrap, ['group', 'list']),
     /^GROUP +STATE +TYPE +PROTOCOL\ng +Empty +classic +consumer\n$/,
   )
-  assert.match(await output(it.bootstrap, ['group', 'members', 'g']), /^MEMBER/)
-  assert.equal(await output(it.bootstrap, ['group', 'delete', 'g']), 'Deleted group g\n')
+  assert.match(await output(fixture.bootstrap, ['group', 'members', 'g']), /^MEMBER/)
+  assert.equal(await output(fixture.bootstrap, ['group', 'delete', 'g']), 'Deleted group g\n')
   for (const args of [
     ['describe', 'g'],
     ['members', 'g'],
     ['delete', 'g'],
   ])
-    assert.equal(await command(it.bootstrap, ['group', ...args]).code, 4, args.join(' '))
-  assert.equal(JSON.parse(await output(it.bootstrap, ['group', 'list', '--json'])).length, 0)
+    assert.equal(await command(fixture.bootstrap, ['group', ...args]).code, 4, args.join(' '))
+  assert.equal(JSON.parse(await output(fixture.bootstrap, ['group', 'list', '--json'])).length, 0)
 })

@@ -12,7 +12,7 @@ import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 
 /** Creates a topic that has two partitions with five records each. */
-async function fixture() {
+async function startFixture() {
   const stack = new AsyncDisposableStack()
   const broker = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
   const client = stack.use(await openClient({ bootstrap: broker.bootstrap }))
@@ -51,62 +51,62 @@ async function fixture() {
 }
 
 test('a share group can be reset to the earliest offset, consumed from, and deleted', async () => {
-  await using it = await fixture()
+  await using fixture = await startFixture()
   // The first member to join initializes the group's offsets, which makes the group a share group.
-  assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
-  const first = it.run('consume', 't', '--share', 'work', '--count', '1')
-  await using producer = new Producer(it.client)
-  while ((await it.run('group', 'list', '--type', 'share')).text.split('\n').length < 3) await producer.flush()
+  assert.equal((await fixture.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
+  const first = fixture.run('consume', 't', '--share', 'work', '--count', '1')
+  await using producer = new Producer(fixture.client)
+  while ((await fixture.run('group', 'list', '--type', 'share')).text.split('\n').length < 3) await producer.flush()
   const sendTimer = setInterval(() => void producer.send('t', { partition: 0, value: 'late' }).catch(() => {}), 100)
   const { code, text, error } = await first
   clearInterval(sendTimer)
   assert.deepEqual([code, text, error], [0, 'late\n', ''])
 
-  const reset = await it.run('group', 'reset-offsets', 'work', '--topic', 't', '--to', 'earliest', '--execute')
-  assert.deepEqual([reset.code, reset.error], [0, `Cluster: ${it.bootstrap}\n`])
+  const reset = await fixture.run('group', 'reset-offsets', 'work', '--topic', 't', '--to', 'earliest', '--execute')
+  assert.deepEqual([reset.code, reset.error], [0, `Cluster: ${fixture.bootstrap}\n`])
   assert.deepEqual(
-    (await it.offsets()).map(([committed]: number[]) => committed),
+    (await fixture.offsets()).map(([committed]: number[]) => committed),
     [0, 0],
   )
-  const read = await it.run('consume', 't', '--share', 'work', '--count', '10', '--json')
+  const read = await fixture.run('consume', 't', '--share', 'work', '--count', '10', '--json')
   assert.equal(read.code, 0, read.error)
   const records = read.text.trim().split('\n')
   assert.equal(new Set(records).size, 10)
   assert.match(records[0]!, /"value":/)
 
-  const [parted] = await deleteGroupOffsets(it.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
+  const [parted] = await deleteGroupOffsets(fixture.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
   assert.match(parted!.error!.message, /deleting offsets only for whole topics/)
-  const forgotten = await it.run('group', 'delete-offsets', 'work', '--topic', 't')
-  assert.deepEqual([forgotten.code, forgotten.error], [0, `Cluster: ${it.bootstrap}\n`])
-  assert.deepEqual(await it.offsets(), [])
-  assert.equal((await it.run('group', 'delete', 'work')).text, 'Deleted group work\n')
+  const forgotten = await fixture.run('group', 'delete-offsets', 'work', '--topic', 't')
+  assert.deepEqual([forgotten.code, forgotten.error], [0, `Cluster: ${fixture.bootstrap}\n`])
+  assert.deepEqual(await fixture.offsets(), [])
+  assert.equal((await fixture.run('group', 'delete', 'work')).text, 'Deleted group work\n')
 })
 
 test('describing a share group shows which records are acquired, released and archived', async () => {
-  await using it = await fixture()
+  await using fixture = await startFixture()
   const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
-  await incrementalAlterConfigs(it.client, [{ resource: { type: 'group', name: 'work' }, changes }])
-  await using worker = ShareConsumer.join(it.client, { group: 'work', topics: ['t'] })
+  await incrementalAlterConfigs(fixture.client, [{ resource: { type: 'group', name: 'work' }, changes }])
+  await using worker = ShareConsumer.join(fixture.client, { group: 'work', topics: ['t'] })
   let taken = 0
   for await (const record of worker.records()) {
     if (record.offset === 0) record.reject()
     if (++taken === 10) break
   }
   await worker.commit()
-  const [group] = JSON.parse((await it.run('group', 'describe', 'work', '--json')).text)
+  const [group] = JSON.parse((await fixture.run('group', 'describe', 'work', '--json')).text)
   const counts = { locked: 4, waiting: 0, delayed: 0, archived: 1, givenUp: 1 }
   assert.deepEqual(
     group.partitions.map(({ inFlight }: { inFlight: unknown }) => inFlight),
     [counts, counts],
   )
-  const { text } = await it.run('group', 'describe', 'work')
+  const { text } = await fixture.run('group', 'describe', 'work')
   assert.match(text, /LOCKED +WAITING +DELAYED +ARCHIVED/)
   assert.match(text, /t +0 +1 +5 +4 +4 +0 +0 +1 /)
 })
 
 test('options that do not apply to a share group are rejected', async () => {
-  await using it = await fixture()
-  const rejected = await it.run('consume', 't', '--share', 'work', '--group', 'other')
+  await using fixture = await startFixture()
+  const rejected = await fixture.run('consume', 't', '--share', 'work', '--group', 'other')
   assert.equal(rejected.code, 2)
   assert.match(rejected.error, /cannot be used with --share/)
 })

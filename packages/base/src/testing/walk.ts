@@ -1,28 +1,28 @@
-/** Takes the random steps of a model test, and keeps their story, so that a failure shows how it came about. */
+/** Takes the random steps of a model test, and keeps their history, so that a failure shows how it came about. */
 import { type Random, seededRandom } from '../random.ts'
 import { eachSeed, type SeededSuite } from './seeds.ts'
 
-/** A step that returns false was not possible in this state, and is left out of the story. */
+/** A step that returns false was not possible in this state, and is left out of the history. */
 type Step = () => unknown
 
 /** The steps by their descriptions. `[3, step]` is three times as likely as a plain one. */
 export type Steps = Readonly<Record<string, Step | readonly [weight: number, Step]>>
 
-const STORY_LINES_MAX = 60
+const HISTORY_LINES_MAX = 60
 
 export class Walk {
   readonly seed: number
-  /** The choices of the code under test and of its fakes, which the story omits. */
+  /** The choices of the code under test and of its fakes, which the history omits. */
   readonly random: Random
-  readonly #story: string[] = ['the walk begins']
+  readonly #history: string[] = ['the walk begins']
 
   constructor(seed: number) {
     this.seed = seed
     this.random = seededRandom(seed)
   }
 
-  get story(): string {
-    return this.#story.slice(-STORY_LINES_MAX).join('\n    ')
+  get history(): string {
+    return this.#history.slice(-HISTORY_LINES_MAX).join('\n    ')
   }
 
   /** Takes `count` random steps, and calls `check` after each. */
@@ -33,14 +33,14 @@ export class Walk {
     })
     for (let taken = 0; taken < count; taken++) {
       const { name, step } = choices[this.random.below(choices.length)]!
-      this.#story.push(name)
-      if ((await step()) === false) this.#story.pop()
+      this.#history.push(name)
+      if ((await step()) === false) this.#history.pop()
       await check()
     }
-    this.#story.push('the walk ends')
+    this.#history.push('the walk ends')
   }
 
-  /** The story shows an object by its `name`, or else by its index. */
+  /** The history shows an object by its `name`, or else by its index. */
   pick<const Item>(items: readonly Item[]): Item {
     const index = this.random.below(items.length)
     this.note(nameOf(items[index], index))
@@ -54,16 +54,16 @@ export class Walk {
     return picked
   }
 
-  /** Returns true once in `times` calls, and then adds the event to the story. */
+  /** Returns true once in `times` calls, and then adds the event to the history. */
   oneIn(times: number, event: string): boolean {
     const happens = this.random.below(times) === 0
     if (happens) this.note(event)
     return happens
   }
 
-  /** Adds a detail to the story of the current step. */
+  /** Adds a detail to the history of the current step. */
   note(detail: string): void {
-    this.#story[this.#story.length - 1] += `, ${detail}`
+    this.#history[this.#history.length - 1] += `, ${detail}`
   }
 }
 
@@ -72,7 +72,7 @@ export function eachWalk(suite: SeededSuite, run: (walk: Walk) => Promise<void>)
   return eachSeed(suite, async (seed) => {
     const walk = new Walk(seed)
     await run(walk).catch((cause: Error) => {
-      throw new Error(`${cause.message}\n  after these steps:\n    ${walk.story}`, { cause })
+      throw new Error(`${cause.message}\n  after these steps:\n    ${walk.history}`, { cause })
     })
   })
 }

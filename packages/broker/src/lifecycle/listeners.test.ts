@@ -152,77 +152,77 @@ function listenersWith(dynamic: Settings = {}, more: Settings = {}, image = IMAG
 }
 
 test('the sockets follow the settings, and the services are notified only of changes that concern them', async () => {
-  await using it = listenersWith()
-  await it.publish({})
-  assert.deepEqual([it.listeners.opened, it.listeners.limits(), await it.bound()], [[], [], []])
-  assert.equal(it.listeners.waitingCount, 0)
-  await it.open()
+  await using fixture = listenersWith()
+  await fixture.publish({})
+  assert.deepEqual([fixture.listeners.opened, fixture.listeners.limits(), await fixture.bound()], [[], [], []])
+  assert.equal(fixture.listeners.waitingCount, 0)
+  await fixture.open()
   const listeners = `C://broker:3,${A}`
-  await it.publish({ listeners })
+  await fixture.publish({ listeners })
   assert.deepEqual(
-    [await it.bound(), it.events()],
+    [await fixture.bound(), fixture.events()],
     [
       [1, 3],
       ['listener.closed', 'listener.opened'],
     ],
   )
-  assert.deepEqual(await it.change({ listeners, 'listener.name.c.max.connections': '5' }), [])
-  await it.change({ listeners, 'advertised.listeners': `${A},C://broker:30` })
-  await it.change({ listeners: `${A},C://broker:2` })
-  assert.deepEqual(it.lists, ['A:1:1,B:2:2', 'A:1:1,C:3:3', 'A:1:1,C:3:30', 'A:1:1,C:2:2'])
-  assert.deepEqual(it.listeners.limits().slice(0, 2), [
+  assert.deepEqual(await fixture.change({ listeners, 'listener.name.c.max.connections': '5' }), [])
+  await fixture.change({ listeners, 'advertised.listeners': `${A},C://broker:30` })
+  await fixture.change({ listeners: `${A},C://broker:2` })
+  assert.deepEqual(fixture.lists, ['A:1:1,B:2:2', 'A:1:1,C:3:3', 'A:1:1,C:3:30', 'A:1:1,C:2:2'])
+  assert.deepEqual(fixture.listeners.limits().slice(0, 2), [
     { name: 'unsent_response_bytes', used: 0, max: 2 ** 27 },
     { name: 'send_buffer_bytes', used: 0, max: 5 },
   ])
-  assert.equal(it.listeners.limits().filter(({ name }) => name === 'unauthenticated_request_bytes').length, 2)
+  assert.equal(fixture.listeners.limits().filter(({ name }) => name === 'unauthenticated_request_bytes').length, 2)
 })
 
 test('a listener that cannot be opened or advertised is reported, and invalid settings change nothing', async () => {
-  await using it = listenersWith()
-  await it.open()
+  await using fixture = listenersWith()
+  await fixture.open()
   assert.match(
-    (await it.change({ listeners: 'B://broker:2,A://broker:3' })).join(),
+    (await fixture.change({ listeners: 'B://broker:2,A://broker:3' })).join(),
     /Cannot change the inter-broker listener A/,
   )
-  assert.deepEqual(await it.bound(), [1, 2])
-  await it.occupy(3)
-  it.listeners.advertise = () => Promise.reject(new Error('No store'))
-  const problems = await it.change({ listeners: `${A},C://broker:3` })
-  assert.deepEqual([problems.length, problems[1], it.lists.at(-1)], [2, 'No store', 'A:1:1'])
+  assert.deepEqual(await fixture.bound(), [1, 2])
+  await fixture.occupy(3)
+  fixture.listeners.advertise = () => Promise.reject(new Error('No store'))
+  const problems = await fixture.change({ listeners: `${A},C://broker:3` })
+  assert.deepEqual([problems.length, problems[1], fixture.lists.at(-1)], [2, 'No store', 'A:1:1'])
 })
 
 test('a changed store is loaded once, also that of the HTTP endpoint, and the services are notified', async () => {
-  await using it = listenersWith({}, { listeners: `${A},S://broker:2` })
-  await it.open()
-  assert.equal(it.listeners.hasHttps, false)
-  const http = await it.listeners.httpCertificates()
-  const chains = () => [it.listeners.tlsOf('S')!.settings, http()].map(({ identity }) => identity!.chain)
+  await using fixture = listenersWith({}, { listeners: `${A},S://broker:2` })
+  await fixture.open()
+  assert.equal(fixture.listeners.hasHttps, false)
+  const http = await fixture.listeners.httpCertificates()
+  const chains = () => [fixture.listeners.tlsOf('S')!.settings, http()].map(({ identity }) => identity!.chain)
   const settings = { 'listener.name.s.ssl.keystore.location': '/second.pem' }
   for (const events of [['tls.certificates-reloaded'], []]) {
-    await it.change(settings)
-    assert.deepEqual([chains(), it.events(), it.lists.length], [[SECOND.chain, FIRST.chain], events, 2])
+    await fixture.change(settings)
+    assert.deepEqual([chains(), fixture.events(), fixture.lists.length], [[SECOND.chain, FIRST.chain], events, 2])
   }
-  await it.change({ 'listener.name.http.ssl.keystore.location': '/second.pem' })
+  await fixture.change({ 'listener.name.http.ssl.keystore.location': '/second.pem' })
   assert.deepEqual(
-    [chains(), it.listeners.hasHttps, it.listeners.certificates.length],
+    [chains(), fixture.listeners.hasHttps, fixture.listeners.certificates.length],
     [[FIRST.chain, SECOND.chain], true, 2],
   )
   assert.deepEqual(
-    ['A', 'missing'].map((name) => it.listeners.tlsOf(name)),
+    ['A', 'missing'].map((name) => fixture.listeners.tlsOf(name)),
     [null, null],
   )
 })
 
 test('disposal waits for a change, closes everything, and ends later changes', async () => {
-  const it = listenersWith({}, { listeners: `${A},S://broker:2` })
-  await it.open()
-  await it.listeners.httpCertificates()
-  const changing = it.change({ listeners: `${A},C://broker:3` })
+  const fixture = listenersWith({}, { listeners: `${A},S://broker:2` })
+  await fixture.open()
+  await fixture.listeners.httpCertificates()
+  const changing = fixture.change({ listeners: `${A},C://broker:3` })
   await Promise.resolve()
-  it.listeners.advertise = () => Promise.reject(new Error('The broker has left'))
-  await it[Symbol.asyncDispose]()
-  assert.deepEqual([await changing, await it.change({ listeners: `${A},B://broker:2` })], [[], []])
-  assert.deepEqual([await it.bound(), it.time.pendingTimers], [[], 0])
+  fixture.listeners.advertise = () => Promise.reject(new Error('The broker has left'))
+  await fixture[Symbol.asyncDispose]()
+  assert.deepEqual([await changing, await fixture.change({ listeners: `${A},B://broker:2` })], [[], []])
+  assert.deepEqual([await fixture.bound(), fixture.time.pendingTimers], [[], 0])
 })
 
 test('the startup logs stored settings, and whether they apply', async () => {
@@ -231,9 +231,9 @@ test('the startup logs stored settings, and whether they apply', async () => {
     [{ listeners: A }, true, ['listener.overridden'], 'A:1:1'],
     [{ listeners: A }, false, ['listener.settings-ignored'], 'A:1:1,B:2:2'],
   ] as const) {
-    await using it = listenersWith(dynamic, { 'dynamic.listeners.enable': `${isEnabled}` })
-    await it.open()
-    assert.deepEqual([it.events(), it.lists], [events, [list]])
+    await using fixture = listenersWith(dynamic, { 'dynamic.listeners.enable': `${isEnabled}` })
+    await fixture.open()
+    assert.deepEqual([fixture.events(), fixture.lists], [events, [list]])
   }
 })
 
@@ -246,25 +246,25 @@ test('a failed startup names the stored settings that may have caused it, and no
     [{ [ofA]: '9', [ofB]: '9', listeners: STATIC.listeners }, true, `${ofB}, listeners`],
     [moved, true, `listeners, ${ofA}`],
   ] as const) {
-    await using it = listenersWith(dynamic, { 'dynamic.listeners.enable': `${isEnabled}` })
-    await it.occupy(2)
-    const error = await it.open().catch((thrown) => thrown)
+    await using fixture = listenersWith(dynamic, { 'dynamic.listeners.enable': `${isEnabled}` })
+    await fixture.occupy(2)
+    const error = await fixture.open().catch((thrown) => thrown)
     if (expected === null) assert.equal(error.name, 'NetworkError')
     else assert.deepEqual([error.problems.length, error.problems[1].split(': ')[1]], [3, expected])
   }
-  await using it = listenersWith({ 'listener.name.http.ssl.keystore.location': '/missing.pem', [ofB]: '9' })
+  await using fixture = listenersWith({ 'listener.name.http.ssl.keystore.location': '/missing.pem', [ofB]: '9' })
   await assert.rejects(
-    it.listeners.httpCertificates(),
+    fixture.listeners.httpCertificates(),
     (error) =>
       error instanceof ConfigError && error.problems[1]!.endsWith(': listener.name.http.ssl.keystore.location'),
   )
 })
 
 test('a startup that fails because of a bug does not blame the stored settings', async (t) => {
-  await using it = listenersWith({ 'listener.name.a.max.connections': '9' })
+  await using fixture = listenersWith({ 'listener.name.a.max.connections': '9' })
   const bug = new TypeError('A bug')
-  t.mock.method(it.network, 'listen', () => Promise.reject(bug))
-  await assert.rejects(it.open(), (error) => error === bug)
+  t.mock.method(fixture.network, 'listen', () => Promise.reject(bug))
+  await assert.rejects(fixture.open(), (error) => error === bug)
 })
 
 test('a change does not wait for a removed listener to stop, but disposal does', async () => {
@@ -280,10 +280,10 @@ test('a change does not wait for a removed listener to stop, but disposal does',
 })
 
 test('after a restart within the process, a listener with port 0 has its earlier port', async () => {
-  await using it = listenersWith({}, { listeners: 'A://broker:0,B://broker:0,C://broker:3' })
+  await using fixture = listenersWith({}, { listeners: 'A://broker:0,B://broker:0,C://broker:3' })
   const boundBefore = Object.entries({ C: 7, B: 8, A: 9 }).map(([name, bindPort]) => ({ name, bindPort }) as Listener)
-  await it.open({ boundBefore })
-  assert.deepEqual(it.lists, ['A:9:9,B:8:8,C:3:3'])
+  await fixture.open({ boundBefore })
+  assert.deepEqual(fixture.lists, ['A:9:9,B:8:8,C:3:3'])
 })
 
 test('a listener that binds all addresses causes a warning, unless its advertised address is given', async () => {
@@ -291,22 +291,22 @@ test('a listener that binds all addresses causes a warning, unless its advertise
     [{}, ['listener.address-misleading']],
     [{ 'advertised.listeners': `${A},B://localhost:2` }, []],
   ] as const) {
-    await using it = listenersWith({}, { listeners: `${A},B://:2`, ...more })
-    await it.open()
-    assert.deepEqual(it.events(), events)
+    await using fixture = listenersWith({}, { listeners: `${A},B://:2`, ...more })
+    await fixture.open()
+    assert.deepEqual(fixture.events(), events)
   }
 })
 
 test('requests wait until the broker serves, and a listener that is added later serves at once', async () => {
-  await using it = listenersWith()
-  await it.open()
-  await it.connect(2)
-  assert.equal(it.served.length, 0)
-  it.listeners.serve()
-  await it.change({ listeners: `${STATIC.listeners},C://broker:3` })
-  await it.connect(3)
+  await using fixture = listenersWith()
+  await fixture.open()
+  await fixture.connect(2)
+  assert.equal(fixture.served.length, 0)
+  fixture.listeners.serve()
+  await fixture.change({ listeners: `${STATIC.listeners},C://broker:3` })
+  await fixture.connect(3)
   assert.deepEqual(
-    it.served.map(({ listener }) => listener),
+    fixture.served.map(({ listener }) => listener),
     ['B', 'C'],
   )
 })
@@ -320,22 +320,22 @@ test('a starting broker closes a connection only if another broker is serving', 
   ] as const) {
     const brokers = new Map([[id, { id, fenced }]])
     const image = { ...IMAGE, brokers, sessions: new Map(hasSession ? [[id, {}]] : []) } as unknown as MetadataImage
-    await using it = listenersWith({}, {}, image)
-    await it.open()
-    assert.equal((await it.connect(2)).ended, isClosed)
+    await using fixture = listenersWith({}, {}, image)
+    await fixture.open()
+    assert.equal((await fixture.connect(2)).ended, isClosed)
   }
 })
 
 test('a loopback connection is served as that of a broker on the inter-broker listener', async () => {
-  await using it = listenersWith()
-  await it.open()
-  const network = new MemoryNetwork({ timers: it.time }).join('self')
-  await network.listen({ host: 'self', port: 1, accept: (connection) => it.listeners.serveLoopback(connection) })
+  await using fixture = listenersWith()
+  await fixture.open()
+  const network = new MemoryNetwork({ timers: fixture.time }).join('self')
+  await network.listen({ host: 'self', port: 1, accept: (connection) => fixture.listeners.serveLoopback(connection) })
   const connecting = network.connect({ host: 'self', port: 1, timeoutMs: 100 })
-  new RawClient(await it.time.until(connecting)).send(ApiVersions, 0, {})
-  await it.time.settle()
+  new RawClient(await fixture.time.until(connecting)).send(ApiVersions, 0, {})
+  await fixture.time.settle()
   assert.deepEqual(
-    it.served.map(({ listener, isBroker }) => [listener, isBroker]),
+    fixture.served.map(({ listener, isBroker }) => [listener, isBroker]),
     [['A', true]],
   )
 })
@@ -348,7 +348,7 @@ test('an HTTP connection goes to the service that owns it, and otherwise its req
     ['declines', '/ on B'],
     ['lacks the method', '/ on B'],
   ] as const) {
-    await using it = listenersWith()
+    await using fixture = listenersWith()
     const reached = deferred<string>()
     const respond = async ({ url }: { url: string }, listener: string) => {
       reached.resolve(`${url} on ${listener}`)
@@ -356,64 +356,68 @@ test('an HTTP connection goes to the service that owns it, and otherwise its req
     }
     const ownerOf = async (_: Buffer, listener: string) =>
       ownership === 'owns' ? () => reached.resolve(`owned on ${listener}`) : null
-    await it.open({ services: { respond, ...(ownership !== 'lacks the method' && { ownerOf }) } as never })
-    it.listeners.serve()
-    await it.connect(2, GET)
+    await fixture.open({ services: { respond, ...(ownership !== 'lacks the method' && { ownerOf }) } as never })
+    fixture.listeners.serve()
+    await fixture.connect(2, GET)
     assert.equal(await reached.promise, expected)
   }
 })
 
 test('without services, an HTTP connection is closed', async () => {
-  await using it = listenersWith()
-  await it.open()
-  it.listeners.serve()
-  assert.equal((await it.connect(2, GET)).ended, true)
+  await using fixture = listenersWith()
+  await fixture.open()
+  fixture.listeners.serve()
+  assert.equal((await fixture.connect(2, GET)).ended, true)
 })
 
 test('the hosts of connection limits are resolved at the startup, and again only if the settings or quotas change', async () => {
-  await using it = listenersWith({}, { 'max.connections.per.ip.overrides': 'app:5' })
-  await it.publish({})
-  assert.deepEqual(it.resolved, [])
-  await it.open()
-  assert.deepEqual(it.resolved.splice(0), ['app'])
+  await using fixture = listenersWith({}, { 'max.connections.per.ip.overrides': 'app:5' })
+  await fixture.publish({})
+  assert.deepEqual(fixture.resolved, [])
+  await fixture.open()
+  assert.deepEqual(fixture.resolved.splice(0), ['app'])
   let advertisements = 0
-  it.listeners.advertise = async () => void advertisements++
-  await it.republish()
-  assert.deepEqual([it.resolved, advertisements], [[], 0])
-  await it.publish({ 'max.connections.per.ip.overrides': 'web:5' })
-  assert.deepEqual([it.resolved.splice(0), advertisements], [['web'], 1])
+  fixture.listeners.advertise = async () => void advertisements++
+  await fixture.republish()
+  assert.deepEqual([fixture.resolved, advertisements], [[], 0])
+  await fixture.publish({ 'max.connections.per.ip.overrides': 'web:5' })
+  assert.deepEqual([fixture.resolved.splice(0), advertisements], [['web'], 1])
   const quota = { entity: { ip: 'batch' }, values: new Map([['connection_creation_rate', 1]]), revision: 1 }
-  await it.republish({ ...IMAGE, quotas: new Map([['', quota]]) })
-  assert.deepEqual([it.resolved, advertisements], [['web', 'batch'], 1])
+  await fixture.republish({ ...IMAGE, quotas: new Map([['', quota]]) })
+  assert.deepEqual([fixture.resolved, advertisements], [['web', 'batch'], 1])
 })
 
 test('connections in excess of the limit are closed and counted, oldest first, but none of the inter-broker listener', async () => {
-  await using it = listenersWith()
-  await it.open()
-  it.listeners.serve()
+  await using fixture = listenersWith()
+  await fixture.open()
+  fixture.listeners.serve()
   const clients: RawClient[] = []
   const connect = async (port: number) => {
-    await it.time.run(10)
-    clients.push(await it.connect(port))
+    await fixture.time.run(10)
+    clients.push(await fixture.connect(port))
   }
-  const outcome = () => [clients.map(({ ended }) => ended), it.limits.closed.max_connections.value, it.events()]
+  const outcome = () => [
+    clients.map(({ ended }) => ended),
+    fixture.limits.closed.max_connections.value,
+    fixture.events(),
+  ]
   for (const port of [1, 2, 2, 2]) await connect(port)
-  await it.time.run(10)
+  await fixture.time.run(10)
   clients[1]!.send(ApiVersions, 0, {})
-  await it.time.settle()
-  await it.publish({ 'max.connections': '3' })
+  await fixture.time.settle()
+  await fixture.publish({ 'max.connections': '3' })
   assert.deepEqual(outcome(), [[false, false, true, false], 1, ['connection.excess-closed']])
   await connect(1)
   assert.deepEqual(outcome(), [[false, false, true, true, false], 2, ['connection.excess-closed']])
 })
 
 test('an open listener keeps watching its files', async () => {
-  await using it = listenersWith({}, { listeners: `${A},S://broker:2` })
-  await it.open()
-  await it.time.run(1)
-  it.files.replaceFile('/first.pem', Buffer.from(SECOND.key + SECOND.chain))
-  await it.time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
-  assert.equal(it.listeners.tlsOf('S')!.settings.identity!.chain, SECOND.chain)
+  await using fixture = listenersWith({}, { listeners: `${A},S://broker:2` })
+  await fixture.open()
+  await fixture.time.run(1)
+  fixture.files.replaceFile('/first.pem', Buffer.from(SECOND.key + SECOND.chain))
+  await fixture.time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
+  assert.equal(fixture.listeners.tlsOf('S')!.settings.identity!.chain, SECOND.chain)
 })
 
 test('a connection to a peer has the certificate of the listener of that name, or else of the inter-broker listener', async () => {
@@ -425,9 +429,12 @@ test('a connection to a peer has the certificate of the listener of that name, o
     ['SSL', FIRST.chain],
     ['PLAINTEXT', null],
   ] as const) {
-    await using it = listenersWith({}, { ...more, 'listener.security.protocol.map': `A:${protocol},B:PLAINTEXT,S:SSL` })
-    await it.open()
-    const chains = ['S', 'B', 'missing'].map((name) => it.listeners.peerTlsFor(name)?.identity?.chain ?? null)
+    await using fixture = listenersWith(
+      {},
+      { ...more, 'listener.security.protocol.map': `A:${protocol},B:PLAINTEXT,S:SSL` },
+    )
+    await fixture.open()
+    const chains = ['S', 'B', 'missing'].map((name) => fixture.listeners.peerTlsFor(name)?.identity?.chain ?? null)
     assert.deepEqual(chains, [SECOND.chain, fallback, fallback])
   }
 })
@@ -442,10 +449,10 @@ test('a connection to a peer has the password of the listener of that name, whic
     'config.providers.file.class': 'org.apache.kafka.common.config.provider.FileConfigProvider',
     'config.providers.file.param.allowed.paths': '/secrets',
   }
-  await using it = listenersWith({ 'listener.name.b.plain.sasl.jaas.config': jaas(`\${file:/secrets:b}`) }, more)
-  it.files.replaceFile('/secrets', Buffer.from('b=provided'))
-  const passwordFor = (name: string) => (it.listeners.credentialsFor(name) as Settings)['password']
+  await using fixture = listenersWith({ 'listener.name.b.plain.sasl.jaas.config': jaas(`\${file:/secrets:b}`) }, more)
+  fixture.files.replaceFile('/secrets', Buffer.from('b=provided'))
+  const passwordFor = (name: string) => (fixture.listeners.credentialsFor(name) as Settings)['password']
   assert.equal(passwordFor('A'), 'written')
-  await it.open()
+  await fixture.open()
   assert.deepEqual(['A', 'B', 'missing'].map(passwordFor), ['written', 'provided', 'written'])
 })

@@ -72,9 +72,9 @@ test(
 
 test(
   'while a leader is unavailable, a read resumes at its cursor, unless that is of an earlier topic',
-  onTwoBrokers(async (it) => {
-    await it.fill('t')
-    const selection = { client: it.client, topic: it.client.metadata.topic('t')!, partition: null }
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('t')
+    const selection = { client: fixture.client, topic: fixture.client.metadata.topic('t')!, partition: null }
     const cursor = { topicId: selection.topic.topicId, offsets: [1, 2] }
     const earlier = { ...cursor, topicId: 'earlier' }
     assert.deepEqual(await resumeAfter(selection, earlier), {
@@ -82,10 +82,10 @@ test(
       offsets: [0, 0],
       gaps: [{ reason: 'recreated' }],
     })
-    it.faults.reject(ListOffsets)
+    fixture.faults.reject(ListOffsets)
     await assert.rejects(resumeAfter(selection, cursor), /planted/)
-    it.faults.clear()
-    await it.stopSecond()
+    fixture.faults.clear()
+    await fixture.stopSecond()
     assert.deepEqual(await resumeAfter(selection, cursor), { ...cursor, gaps: [] })
     await assert.rejects(resumeAfter(selection, earlier), /no leader/)
   }),

@@ -85,7 +85,7 @@ class Balancing implements Workload {
     if (trial.has('balancer-restarts')) void this.#restartBalancers()
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#isCalm = true
     this.#busyMs = this.#stage.nowMs()
     while (this.#kills.length > 1) this.#kills.shift()!()

@@ -192,7 +192,7 @@ export class MistakeRun {
     await this.pass(1_000)
     await this.#stepWhile(() => !this.#watch.isWhole && time.monotonicMs() < endMs)
     this.#traffic.endProducing()
-    this.#register.calmDown()
+    this.#register.quiesce()
     // The first reader may have read its records from a cache, before they were lost.
     this.#traffic.read(this.client, { name: 'late reader', topicPartitions: TOPIC_PARTITIONS })
     await this.#stepWhile(() => this.#rest.unrest() !== null && time.monotonicMs() < endMs)

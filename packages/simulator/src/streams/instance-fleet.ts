@@ -65,7 +65,7 @@ export class InstanceFleet {
   }
 
   /** Stops injecting faults into the instances. Resolves with the instances that keep running. */
-  calmDown(): Promise<Started[]> {
+  quiesce(): Promise<Started[]> {
     this.#calm.abort()
     return Promise.all(this.#slots)
   }

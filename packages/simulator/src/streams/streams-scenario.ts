@@ -69,7 +69,7 @@ async function run(trial: Trial): Promise<string[]> {
   const schedule = trial.has('cluster-faults') ? new FaultSchedule({ cluster, trial, faults: clusterFaults }) : null
   await time.run(trial.faultsMs)
   schedule?.heal()
-  const [instances] = await time.until(Promise.all([fleet.calmDown(), producing]))
+  const [instances] = await time.until(Promise.all([fleet.quiesce(), producing]))
   const expected = payments.expected()
   const anomaly = await time.until(awaitOutput(client, { expected, fleet }))
   if (anomaly !== null) return [anomaly]

@@ -52,7 +52,7 @@ export class Churn implements Workload {
     this.#running = this.#keepChanging()
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

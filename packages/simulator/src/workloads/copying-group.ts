@@ -51,7 +51,7 @@ export class CopyingGroup implements Workload {
     })
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

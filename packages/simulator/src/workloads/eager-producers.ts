@@ -69,7 +69,7 @@ export class EagerProducers implements Workload {
     this.#track(this.#run())
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -61,7 +61,7 @@ export class ExpiringRecords implements Workload {
     this.#running = this.#keepWriting()
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -69,7 +69,7 @@ export class Group implements Workload {
     }
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
     this.#running.push(this.#pollOffsets())
   }

@@ -58,7 +58,7 @@ export class Heartbeats implements Workload {
     this.#running = Array.from({ length: MEMBERS }, (_, slot) => this.#keepMember(slot))
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

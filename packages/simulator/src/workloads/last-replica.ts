@@ -75,7 +75,7 @@ export class LastReplica implements Workload {
     this.#random = seededRandom(`last replica of ${options.seed}`)
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#running = this.#run().catch((error: Error) => {
       this.#left = `the loss of the last in-sync replica could not be simulated: ${error.message}`
     })

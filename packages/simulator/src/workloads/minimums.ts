@@ -39,7 +39,7 @@ export class Minimums implements Workload {
     this.#running = this.#keepChanging()
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

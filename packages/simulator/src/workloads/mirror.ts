@@ -81,7 +81,7 @@ export class Mirror implements Workload {
     })
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
     this.#options.network.heal(SOURCE)
   }

@@ -76,7 +76,7 @@ export class MixedRequests implements Workload {
     ])
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -74,7 +74,7 @@ export class NewestValues implements Workload {
     this.#running = [...writing, this.#keepReading()]
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -54,7 +54,7 @@ export class OfflinePartition implements Workload {
     this.#random = seededRandom(`away partition of ${options.seed}`)
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#running = this.#run().catch((error: Error) => {
       this.#left = `a partition is offline: ${error.message}`
     })

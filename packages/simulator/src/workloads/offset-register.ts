@@ -46,7 +46,7 @@ export class OffsetRegister implements Workload {
     this.#running = Promise.all([this.#keepCommitting(), ...options.brokers.map((id) => this.#keepFetching(id))])
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -47,7 +47,7 @@ export class Pipeline implements Workload {
     this.#running = this.#run()
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#stop.abort(new Error('The workload has stopped sending'))
   }
 
@@ -60,7 +60,7 @@ export class Pipeline implements Workload {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.calmDown()
+    this.quiesce()
     await this.#running
   }
 

@@ -48,7 +48,7 @@ export class Queue implements Workload {
     this.#running = Array.from({ length: CONSUMERS }, (_, slot) => started.then(() => this.#keepConsumer(slot)))
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
     this.#running.push(this.#watchStarts())
   }

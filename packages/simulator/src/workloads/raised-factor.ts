@@ -51,7 +51,7 @@ export class RaisedFactor implements Workload {
     this.#random = seededRandom(`raised factor of ${options.seed}`)
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#running = this.#run()
   }
 

@@ -39,7 +39,7 @@ export class Reassignments implements Workload {
     ]
   }
 
-  calmDown(): void {}
+  quiesce(): void {}
 
   unrest(): string | null {
     if (this.#inFlight.size > 0) return 'a reassignment request is still in flight'

@@ -56,7 +56,7 @@ export class RecreatedTopic implements Workload {
     this.#running = [this.#keepChanging(), this.#keepWriting()]
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

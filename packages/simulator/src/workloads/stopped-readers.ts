@@ -42,7 +42,7 @@ export class StoppedReaders implements Workload {
     this.#running = [this.#keepWriting(), this.#keepStopping()]
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -58,7 +58,7 @@ export class TransactionStream implements Workload {
     this.#running = Promise.all(Array.from({ length: INSTANCES }, () => this.#keepWriting()))
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
   }
 

@@ -75,7 +75,7 @@ export class Transactions implements Workload {
     }
   }
 
-  calmDown(): void {
+  quiesce(): void {
     this.#calm.abort()
     this.#running.push(this.#keepPolling())
   }

@@ -4,7 +4,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 
 export interface Workload extends AsyncDisposable {
   /** Called when all faults have healed. The workload starts no new work, and finishes what is in progress. */
-  calmDown(): void
+  quiesce(): void
   /** Describes the pending work, or returns null if the workload is quiescent. Time advances between calls. */
   unrest(): string | null
   /** Called every few simulated milliseconds. */

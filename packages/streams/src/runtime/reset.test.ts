@@ -28,44 +28,59 @@ const short = (names: readonly string[]) =>
     .map((name) => name.replaceAll(/^app-|-changelog$/g, ''))
     .sort()
     .join(' ')
-const denyOne = (it: TwoBrokers) => it.deny('delete cluster').then(() => it.deny('delete topic app-x-rows-changelog'))
+const denyOne = (fixture: TwoBrokers) =>
+  fixture.deny('delete cluster').then(() => fixture.deny('delete topic app-x-rows-changelog'))
 
 const CASES: [
   event: string,
   state: string | undefined,
-  act: (it: TwoBrokers) => unknown,
+  act: (fixture: TwoBrokers) => unknown,
   result: RegExp,
   deleted: string,
   left: string,
 ][] = [
-  ['a topic is gone', undefined, (it) => deleteTopics(it.client, ['app-x-changelog']), /done/, `app ${ALL}`, ''],
-  ['the group is gone', undefined, (it) => deleteGroups(it.client, ['app']), /done/, `app ${ALL}`, ''],
-  ['an instance starts', undefined, (it) => it.join('app', 'a'), /NON_EMPTY_GROUP/, '', ALL],
+  [
+    'a topic is gone',
+    undefined,
+    (fixture) => deleteTopics(fixture.client, ['app-x-changelog']),
+    /done/,
+    `app ${ALL}`,
+    '',
+  ],
+  ['the group is gone', undefined, (fixture) => deleteGroups(fixture.client, ['app']), /done/, `app ${ALL}`, ''],
+  ['an instance starts', undefined, (fixture) => fixture.join('app', 'a'), /NON_EMPTY_GROUP/, '', ALL],
   ['a topic is denied', undefined, denyOne, /TOPIC_AUTHORIZATION_FAILED/, 'app x y', 'catalog x-rows'],
-  ['another group starts', 'y', (it) => it.join('other', 'a'), /done/, 'y', 'catalog x x-rows'],
-  ['the response is lost', 'x-rows', (it) => it.faults.loseResponse(DeleteTopics), /done/, 'x x-rows', 'catalog y'],
-  ['an instance starts', 'x', (it) => it.join('app', 'a'), /it is running on/, '', ALL],
-  ['the group is hidden', 'x', (it) => it.deny('describe group app'), /GROUP_AUTHORIZATION_FAILED/, '', ALL],
+  ['another group starts', 'y', (fixture) => fixture.join('other', 'a'), /done/, 'y', 'catalog x x-rows'],
+  [
+    'the response is lost',
+    'x-rows',
+    (fixture) => fixture.faults.loseResponse(DeleteTopics),
+    /done/,
+    'x x-rows',
+    'catalog y',
+  ],
+  ['an instance starts', 'x', (fixture) => fixture.join('app', 'a'), /it is running on/, '', ALL],
+  ['the group is hidden', 'x', (fixture) => fixture.deny('describe group app'), /GROUP_AUTHORIZATION_FAILED/, '', ALL],
   ['a topic is denied', 'x', denyOne, /TOPIC_AUTHORIZATION_FAILED/, 'x', 'catalog x-rows y'],
 ]
 
 for (const [event, state, act, result, deleted, left] of CASES) {
   test(
     `the reset of ${state ? 'one state' : 'an application'} reports what it deletes if ${event} after the plan`,
-    onTwoBrokers(async (it) => {
-      await addApplication(it)
+    onTwoBrokers(async (fixture) => {
+      await addApplication(fixture)
       const reported: string[] = []
-      const plan = await planReset(it.client, { ...APP, state, onDeleted: (_, name) => reported.push(name) })
-      await act(it)
+      const plan = await planReset(fixture.client, { ...APP, state, onDeleted: (_, name) => reported.push(name) })
+      await act(fixture)
       const outcome = await plan.execute().then(() => 'done', reasonOf)
       assert.match(outcome, result)
-      await deleteAcls(it.client, [{}])
+      await deleteAcls(fixture.client, [{}])
       assert.equal(short(reported), deleted)
-      assert.equal(short((await it.topics()).split(' ')), short(`a foreign ${left}`.trim().split(' ')))
-      assert.equal(await it.committed('app'), reported.includes('app') ? '' : 'a0=0')
+      assert.equal(short((await fixture.topics()).split(' ')), short(`a foreign ${left}`.trim().split(' ')))
+      assert.equal(await fixture.committed('app'), reported.includes('app') ? '' : 'a0=0')
       if (left === '') return
       // After a failure, the catalog still lists everything, so that the next reset completes this one.
-      const listed = short([...(await readCatalog(it.client, APP)).keys()])
+      const listed = short([...(await readCatalog(fixture.client, APP)).keys()])
       assert.equal(listed, (outcome === 'done' ? left : ALL).replace('catalog', COMMITTED))
     }),
   )

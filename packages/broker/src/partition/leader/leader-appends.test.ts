@@ -25,7 +25,7 @@ const UNVERIFIED = { guard: 'none needed' } as const
 const summary = (result: AppendOutcome) =>
   result.kind === 'appended' ? result.baseOffset : result.kind === 'rejected' ? result.error : result.kind
 
-interface Surroundings extends WithProbes {
+interface Context extends WithProbes {
   readonly reserve?: DiskReserve | null
 }
 
@@ -33,7 +33,7 @@ interface Surroundings extends WithProbes {
 async function leading(
   rules: Partial<LeaderRules> = {},
   diskless: DisklessRecords | null = null,
-  { probes, reserve = null }: Surroundings = {},
+  { probes, reserve = null }: Context = {},
 ) {
   const parts = new LogFixture({ settings: { segmentBytes: 10_000 } })
   const log = await parts.finished(parts.open())
