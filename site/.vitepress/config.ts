@@ -9,6 +9,9 @@ import { searchOptions } from './search.ts'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const INDEX = readFileSync(join(ROOT, 'docs/README.md'), 'utf8')
+const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+/** The console's icon is inlined, because VitePress serves only the files of a `public` folder beside the pages. */
+const LOGO = `data:image/svg+xml;base64,${readFileSync(join(ROOT, 'packages/console/src/pages/icon.svg'), 'base64')}`
 const markdown = new GitHubMarkdown(ROOT)
 
 /** The sidebar has the sections and links of the manual's index, so a new page needs no entry here. */
@@ -37,7 +40,7 @@ function checkPage(html: string, path: string): void {
 export default defineConfig({
   title: 'Ottla',
   description: 'Apache Kafka reimplemented in TypeScript: a broker, a client library and a command line',
-  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  head: [['link', { rel: 'icon', href: LOGO }]],
   srcDir: ROOT,
   srcExclude: ['data/**', 'site/**'],
   outDir: 'dist',
@@ -68,9 +71,16 @@ export default defineConfig({
     build: { chunkSizeWarningLimit: 4000 },
   },
   themeConfig: {
+    logo: LOGO,
     nav: [
       { text: 'Manual', link: '/docs/' },
-      { text: 'Changelog', link: '/CHANGELOG' },
+      {
+        text: `v${version}`,
+        items: [
+          { text: 'Changelog', link: '/CHANGELOG' },
+          { text: 'Upgrading', link: '/docs/operate/upgrading' },
+        ],
+      },
       { text: '简体中文', items: chinesePages() },
     ],
     sidebar: sidebar(),
