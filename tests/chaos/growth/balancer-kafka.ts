@@ -1,5 +1,5 @@
 /**
- * Manual test of `ottla cluster balance --continuous` against three brokers of Apache Kafka. The third starts empty,
+ * Runs `ottla cluster balance --continuous` against three brokers of Apache Kafka. The third starts empty,
  * and the first leads all busy partitions. Fails unless replicas and busy leaders become even, and the throttle is
  * removed.
  *

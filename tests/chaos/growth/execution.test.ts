@@ -20,7 +20,7 @@ import {
 } from '@ottla/client/admin'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { ConnectionClosedError } from '@ottla/client/errors'
-import { HASTY } from '../../support/instant-timers.ts'
+import { FAST_TIMERS } from '../../support/instant-timers.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
 const { signal } = new AbortController()
@@ -38,7 +38,7 @@ const SILENT = {
 async function fixture(topics: readonly string[]) {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 }))
-  const connect = async () => await openClient({ bootstrap: cluster.bootstrap, ports: { timers: HASTY } })
+  const connect = async () => await openClient({ bootstrap: cluster.bootstrap, ports: { timers: FAST_TIMERS } })
   const client = stack.use(await connect())
   await createTopics(
     client,
