@@ -129,10 +129,11 @@ function byteRangeOf(placement: Placement, { from, to }: Way, tolerance: number)
   const giver = placement.amountOn(from, 'bytes')
   const taker = placement.amountOn(to, 'bytes')
   const mean = placement.meanOf('bytes')
-  const slack = mean * tolerance
-  // Racks may keep both brokers above or below the mean. They are then even if their bytes are equal.
-  const isApart = Math.min(giver, taker) > mean + slack || Math.max(giver, taker) < mean - slack
+  // Racks or disks may keep both brokers above or below the mean. They are then even if their bytes are about equal.
+  // The aim applies to that, because the step for bytes would undo a larger difference.
+  const isApart = Math.min(giver, taker) > mean * (1 + tolerance) || Math.max(giver, taker) < mean * (1 - tolerance)
   const middle = isApart ? (giver + taker) / 2 : mean
+  const slack = mean * (isApart ? Math.min(AIM, tolerance) : tolerance)
   const low = middle - slack
   const high = middle + slack
   return {

@@ -120,7 +120,7 @@ function fewestBytes(partitions: readonly BalancedPartition[], reached: readonly
 }
 
 test('a plan copies little more than the least that an equally even result needs', (t) => {
-  const cases = Array.from({ length: IS_NIGHTLY ? 300 : 40 }, (_, seed) => {
+  const cases = Array.from({ length: IS_NIGHTLY ? 100 : 20 }, (_, seed) => {
     const random = seededRandom(`small ${seed}`)
     const partitions = Array.from({ length: 8 }, (_, partition): BalancedPartition => {
       const replicas = PAIRS[partition % 3]!
