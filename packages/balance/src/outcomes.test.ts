@@ -22,17 +22,28 @@ function survivors({ brokers }: ClusterState, replicas: readonly number[]): numb
   return replicas.length - Math.max(...racks.values().map(({ length }) => length))
 }
 
-/** Unless `isStrict`, a broker may have too few, but only if it has too many bytes to take more, and the reverse. */
-function assertEvenCounts(loads: readonly BrokerLoad[], measure: 'replicas' | 'leaders', isStrict: boolean): void {
-  const mean = meanOf(loads.map((load) => load[measure]))
-  const meanBytes = meanOf(loads.map(({ bytes }) => bytes))
-  for (const { broker, bytes, [measure]: count } of loads) {
-    const isExcused = !isStrict && (count < mean ? bytes > 1.05 * meanBytes : bytes < 0.95 * meanBytes)
-    assert.ok(
-      Math.abs(count - mean) <= mean / 5 || isExcused,
-      `broker ${broker} has ${count} ${measure}, and the mean is ${mean}`,
-    )
+function assertEvenCounts(loads: readonly BrokerLoad[]): void {
+  for (const measure of ['replicas', 'leaders'] as const) {
+    const counts = loads.map((load) => load[measure])
+    assert.ok(distanceOf(counts) <= meanOf(counts) / 5, `${measure}: ${counts}`)
   }
+}
+
+/** Returns a move within a rack that would even out the replica counts, and leave the bytes within a tenth of the mean. */
+function missedMove({ partitions }: ClusterState, loads: readonly BrokerLoad[]): string | undefined {
+  const mean = meanOf(loads.map(({ replicas }) => replicas))
+  const meanBytes = meanOf(loads.map(({ bytes }) => bytes))
+  const pairs = loads
+    .filter(({ replicas }) => replicas > mean)
+    .flatMap((from) => loads.filter((to) => to.replicas < mean && to.rack === from.rack).map((to) => ({ from, to })))
+    .filter(({ from, to }) => from.replicas > 1.2 * mean || to.replicas < 0.8 * mean)
+  for (const { from, to } of pairs) {
+    const bytesMax = Math.min(from.bytes - 0.9 * meanBytes, 1.1 * meanBytes - to.bytes)
+    const isMovable = ({ replicas, bytes }: BalancedPartition): boolean =>
+      replicas.includes(from.broker) && !replicas.includes(to.broker) && bytes <= bytesMax
+    if (partitions.some(isMovable)) return `from broker ${from.broker} to ${to.broker}`
+  }
+  return undefined
 }
 
 test('one plan evens out a grown cluster, weakens no partition, overfills no disk, and leaves nothing to plan', async () => {
@@ -47,8 +58,10 @@ test('one plan evens out a grown cluster, weakens no partition, overfills no dis
       const largest = Math.max(...state.partitions.map((one) => one.bytes))
       assert.ok(distanceOf(bytes) <= Math.max(meanOf(bytes) / 10, largest), `bytes: ${bytes}`)
       // With two sizes, no partition is small, so the bytes can prevent even counts.
-      const isStrict = sizes !== 'two sizes'
-      for (const measure of ['replicas', 'leaders'] as const) assertEvenCounts(after, measure, isStrict)
+      const counts = after.map(({ replicas }) => replicas)
+      if (sizes === 'two sizes' && distanceOf(counts) > meanOf(counts) / 5)
+        assert.equal(missedMove(result, after), undefined)
+      else assertEvenCounts(after)
     }
     assert.deepEqual(planBalance(result).moves, [])
   })
@@ -71,7 +84,7 @@ test('7 large partitions and 120 nearly empty ones spread evenly over four broke
     for (const length of [4, 6]) {
       state = { ...state, brokers: Array.from({ length }, (_, at) => ({ id: at + 1, rack: null })) }
       const { moves, after } = planBalance(state)
-      for (const measure of ['replicas', 'leaders'] as const) assertEvenCounts(after, measure, true)
+      assertEvenCounts(after)
       // The large partitions alone leave a broker a seventh from the mean.
       const bytes = after.map((load) => load.bytes)
       assert.ok(distanceOf(bytes) <= 0.15 * meanOf(bytes), `${smallBytes}: ${bytes}`)

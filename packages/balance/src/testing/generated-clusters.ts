@@ -56,13 +56,14 @@ export function generatedCluster(seed: number, options: { readonly brokers?: num
   return { state: { brokers, partitions }, sizes, hasTraffic, isUnconstrained: !hasSmallDisks && count % racks === 0 }
 }
 
-/** Returns the cluster after the moves. The replicas that have left a disk still take their space. */
+/** Returns the cluster after the moves. An empty replica takes some space, as do those that have left a disk. */
 export function afterMoves(state: ClusterState, moves: readonly Move[]): ClusterState {
   const targets = new Map(moves.map((move) => [keyOf(move), move.to]))
   const copied = new Map<number, number>()
   const partitions = state.partitions.map((one) => {
     const replicas = targets.get(keyOf(one)) ?? one.replicas
-    for (const id of replicas) if (!one.replicas.includes(id)) copied.set(id, (copied.get(id) ?? 0) + one.bytes)
+    for (const id of replicas)
+      if (!one.replicas.includes(id)) copied.set(id, (copied.get(id) ?? 0) + Math.max(1, one.bytes))
     return { ...one, replicas, leader: replicas[0]! }
   })
   const brokers = state.brokers.map((broker) =>
