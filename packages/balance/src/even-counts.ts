@@ -21,14 +21,17 @@ interface Step {
   readonly bytesTolerance?: number
 }
 
-export function evenReplicas(placement: Placement): void {
+/** Unless `isThorough`, a count does not cause the first large copy of a plan. */
+type Options = { readonly isThorough: boolean }
+
+export function evenReplicas(placement: Placement, { isThorough }: Options): void {
   const measure = 'replicas'
   evenCount(placement, { measure, tolerance: placement.hasCopies ? AIM : COUNT_LIMIT })
-  evenCount(placement, { measure, tolerance: COUNT_LIMIT, bytesTolerance: BYTES_LIMIT })
+  if (placement.hasLargeCopies || isThorough)
+    evenCount(placement, { measure, tolerance: COUNT_LIMIT, bytesTolerance: BYTES_LIMIT })
 }
 
-/** Unless `isThorough`, it does not make the first large copy of a plan. */
-export function moveLeaders(placement: Placement, { isThorough }: { readonly isThorough: boolean }): void {
+export function moveLeaders(placement: Placement, { isThorough }: Options): void {
   const measure = 'leaders'
   evenCount(placement, { measure, tolerance: placement.hasCopies ? AIM : COUNT_LIMIT })
   if (placement.hasLargeCopies || isThorough)

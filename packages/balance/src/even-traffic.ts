@@ -1,4 +1,4 @@
-/** The planner's steps that even out the brokers' loads (loads.ts). This file has no side effects. */
+/** The planner's steps that even out the brokers' loads (loads.ts). They shift no light load. This file has no side effects. */
 import type { Placement } from './placement.ts'
 
 /**
@@ -14,6 +14,7 @@ export function evenTrafficByLeaders(placement: Placement): void {
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     const { changes } = placement
     for (const index of busy) {
+      if (placement.isLight(placement.costOf(index).leader)) break
       const from = placement.leaderOf(index)!
       const others = placement.replicasOf(index).filter((id) => id !== from && placement.mayLead(id))
       const [to] = others.sort((a, b) => loads.of(a) - loads.of(b))
@@ -37,6 +38,7 @@ export function evenTrafficByCopies(placement: Placement): void {
   for (const index of busyPartitions(placement, benefit)) {
     for (const from of placement.replicasOf(index).filter((id) => brokers.includes(id) && loads.isOverloaded(id))) {
       const load = placement.loadOf(index, from)
+      if (placement.isLight(load)) continue
       const takers = brokers.filter(
         (to) => loads.isImprovedBy({ from, to, load }) && placement.mayMove(index, { from, to }, 'traffic'),
       )
@@ -46,11 +48,9 @@ export function evenTrafficByCopies(placement: Placement): void {
   }
 }
 
-/** Returns the partitions that may change and are not light, highest rank first. */
+/** Returns the partitions that may change and have a positive rank, highest first. */
 function busyPartitions(placement: Placement, rankOf: (index: number) => number): number[] {
   return Array.from({ length: placement.count }, (_, index) => index)
-    .filter(
-      (index) => !placement.isLight(index) && !placement.isFixed(index) && placement.leaderOf(index) !== undefined,
-    )
+    .filter((index) => rankOf(index) > 0 && !placement.isFixed(index) && placement.leaderOf(index) !== undefined)
     .sort((a, b) => rankOf(b) - rankOf(a) || a - b)
 }

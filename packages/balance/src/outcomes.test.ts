@@ -93,6 +93,18 @@ test('7 large partitions and 120 nearly empty ones spread evenly over four broke
   }
 })
 
+test('brokers that lead a hot partition still get their share of the followers of small, busy ones', () => {
+  const partitions = Array.from({ length: 62 }, (_, partition): BalancedPartition => {
+    const replicas = [0, 1, 2].map((step) => 1 + ((partition + step) % 3))
+    const rate = partition < 2 ? 4e6 : 1e3
+    const traffic = { bytesIn: rate, bytesOut: rate, requests: 30 }
+    return { topic: 't', partition, replicas, leader: replicas[0]!, bytes: 1000 * rate, traffic, isMoving: false }
+  })
+  const { after } = planBalance({ brokers: [1, 2, 3, 4, 5, 6].map((id) => ({ id, rack: null })), partitions })
+  const counts = after.map(({ replicas }) => replicas)
+  assert.ok(distanceOf(counts) <= meanOf(counts) / 5, `${counts}`)
+})
+
 const PAIRS = [
   [1, 2],
   [1, 3],

@@ -159,9 +159,8 @@ export class Placement {
     return this.bytesOf(index) <= this.#smallBytesMax
   }
 
-  isLight(index: number): boolean {
-    const { replica, leader } = this.costOf(index)
-    return replica + leader <= this.#lightLoadMax
+  isLight(load: number): boolean {
+    return load <= this.#lightLoadMax
   }
 
   /** The bytes by which the move changes what the plan copies. Taking back an earlier move saves its copy. */
@@ -205,11 +204,12 @@ export class Placement {
     return this.#domains.crowding(replicas, way) <= this.#crowdingOf(index, way.from) && !this.#weakens(index, way)
   }
 
-  /** Whether it also keeps the loads as even. The load of a light partition does not hold up a move for a count. */
+  /** Whether it also keeps the loads as even. A light load does not hold up a move for a count. */
   mayMove(index: number, way: Way, goal: Purpose['goal']): boolean {
     const { from, to } = way
-    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(index)
-    if (!isExempt && this.loads.isHarmedBy({ from, to, load: this.loadOf(index, from) })) return false
+    const load = this.loadOf(index, from)
+    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(load)
+    if (!isExempt && this.loads.isHarmedBy({ from, to, load })) return false
     return this.mayPlace(index, way)
   }
 
@@ -221,7 +221,8 @@ export class Placement {
       this.#holders.get(id)!.disk !== disk || this.#partitions[index]!.original.includes(id) ? 0 : this.#spaceOf(index)
     if (given.reduce((sum, index) => sum + needed(index, to), needed(taken, from)) > Math.max(0, disk.capacity))
       return false
-    const heavy = (index: number, id: number): number => (this.isLight(index) ? 0 : this.loadOf(index, id))
+    const heavy = (index: number, id: number): number =>
+      this.isLight(this.loadOf(index, id)) ? 0 : this.loadOf(index, id)
     const load = given.reduce((sum, index) => sum + heavy(index, from), -heavy(taken, to))
     return !this.loads.isHarmedBy({ from, to, load })
   }

@@ -114,8 +114,8 @@ interface EvenOptions {
   /** How far from the mean a broker's bytes must be to cause the first large copy, as a fraction of it. */
   readonly bytesTrigger: number
   /**
-   * Whether traffic and leaders may cause the first large copy too. Both change by the minute, so the continuous
-   * balancer would never come to rest.
+   * Whether traffic and counts may cause the first large copy too. The continuous balancer does not allow that: traffic
+   * and leaders change by the minute, and a count alone is not worth large copies that nobody has asked for.
    */
   readonly isThorough: boolean
 }
@@ -126,7 +126,7 @@ export function even(placement: Placement, { bytesTrigger, isThorough }: EvenOpt
     const { changes } = placement
     evenTrafficByLeaders(placement)
     evenBytes(placement, bytesTrigger)
-    evenReplicas(placement)
+    evenReplicas(placement, { isThorough })
     evenLeaders(placement)
     moveLeaders(placement, { isThorough })
     if (isThorough && placement.changes === changes) evenTrafficByCopies(placement)

@@ -98,8 +98,8 @@ class PreferredLeaders {
 
   #mayTransfer(index: number, way: Way): boolean {
     const placement = this.#placement
-    if (this.#isUrgent && placement.isLight(index)) return true
-    return !placement.loads.isHarmedBy({ ...way, load: placement.costOf(index).leader })
+    const load = placement.costOf(index).leader
+    return (this.#isUrgent && placement.isLight(load)) || !placement.loads.isHarmedBy({ ...way, load })
   }
 
   #countOf(id: number): number {

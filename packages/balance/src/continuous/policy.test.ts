@@ -327,3 +327,12 @@ test('the empty replicas of a failed broker are spread over all the others', () 
   const healed = [1, 2, 3].map((id) => model.replicas.filter((one) => one.includes(id)).length)
   assert.ok(Math.max(...healed) - Math.min(...healed) <= 2, `${healed}`)
 })
+
+test('uneven counts alone cause no copy of a large partition, and the status says so', () => {
+  const model = new Model({ brokers: 2, partitions: 24, factor: 1 })
+  model.replicas.fill([1], 0, 4).fill([2], 4)
+  model.bytesOf = (partition) => (partition < 4 ? 50 * GB : 10 * GB)
+  model.run(90)
+  assert.deepEqual(model.copies, [])
+  assert.match(model.status!.message, /broker 1 has 33% of the mean of 12 replicas.* ottla cluster balance$/)
+})

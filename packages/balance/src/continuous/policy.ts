@@ -46,7 +46,8 @@ const DELETION_MS = 5 * MINUTE_MS
 
 const PLANNING = 'The moves have ended, and the next plan is due'
 const EVEN = 'The replicas, bytes and traffic are even'
-const LIMITS_OF_COPIES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
+const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
+const LIMITS_OF_COUNTS = 'Only small partitions are copied for a count. To copy large ones too: ottla cluster balance'
 const LIMITS_OF_TRAFFIC =
   'Leaders change at most every five minutes, and replicas are copied only for the load of the last day'
 
@@ -361,9 +362,10 @@ export class Policy {
       if (this.#dailyTraffic.ageMs >= HOUR_MS)
         this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.byPartition)))
     }
-    if (uneven !== null) return `No move is possible now, although ${uneven}. ${LIMITS_OF_COPIES}`
+    if (measures.bytes !== null) return `No move is possible now, although ${measures.bytes}. ${LIMITS_OF_BYTES}`
     const overload = unevenTraffic(state)
-    return overload === null ? EVEN : `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
+    if (overload !== null) return `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
+    return uneven === null ? EVEN : `No move is possible now, although ${uneven}. ${LIMITS_OF_COUNTS}`
   }
 
   #adopt(aim: Aim, moves: readonly ReasonedMove[]): boolean {
