@@ -149,6 +149,8 @@ test('the lag of a stopped group is a lower bound if it has no commit in a parti
   assert.match(await cluster.ottla('top groups --once'), /^g +Empty +0 +>=1 /m)
   await cluster.ottla('group reset-offsets g --all-topics --to end --execute')
   assert.match(await cluster.ottla('top --check'), /Could not check 1 group/)
+  assert.match(await cluster.ottla('top groups --once'), /^g +Empty +0 +>=0 .* unknown/m)
+  assert.match(await cluster.ottla('top groups --json'), /"lag": 0,[^}]*"verdict": "fine",\s+"unknownPartitions": 2/)
 })
 
 test('with a broker down, the lists and the plan say what they lack', async () => {
@@ -166,4 +168,33 @@ test('with a broker down, the lists and the plan say what they lack', async () =
   for (const line of ofGroups) assert.match(await cluster.ottla(line), /Some groups may be missing/)
   assert.doesNotMatch(await cluster.ottla('transaction list'), /may be missing/)
   assert.match(await cluster.ottla('cluster plan'), /The bytes omit 1 partition without a running replica/)
+})
+
+test('a user without Describe on the cluster is told only of what the ACLs hide or forbid', async () => {
+  await using cluster = await threeMachines(AUTHORIZER)
+  await cluster.ottla('topic create orders')
+  await commit(cluster, 'g', ['orders'])
+  const { time } = cluster
+  const client = await clientOf(cluster)
+  const rule = { principal: 'User:*', patternType: 'literal', host: '*', permission: 'allow' } as const
+  const acls = [
+    { ...rule, resourceType: 'topic', resourceName: '*', operation: 'all' },
+    { ...rule, resourceType: 'group', resourceName: '*', operation: 'all', principal: 'User:other' },
+    { ...rule, resourceType: 'group', resourceName: 'g', operation: 'describe' },
+    { ...rule, resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'clusterAction' },
+  ] as const
+  await time.until(createAcls(client, acls))
+  await time.until(client[Symbol.asyncDispose]())
+  await time.run(2000)
+  for (const line of ['group describe g', 'topic list --under-replicated'])
+    assert.doesNotMatch(await cluster.ottla(line), /covers only/)
+  assert.match(await cluster.ottla('group list'), /covers only the groups/)
+  for (const line of ['group delete g --dry-run', 'group delete-offsets g --topic orders --dry-run'])
+    assert.match(await cluster.ottla(line), /needs Delete on group "g"/)
+})
+
+test('the preview of deleting a topic says that the brokers forbid it', async () => {
+  await using cluster = await threeMachines({ 'delete.topic.enable': 'false' })
+  await cluster.ottla('topic create orders')
+  assert.match(await cluster.ottla('topic delete orders --dry-run'), /Cannot delete .* delete\.topic\.enable=false/)
 })

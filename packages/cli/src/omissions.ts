@@ -1,5 +1,6 @@
 /** Says on standard error what a command's output leaves out, so that the output and the exit code stay as they are. */
 import type { Client } from '@ottla/client'
+import { checkPermissions, onGroup } from '@ottla/insight/access'
 import { ClusterMemory, mayOmitCoordinators, mayOmitTopics } from '@ottla/insight/cluster'
 import type { CommandContext } from './context.ts'
 import { registeredBrokers } from './registered-brokers.ts'
@@ -32,4 +33,26 @@ export async function warnOfMissingCoordinators(
 ): Promise<void> {
   if (await mayOmitCoordinators({ client, memory: new ClusterMemory(clock) }, listed))
     streams.writeError(`${missingCoordinatorsText(listed)}\n`)
+}
+
+/** Describe on the cluster lists all groups. */
+export async function warnOfHiddenGroups({ clock, streams }: CommandContext, client: Client): Promise<void> {
+  const { permissions } = new ClusterMemory(clock)
+  if (await permissions.allowsOnCluster(client, 'describe')) return
+  if (!(await permissions.allows(client, onGroup('describe', '*'))))
+    streams.writeError('This covers only the groups that you are authorized to describe.\n')
+}
+
+/** For a preview of deleting groups, or their offsets. */
+export async function warnOfUndeletable(
+  { streams }: CommandContext,
+  client: Client,
+  groupIds: readonly string[],
+): Promise<void> {
+  const answers = await checkPermissions(
+    client,
+    groupIds.map((groupId) => onGroup('delete', groupId)),
+  )
+  for (const groupId of groupIds.filter((_, at) => answers[at] === false))
+    streams.writeError(`You are not authorized to delete this: that needs Delete on group "${groupId}".\n`)
 }

@@ -292,7 +292,10 @@ export interface GroupSummary {
   readonly state: string
   readonly protocol: 'classic' | 'consumer' | 'share' | 'streams' | 'other'
   readonly members: number | null
-  /** With `unknownPartitions`, this and `lagSeconds` are lower bounds, and are null instead of 0. */
+  /**
+   * With `unknownPartitions`, this and `lagSeconds` are lower bounds, and are null instead of 0. For a group without
+   * members, both and `verdict` cover only the partitions with a commit.
+   */
   readonly lag: number | null
   readonly lagSeconds: number | null
   /** Null if the group has no partitions, or if some partition has no verdict and none of the others has a bad one. */

@@ -4,7 +4,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { offsetsFileWithTimes } from '../offsets-file.ts'
-import { warnOfHiddenTopics } from '../omissions.ts'
+import { warnOfHiddenTopics, warnOfUndeletable } from '../omissions.ts'
 import { NOTHING_DELETED, table } from '../output.ts'
 import { parseTopicPartitions, partitionsOf } from '../topic-partitions.ts'
 
@@ -51,6 +51,7 @@ export async function deleteOffsets(
     const consumed = new Set(members.flatMap(({ assignment }) => assignment.map(({ topic }) => topic)))
     for (const topic of consumed.intersection(new Set(partitions.map(({ topic }) => topic))))
       context.streams.writeError(`The offsets of "${topic}" cannot be deleted while the group consumes it.\n`)
+    await warnOfUndeletable(context, client, [groupId])
     const rows = partitions.map(({ topic, partition, offset }) => [topic, partition, offset])
     return await print(context, `${table(['TOPIC', 'PARTITION', 'COMMITTED'], rows)}${NOTHING_DELETED}`)
   }

@@ -21,7 +21,7 @@ import { parseKnown } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { warnOfHiddenTopics, warnOfMissingCoordinators } from '../omissions.ts'
+import { warnOfHiddenGroups, warnOfHiddenTopics, warnOfMissingCoordinators, warnOfUndeletable } from '../omissions.ts'
 import { countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
 
 const STATES = [
@@ -39,7 +39,7 @@ export async function list(
   const types = (options.type ?? []).map((text) => parseKnown(text, TYPES, 'group type'))
   await using client = await context.openClient(options.bootstrap)
   const groups = await listGroups(client, { states, types, signal: context.signal })
-  await warnOfMissingCoordinators(context, client, 'groups')
+  await Promise.all([warnOfMissingCoordinators(context, client, 'groups'), warnOfHiddenGroups(context, client)])
   if (options.json === true) return await print(context, json(groups))
   const rows = groups.map((group) => [
     group.groupId,
@@ -65,9 +65,17 @@ export async function describe(
   const { results: details, errors } = await forEachAtOnce(groupIds, describeOne, { signal })
   if (details.length > 0)
     await print(context, options.json === true ? json(details) : details.map(detailsText).join('\n'))
+  const access = { client, memory: new ClusterMemory(context.clock) }
+  const unassigned = details.filter(({ partitions }) => partitions.every(({ members }) => members === 0))
+  const notes = await forEachAtOnce(unassigned, (one) => uncommittedText(access, one), { signal })
+  for (const note of notes.results) if (note !== '') context.streams.writeError(note)
+  if (options.dryRun === true)
+    await warnOfUndeletable(
+      context,
+      client,
+      details.map(({ group }) => group),
+    )
   for (const { group, members: count, partitions } of details) {
-    if (partitions.every(({ members }) => members === 0))
-      await warnOfUncommitted(context, client, { groupId: group, committed: partitions })
     if (count > 0 && options.dryRun === true)
       context.streams.writeError(`Group "${group}" cannot be deleted while it has members.\n`)
     const beyond = partitions.filter(({ committed, end }) => committed !== null && end !== null && committed > end)
@@ -83,23 +91,22 @@ export async function describe(
 }
 
 /** The table of a group without assignments has only the partitions with a commit. */
-async function warnOfUncommitted(
-  { clock, streams }: CommandContext,
-  client: Client,
-  { groupId, committed }: { groupId: string; committed: readonly { topic: string; partition: number }[] },
-): Promise<void> {
-  const access = { client, memory: new ClusterMemory(clock) }
-  const rows = await uncommittedPartitions(access, { group: { groupId, members: [] }, committed }).catch((error) => {
-    streams.writeError(
-      `Cannot check for partitions in which group "${groupId}" has no commit: ${errorMessageOf(error)}\n`,
-    )
-    return []
-  })
-  for (const [topic, own] of Map.groupBy(rows, ({ topic }) => topic))
-    streams.writeError(
-      `The lag of group "${groupId}" is unknown in ${countOf(own.length, 'partition')} without a commit: ` +
+async function uncommittedText(
+  access: { client: Client; memory: ClusterMemory },
+  { group: groupId, partitions }: { group: string; partitions: readonly { topic: string; partition: number }[] },
+): Promise<string> {
+  try {
+    const rows = await uncommittedPartitions(access, { group: { groupId, members: [] }, committed: partitions })
+    const lines = Array.from(
+      Map.groupBy(rows, ({ topic }) => topic),
+      ([topic, own]) =>
+        `The lag of group "${groupId}" is unknown in ${countOf(own.length, 'partition')} without a commit: ` +
         `${topic}:${own.map(({ partition }) => partition)}\n`,
     )
+    return lines.join('')
+  } catch (error) {
+    return `Cannot check for partitions in which group "${groupId}" has no commit: ${errorMessageOf(error)}\n`
+  }
 }
 
 export async function members(

@@ -229,12 +229,18 @@ function recordSection(topic: string, records: readonly RecordRow[] | null, nowM
 
 function groupPage(group: Group): Page {
   const { verdict, lag, lagSeconds } = group
-  const total = lag === null ? 'lag unknown' : lag === 0 ? 'no lag' : `lag ${atLeast(countText(lag), group)}`
+  const total =
+    lag === null
+      ? 'lag unknown'
+      : lag === 0 && isHealthKnown(group)
+        ? 'no lag'
+        : `lag ${atLeast(countText(lag), group)}`
   const since =
     lagSeconds === null || lagSeconds === 0 ? '' : `, time lag ${atLeast(spanText(lagSeconds * 1000), group)}`
   const about = `${group.state}, ${countOf(group.members ?? 0, 'member')}; ${total}${since}`
   const sentences: Span[] = [{ text: about, style: 'plain' }]
-  if (verdict !== null) sentences.push({ text: HEALTH_TEXTS[verdict], style: HEALTH_STYLES[verdict] })
+  if (verdict !== null && isHealthKnown(group))
+    sentences.push({ text: HEALTH_TEXTS[verdict], style: HEALTH_STYLES[verdict] })
   for (const [reason, { length }] of Map.groupBy(group.offsets, ({ unknown }) => unknown)) {
     if (reason === undefined) continue
     const why = reason === 'no-commit' && group.members === 0 ? NO_COMMIT_WITHOUT_MEMBERS : UNKNOWN_TEXTS[reason]

@@ -7,7 +7,7 @@ import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
-import { atLeast, isLate, lagText, lagTimeText, stateName, totalLag, VerdictText } from './groups.ts'
+import { atLeast, isLate, lagText, lagTimeText, shownVerdict, stateName, totalLag, VerdictText } from './groups.ts'
 import { Jobs } from './jobs.ts'
 import { type Line, LineChart } from './line-chart.ts'
 import { MoveOffsetsDialog } from './move-offsets.ts'
@@ -61,7 +61,8 @@ function withoutLag(group: Group): Group {
 
 function GroupView({ group }: { group: Group }): JSX.Element {
   const { t, format } = useConsole()
-  const { verdict, state, members, caughtUpSeconds } = group
+  const { state, members, caughtUpSeconds } = group
+  const verdict = shownVerdict(group)
   const hidesHistory = useIsHidden('commits')
   return h(
     'div',

@@ -99,8 +99,8 @@ interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'forma
 function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] {
   const whole = (group: GroupSummary): GroupSummary => (group.lag === null ? (stats.get(group.name) ?? group) : group)
   const state = (group: GroupSummary): JSX.Element => {
-    const { verdict, state: name, lag, unknownPartitions } = whole(group)
-    if (verdict !== null || isLate(whole(group))) return h(GroupState, { group: whole(group) })
+    const { state: name, lag, unknownPartitions } = whole(group)
+    if (shownVerdict(whole(group)) !== null || isLate(whole(group))) return h(GroupState, { group: whole(group) })
     // A state such as Stable would read as a good verdict.
     const isUnknown = lag !== null || unknownPartitions !== undefined || whole(group).members === null
     return h('span', { class: 'dim' }, isUnknown ? t.unknown : stateName(name, t))
@@ -180,6 +180,11 @@ export function VerdictText({ verdict }: { verdict: Verdict | null }): JSX.Eleme
  */
 export function isLate({ verdict, lagSeconds }: GroupSummary): boolean {
   return verdict === null && (lagSeconds ?? 0) >= LATE_SECONDS
+}
+
+/** A group is not called fine while the lag of some partitions is unknown. */
+export function shownVerdict({ verdict, unknownPartitions }: GroupSummary): Verdict | null {
+  return verdict === 'fine' && unknownPartitions !== undefined ? null : verdict
 }
 
 export function GroupState({ group }: { group: GroupSummary }): JSX.Element {

@@ -21,7 +21,7 @@ import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DISK_SHARE_LOW, DiskBar } from './disk-bar.ts'
 import { FirstSteps, isFirstVisit } from './first-steps.ts'
-import { GroupState, isLate, lagText } from './groups.ts'
+import { GroupState, isLate, lagText, shownVerdict } from './groups.ts'
 import { LastHourCharts } from './last-hour.ts'
 import { Spark } from './line-chart.ts'
 import { MovesNotice } from './moves.ts'
@@ -333,7 +333,7 @@ function OwnGroups({ groups }: { groups: GroupsBehind | null }): JSX.Element | n
 function Furthest({ title, groups }: { title: string; groups: readonly GroupSummary[] }): JSX.Element {
   const { t, format } = useConsole()
   const stateOf = (group: GroupSummary) =>
-    group.verdict === null && !isLate(group) ? h('span', { class: 'dim' }, t.unknown) : h(GroupState, { group })
+    shownVerdict(group) === null && !isLate(group) ? h('span', { class: 'dim' }, t.unknown) : h(GroupState, { group })
   const rows = groups.map((group) => ({ name: group.name, state: stateOf(group), lag: lagText(group, format) }))
   return h(LaggingGroups, { title, kind: 'groups', name: t.group, rows })
 }

@@ -21,7 +21,7 @@ export {
 export type { AuditFilter } from './audit-events.ts'
 export { searchAuditTrail } from './audit-trail.ts'
 export { AccessInputError } from './input-error.ts'
-export { onTopic } from './known-permissions.ts'
+export { onGroup, onTopic } from './known-permissions.ts'
 export { checkPermissions } from './permissions.ts'
 export { checkQuotaChange } from './quotas.ts'
 export {

@@ -1,8 +1,10 @@
 /** Checks whether the brokers would refuse a deletion, so that a preview promises none that the topic forbids. */
 import type { Client } from '@ottla/client'
-import { describeConfigs, describeTopics } from '@ottla/client/admin'
+import { describeCluster, describeConfigs, describeTopics } from '@ottla/client/admin'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { CLUSTER } from '../access/acls.ts'
 import { checkPermissions } from '../access/permissions.ts'
+import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
 import type { ChangeOptions } from './change-result.ts'
 
 export interface DeletionCheck {
@@ -27,6 +29,8 @@ export async function checkDeletion(
   const [topic] = await describeTopics(client, [name], options)
   if (topic!.error !== null) throw topic!.error
   if (what === 'records' && topic!.isInternal) return refused('INVALID_TOPIC_EXCEPTION', 'the topic is internal')
+  const isEnabled = what === 'records' || (await isDeletionEnabled(client, options))
+  if (isEnabled === false) return refused('TOPIC_DELETION_DISABLED', 'the brokers have delete.topic.enable=false')
   const [mayDelete, maySee] = await checkPermissions(
     client,
     (['delete', 'describeConfigs'] as const).map((operation) => ({
@@ -36,6 +40,7 @@ export async function checkDeletion(
     })),
   )
   const cautions = mayDelete === false ? [`You are not authorized to ${action}: that needs Delete on the topic.`] : []
+  if (isEnabled === null) cautions.push('Could not check delete.topic.enable of the brokers.')
   const [config] =
     maySee === false ? [] : await describeConfigs(client, [{ type: 'topic', name }], { ...options, names: SETTINGS })
   if (config?.error !== null) {
@@ -53,4 +58,18 @@ export async function checkDeletion(
   if (what === 'records' && isCompacted && !has(policy, 'delete'))
     return refused('POLICY_VIOLATION', 'the topic has cleanup.policy=compact without delete')
   return { refusal: null, cautions }
+}
+
+/** Returns null if the controller's settings cannot be read. */
+async function isDeletionEnabled(client: Client, options: ChangeOptions): Promise<boolean | null> {
+  const [maySee] = await checkPermissions(client, [{ ...CLUSTER, operation: 'describeConfigs' }])
+  if (maySee === false) return null
+  try {
+    const { controllerId } = await describeCluster(client, options)
+    const call = { ...options, names: ['delete.topic.enable'], timeoutMs: RESPONSE_MS_MAX }
+    const [config] = await describeConfigs(client, [{ type: 'broker', name: String(controllerId) }], call)
+    return config?.error === null ? config.entries[0]?.value?.toLowerCase() !== 'false' : null
+  } catch {
+    return null
+  }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { groupStats, judgeGroups } from '../groups/describe-groups.ts'
+import { groupStats, isHealthKnown, judgeGroups } from '../groups/describe-groups.ts'
 import { groupsOfTopic } from '../groups/groups-of-topic.ts'
 import { startCluster } from '../testing/cluster-fixture.ts'
 import { mayOmitCoordinators } from './omissions.ts'
@@ -25,7 +25,7 @@ async function filled(stack: AsyncDisposableStack) {
   return { ...cluster, commit }
 }
 
-test('a stopped group is not fine while a partition has records but no commit, except in the metrics', async () => {
+test('the health of a group without members is unknown while a partition has records but no commit', async () => {
   await using stack = new AsyncDisposableStack()
   const { time, commit, ...access } = await filled(stack)
   await commit('part', [2])
@@ -35,10 +35,11 @@ test('a stopped group is not fine while a partition has records but no commit, e
   assert.deepEqual(
     stats.map(({ lag, verdict, unknownPartitions }) => [lag, verdict, unknownPartitions]),
     [
-      [null, null, 1],
+      [0, 'fine', 1],
       [0, 'fine', undefined],
     ],
   )
+  assert.deepEqual(stats.map(isHealthKnown), [false, true])
   assert.deepEqual(await time.until(groupsOfTopic(access, 'orders')), [
     { name: 'part', lag: null },
     { name: 'whole', lag: 0 },

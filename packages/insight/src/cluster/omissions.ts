@@ -2,6 +2,7 @@
  * Finds out whether a list may be incomplete. Brokers omit what the caller may not describe, and what has no
  * coordinator, without an error.
  */
+import { withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import {
   type ClusterDescription,
@@ -26,16 +27,24 @@ const UNLISTED_CHECKED_MAX = 10
 const TOPICS = { groups: '__consumer_offsets', transactions: '__transaction_state' }
 const BOUND = { timeoutMs: RESPONSE_MS_MAX }
 
-/** Whether there may be topics that the caller may not describe. Never rejects. */
+/**
+ * Whether there may be topics that the caller may not describe. The disks show that. If they cannot be read, Describe on
+ * all topics counts as seeing all, although a rule may deny single ones. Never rejects.
+ */
 export async function mayOmitTopics({ client, memory: { permissions } }: Asker): Promise<boolean> {
   const seesDisks = await permissions.allowsOnCluster(client, 'describe')
   if (permissions.isUnrestricted) return false
-  if (!seesDisks) return true
-  const [topics, { items: directories, unread }] = await Promise.all([
-    listTopics(client, BOUND).catch(() => null),
-    logDirectories(client, [...client.connections.brokers.keys()]),
-  ])
-  return topics === null || unread.length > 0 || (await hasHiddenTopics(client, { topics, directories }))
+  const lacksSome = !(await permissions.allows(client, onTopic('describe', '*')))
+  if (!seesDisks) return lacksSome
+  const readDisks = async (): Promise<boolean> => {
+    const [topics, { items: directories, unread }] = await Promise.all([
+      listTopics(client, BOUND),
+      logDirectories(client, [...client.connections.brokers.keys()]),
+    ])
+    return (lacksSome && unread.length > 0) || (await hasHiddenTopics(client, { topics, directories }))
+  }
+  // A broker that cannot be reached must not hold up the command.
+  return await withTimeout(readDisks, { ...BOUND, timers: client.ports.timers }).catch(() => lacksSome)
 }
 
 /** The log directories also list the topics that the caller may not describe. */

@@ -66,8 +66,7 @@ export interface JudgedGroup extends GroupSummary {
 }
 
 /**
- * Omits the same groups as `groupStats`. A group without members is judged only where it has committed, because alerts
- * are written against these values.
+ * Omits the same groups as `groupStats`. The metrics do not need the other partitions of a group without members.
  */
 export async function judgeGroups(access: GroupAccess, names: readonly string[]): Promise<JudgedGroup[]> {
   const partitionsOf: typeof allPartitions = async (_, group, committed) =>
@@ -124,10 +123,11 @@ function byPartition(a: PartitionLag, b: PartitionLag): number {
 
 /**
  * Whether the group's health could be evaluated. False if the group was not queried yet, its coordinator did not
- * respond, or it has partitions but no verdict.
+ * respond, it has partitions but no verdict, or it is fine only where it has committed.
  */
 export function isHealthKnown({ members, lag, verdict, unknownPartitions }: GroupSummary): boolean {
-  return members !== null && (verdict !== null || (!lag && unknownPartitions === undefined))
+  if (members === null) return false
+  return unknownPartitions === undefined ? verdict !== null || !lag : verdict !== null && verdict !== 'fine'
 }
 
 function lagQueryOf({ groupId: name, members, type }: GroupDescription): LagQuery {
@@ -195,7 +195,7 @@ function progressOf(
   const unconsumed = unconsumedTopics(group, all)
   const topics = leftTopics(unconsumed, all)
   const { current = [], left = [] } = Object.groupBy(all, ({ topic }) => (topics.has(topic) ? 'left' : 'current'))
-  const shrinking = shrinkingOf(current)
+  const shrinking = shrinkingOf(judgedOf(group, current))
   const orStopped = (one: PartitionLag): PartitionLag =>
     unconsumed.has(one.topic) && (one.verdict === 'not-reached' || one.verdict === 'catching-up')
       ? { ...one, verdict: 'stopped' }
@@ -208,21 +208,23 @@ function progressOf(
   }
 }
 
-function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): GroupSummary {
+function summaryOf(group: GroupDescription, rows: readonly PartitionLag[]): GroupSummary {
+  const all = judgedOf(group, rows)
   const { groupId: name, state, type, members } = group
   const { current: lags, unconsumed, shrinking } = progressOf(group, all)
   const known = all.flatMap(({ lag }) => (lag === null ? [] : [lag]))
   const waiting = lags.flatMap(({ waitingMs }) => (waitingMs === null ? [] : [waitingMs]))
-  const unknownPartitions = all.length - known.length
+  const verdicts = lags.map(({ verdict }) => verdict)
+  const unknownPartitions = rows.length - known.length
   // A lower bound of 0 says nothing, but would look like a group that has caught up.
   const bound = (value: number, isComplete: boolean): number | null =>
     value > 0 || (isComplete && lags.length > 0) ? value : null
   const lag = bound(
     known.reduce((sum, one) => sum + one, 0),
-    unknownPartitions === 0,
+    known.length === all.length,
   )
   const waitingMs = waiting.reduce((longest, one) => Math.max(longest, one), 0)
-  const verdict = overallVerdict(group, lags, shrinking)
+  const verdict = groupVerdict(verdicts, shrinking)
   const stuck = lags.filter(isStuck).map(({ topic, partition }) => ({ topic, partition }))
   const unread = unconsumed.filter((one) => (one.waitingMs ?? 0) > LATE_SECONDS * 1000 || one.expired !== undefined)
   const expired = Array.from(
@@ -252,22 +254,11 @@ function summaryOf(group: GroupDescription, all: readonly PartitionLag[]): Group
 }
 
 /**
- * A group without members that catches up has consumers with manual assignments, which may leave other partitions
- * alone. Without that verdict, its backlog would count as an error.
+ * A group without members may be stopped, or have consumers with manual assignments that leave other partitions alone.
+ * So it is judged only where it has committed, and `unknownPartitions` counts the rest.
  */
-function overallVerdict(
-  { members }: GroupDescription,
-  lags: readonly PartitionLag[],
-  shrinking: number | null,
-): GroupSummary['verdict'] {
-  const over = (some: readonly PartitionLag[]) =>
-    groupVerdict(
-      some.map(({ verdict }) => verdict),
-      shrinking,
-    )
-  const isCatchingUp =
-    members.length === 0 && over(lags.filter(({ committed }) => committed !== null)) === 'catching-up'
-  return isCatchingUp ? 'catching-up' : over(lags)
+function judgedOf({ members }: GroupDescription, rows: readonly PartitionLag[]): readonly PartitionLag[] {
+  return members.length > 0 ? rows : rows.filter(({ committed }) => committed !== null)
 }
 
 /**
