@@ -6,7 +6,8 @@ import { utf8Text } from './exact-values.ts'
 
 /**
  * `values`: an encoder takes the JavaScript values that the decoder returns. `json`: it also takes bytes as text or as
- * `0x01ff`, and a floating-point number as `"NaN"`, `"Infinity"`, `"-Infinity"` or a bigint.
+ * `0x01ff`, and a floating-point number as `"NaN"`, `"Infinity"`, `"-Infinity"` or a bigint. For Protobuf, it also
+ * takes the JSON of Protobuf's libraries.
  */
 export type Input = 'values' | 'json'
 

@@ -60,49 +60,23 @@ export async function recordSchemas(
     if (message !== undefined && type !== 'PROTOBUF')
       throw new UsageError(`The ${part} schema is not Protobuf, so a message type cannot be selected`)
     const formats = new SchemaRegistry({ url: [], address: () => inContextOf(registry.address, String(subject)) })
-    const encoderWith = (convert?: (value: unknown) => unknown): JsonEncoder =>
-      jsonEncoder(formats, { id: Number(isId ? name : id), type, message, convert })
     const own = { schema: () => schemaOf(registry, response).catch(throwWithExitCode), message: message ?? null }
     hasProtobuf ||= type === 'PROTOBUF'
-    const encode = type === 'PROTOBUF' ? await protobufEncoder(encoderWith, { ...options, ...own }) : encoderWith()
-    parts.set(part, { ...own, encode })
+    const convert = type === 'PROTOBUF' ? await protobufConversion(own, options) : undefined
+    parts.set(part, { ...own, encode: jsonEncoder(formats, { id: Number(isId ? name : id), type, message, convert }) })
   }
   if (options.protobufJson === true && !hasProtobuf) throw new UsageError('--protobuf-json needs a Protobuf schema')
   return { parts, encode: recordEncoder(topic, parts) }
 }
 
-/**
- * Two kinds of JSON describe a message: what `consume --decode` prints, and what Protobuf's libraries write. Without
- * --protobuf-json, the second is tried if a text is not of the first. A string in a bytes field is then rejected,
- * because it is text in one kind and base64 in the other.
- */
-async function protobufEncoder(
-  encoderWith: (convert?: (value: unknown) => unknown) => JsonEncoder,
-  options: Pick<PartSchema, 'schema' | 'message'> & Pick<EncodingOptions, 'protobufJson' | 'csv'>,
-): Promise<JsonEncoder> {
+/** Returns undefined if the options do not say which kind of JSON it is. The encoder then tries both. */
+async function protobufConversion(
+  { schema, message }: Omit<PartSchema, 'encode'>,
+  { protobufJson = false, csv = false }: EncodingOptions,
+): Promise<((value: unknown) => unknown) | undefined> {
+  if (!protobufJson && !csv) return undefined
   const { base64Bytes, protobufJsonReader } = await import('@ottla/schemas/protobuf-json')
-  const encoderOf = async (bytesOf: (text: string) => unknown): Promise<JsonEncoder> =>
-    encoderWith(protobufJsonReader(await options.schema(), { message: options.message, bytesOf }))
-  if (options.protobufJson === true) return await encoderOf(base64Bytes)
-  if (options.csv === true) return await encoderOf((text) => text)
-  const decoded = encoderWith()
-  let other: JsonEncoder | undefined
-  let hasBytes = false
-  return async (json, part) => {
-    try {
-      return await decoded(json, part)
-    } catch (error) {
-      if (error instanceof SchemaRegistryError || error instanceof SyntaxError) throw error
-      other ??= await encoderOf((text) => {
-        hasBytes ||= text !== ''
-        return text
-      })
-      const bytes = await other(json, part)
-      if (hasBytes)
-        throw new Error("a bytes field has a string. If it is base64, as in Protobuf's JSON, add --protobuf-json")
-      return bytes
-    }
-  }
+  return protobufJsonReader(await schema(), { message, bytesOf: protobufJson ? base64Bytes : (text) => text })
 }
 
 function recordEncoder(topic: string, parts: RecordSchemas['parts']): RecordEncoder {

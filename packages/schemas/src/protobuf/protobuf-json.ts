@@ -38,8 +38,34 @@ export function protobufJsonReader(
   return (value) => reader.message(type, value, 0)
 }
 
-export function isWrapper({ fullName }: protobuf.Type): boolean {
-  return WRAPPER.test(fullName)
+/**
+ * Encodes both kinds of JSON that describe a message: what `consume --decode` prints, and what Protobuf's libraries
+ * write. The second is tried if a value is not of the first. A string in a bytes field is then rejected, because it is
+ * text in one kind and base64 in the other.
+ */
+export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array {
+  const writer = new MessageWriter('json')
+  let hasBytes = false
+  const reader = new JsonReader((text) => {
+    hasBytes ||= text !== ''
+    return text
+  })
+  return (value) => {
+    try {
+      return writer.write(type, value)
+    } catch {
+      hasBytes = false
+      const bytes = writer.write(type, reader.message(type, value, 0))
+      if (!hasBytes) return bytes
+      throw new ValueError(
+        'the string in a bytes field may be text or base64. Write {"base64": "…"}, or add --protobuf-json to ottla produce',
+      )
+    }
+  }
+}
+
+export function isWrapper(type: protobuf.Type): boolean {
+  return type.name.endsWith('Value') && WRAPPER.test(type.fullName)
 }
 
 /** Accepts both alphabets, with or without padding, as Protobuf's libraries do. Throws ValueError. */
@@ -51,6 +77,8 @@ export function base64Bytes(text: string): Buffer {
 class JsonReader {
   readonly #bytesOf: ProtobufJsonOptions['bytesOf']
   readonly #fields = new Map<protobuf.Type, ReadonlyMap<string, Field>>()
+  /** protobufjs builds a full name anew at each access. */
+  readonly #fullNames = new Map<protobuf.Type, string>()
   readonly #writer = new MessageWriter('json')
 
   constructor(bytesOf: ProtobufJsonOptions['bytesOf']) {
@@ -59,7 +87,7 @@ class JsonReader {
 
   message(type: protobuf.Type, value: unknown, depth: number): unknown {
     if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
-    const own = type.fullName.startsWith('.google.') ? this.#wellKnown(type, value, depth) : undefined
+    const own = this.#fullNameOf(type).startsWith('.google.') ? this.#wellKnown(type, value, depth) : undefined
     if (own !== undefined) return own
     if (!isObject(value)) return value
     const fields = getOrInsert(this.#fields, type, () => fieldsByName(type))
@@ -70,6 +98,10 @@ class JsonReader {
       return field === undefined ? [key, member] : [name, part(key, () => this.#field(field, member, depth + 1))]
     })
     return Object.fromEntries(members)
+  }
+
+  #fullNameOf(type: protobuf.Type): string {
+    return getOrInsert(this.#fullNames, type, () => type.fullName)
   }
 
   #field(field: Field, value: unknown, depth: number): unknown {
@@ -92,7 +124,7 @@ class JsonReader {
 
   /** Returns undefined unless the value has the special form of its type. */
   #wellKnown(type: protobuf.Type, value: unknown, depth: number): unknown {
-    const name = type.fullName.replace(GOOGLE, '')
+    const name = this.#fullNameOf(type).replace(GOOGLE, '')
     if (name === 'Value') return dynamicValue(value, depth)
     if (value === null) return undefined
     if (isWrapper(type))

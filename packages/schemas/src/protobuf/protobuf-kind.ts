@@ -7,6 +7,7 @@ import type { Input } from '../json-input.ts'
 import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import { jsonWriter } from './protobuf-json.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
 import { isMapEntry, MessageReader } from './protobuf-reader.ts'
 import { type NamedMessage, namedMessage, parseProtobuf, readMessageType } from './protobuf-schema.ts'
@@ -29,12 +30,12 @@ export class ProtobufKind implements SchemaKind {
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const { type, messageIndexes } = this.#own(schema)
-    const writer = new MessageWriter(this.#input)
+    const writer = new MessageWriter('values')
     return {
       recordName: type.fullName.replace(/^\./, ''),
       messageIndexes: encodeIndexes(messageIndexes),
       indexesDependOnText: isNestedInTypeWithMap(type),
-      encode: (value) => writer.write(type, value),
+      encode: this.#input === 'json' ? jsonWriter(type) : (value) => writer.write(type, value),
     }
   }
 

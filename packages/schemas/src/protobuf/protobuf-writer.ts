@@ -45,7 +45,7 @@ export class MessageWriter {
 
   #message(type: protobuf.Type, value: unknown, depth: number): Properties {
     if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
-    if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
+    if (!hasProperties(value) && type.fullName === '.google.protobuf.Timestamp') return timestamp(value)
     if (isDecimalInput(value) && isDecimalMessage(type)) return decimal(type, value)
     if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
     const names = getOrInsert(this.#names, type, () => namesOf(type))

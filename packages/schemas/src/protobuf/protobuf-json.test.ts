@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Input } from '../json-input.ts'
+import { ProtobufKind } from './protobuf-kind.ts'
+
+const TEXT = 'syntax = "proto3"; message M { int64 id = 1; bytes raw = 2; }'
+
+function encoderOf(input: Input): (value: unknown) => string {
+  const kind = new ProtobufKind({ wanted: null, longs: 'number', message: null, input })
+  const { encode } = kind.writer({ type: 'PROTOBUF', text: TEXT, references: [] })
+  return (value) => Buffer.from(encode(value)).toString('hex')
+}
+
+test("JSON input may be that of Protobuf's libraries, but its bytes are never guessed", () => {
+  const encode = encoderOf('json')
+  assert.throws(() => encode({ id: '17', raw: 'AQID' }), /may be text or base64/)
+  assert.equal(encode({ id: '17' }), '0811')
+  assert.equal(encode({ id: '17', raw: '' }), encode({ id: 17, raw: '' }))
+  assert.equal(encode({ id: 17, raw: 'A' }), '0811120141')
+  assert.throws(() => encode({ raw: 'A', id: 'x' }), /id: expected a 64-bit integer/)
+})
+
+test("an application's value cannot have an integer as a string", () => {
+  assert.throws(() => encoderOf('values')({ id: '17' }), /id: expected a 64-bit integer/)
+})
