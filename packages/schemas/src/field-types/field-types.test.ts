@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ReferencedSchema } from '../schema-kind.ts'
+import { type FieldType, fieldTypesOf } from './index.ts'
+
+function textOf({ kind, scale, none }: FieldType): string {
+  return [kind, scale, none].filter((part) => part !== undefined).join(' ')
+}
+
+/** Returns the type of each field by its names, and that of other fields as `*`. */
+async function typesOf(type: string, schema: unknown, references: readonly ReferencedSchema[] = []) {
+  const text = type === 'PROTOBUF' ? String(schema) : JSON.stringify(schema)
+  const types = await fieldTypesOf({ type, text, references }, null)
+  if (!('fields' in types)) return textOf(types)
+  const named = Object.fromEntries(types.fields.map((field) => [field.names.join(' '), textOf(field)]))
+  return types.others === undefined ? named : { ...named, '*': textOf(types.others) }
+}
+
+test('Avro: a union with null is optional, and one with a string keeps text', async () => {
+  const decimal = { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 2 }
+  const cases: [schema: unknown, expected: string][] = [
+    ['long', 'integer'],
+    ['null', 'null null'],
+    [['null'], 'null null'],
+    [['null', decimal], 'decimal 2 null'],
+    [['int', 'long'], 'integer'],
+    [['null', 'long', 'double'], 'number null'],
+    [['int', 'string'], 'text'],
+    [['int', 'boolean'], 'json'],
+    [[{ type: 'record', name: 'R', fields: [] }, 'int'], 'json'],
+    [{ type: 'string', logicalType: 'uuid' }, 'symbol'],
+    [{ type: 'long', logicalType: 'local-timestamp-micros' }, 'local 6'],
+    [{ type: 'array', items: 'int' }, 'json'],
+  ]
+  for (const [schema, expected] of cases) assert.equal(await typesOf('AVRO', schema), expected, JSON.stringify(schema))
+})
+
+test('Avro: the fields of an optional record have their aliases, and the types of references', async () => {
+  const state = { name: 'State', text: '{"type":"enum","name":"State","symbols":["PAID"]}' }
+  const inner = { name: 'inner', type: { type: 'record', name: 'Inner', fields: [] } }
+  const order = { type: 'record', name: 'Order', fields: [{ name: 'state', aliases: ['was'], type: 'State' }, inner] }
+  assert.deepEqual(await typesOf('AVRO', ['null', order], [state]), { 'state was': 'symbol', inner: 'json' })
+})
+
+test('Protobuf: only a field with presence can be absent', async () => {
+  const schema = `syntax = "proto3"; import "google/protobuf/wrappers.proto"; import "confluent/type/decimal.proto";
+    message M {
+      enum E { A = 0; }
+      int64 order_id = 1; optional string s = 2; E e = 3; repeated int32 r = 4; map<string, int32> m = 5; M inner = 6;
+      google.protobuf.FloatValue f = 7; confluent.type.Decimal d = 8; oneof o { bool b = 9; }
+    }`
+  assert.deepEqual(await typesOf('PROTOBUF', schema), {
+    'orderId order_id': 'integer',
+    's s': 'text absent',
+    'e e': 'symbol',
+    'r r': 'json absent',
+    'm m': 'json absent',
+    'inner inner': 'json absent',
+    'f f': 'float absent',
+    'd d': 'decimal absent',
+    'b b': 'boolean absent',
+  })
+  assert.deepEqual(await typesOf('PROTOBUF', 'message M { required int32 a = 1; optional int32 b = 2; }'), {
+    'a a': 'integer',
+    'b b': 'integer absent',
+  })
+})
+
+test('JSON Schema: a field has the narrowest type of all that apply to it', async () => {
+  const connect = (title: string, stored: string) => ({ type: 'integer', title, 'connect.type': stored })
+  const properties = {
+    id: { type: ['number', 'null'] },
+    any: {},
+    self: { $ref: '#/properties/self' },
+    cycle: { anyOf: [{ $ref: '#/properties/cycle' }, { type: 'integer' }] },
+    money: { anyOf: [{ $ref: 'money.json' }, { type: 'null' }] },
+    fee: { $ref: 'money.json' },
+    at: { allOf: [{ type: 'string' }, { type: 'string', format: 'date-time' }] },
+    level: { enum: [1, null] },
+    yes: { const: true },
+    list: { type: 'array', format: 'date' },
+    day: connect('org.apache.kafka.connect.data.Date', 'int32'),
+    ms: connect('org.apache.kafka.connect.data.Timestamp', 'int64'),
+  }
+  const schema = { properties, allOf: [{ properties: { id: { type: 'integer' } }, required: ['id'] }] }
+  assert.deepEqual(await typesOf('JSON', schema, [{ name: 'money.json', text: '{"type":"number"}' }]), {
+    id: 'integer',
+    any: 'text null',
+    self: 'text null',
+    cycle: 'text null',
+    money: 'number null',
+    fee: 'number absent',
+    at: 'instant absent',
+    level: 'number null',
+    yes: 'boolean absent',
+    list: 'json absent',
+    day: 'date 0 absent',
+    ms: 'instant 3 absent',
+    '*': 'text null',
+  })
+})
+
+test('JSON Schema: other fields are allowed unless the object is closed', async () => {
+  const closed = { type: 'object', additionalProperties: false }
+  assert.deepEqual(await typesOf('JSON', { allOf: [{}, closed] }), {})
+  assert.deepEqual(await typesOf('JSON', { ...closed, patternProperties: { a: {} } }), { '*': 'text null' })
+  assert.deepEqual(await typesOf('JSON', { additionalProperties: { type: 'integer' } }), { '*': 'integer absent' })
+  assert.equal(await typesOf('JSON', { type: 'integer' }), 'integer')
+})
