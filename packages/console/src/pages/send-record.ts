@@ -64,7 +64,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   )
   const refusal = useRefusal({ operation: 'write', on: 'topic', name: target })
   // Unlike a request for one subject, the list causes no denied request.
-  const { data: subjects } = useData<readonly SubjectEntry[]>('subjects')
+  const { data: subjects, failure } = useData<readonly SubjectEntry[]>('subjects')
   const registry = useRegistryOption()
   const [keySubject, valueSubject] = [`${target}-key`, `${target}-value`].map((subject) =>
     subjects?.some(({ name }) => name === subject) ? subject : null,
@@ -91,8 +91,11 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     onSent?.()
     return t.recordSent(position.partition, format.count(position.offset))
   }
+  // Until the subjects have loaded, JSON for a topic with a schema would be sent as text.
+  const isLoading = value.form === 'schema' && subjects === null && failure === null
   const isReady =
     target !== '' &&
+    !isLoading &&
     [key, value, ...headers].every(({ form, text }) => form !== 'hex' || /^(?:\s*[0-9a-f]{2})*\s*$/i.test(text))
   return h(
     ChangeDialog,
