@@ -192,12 +192,23 @@ test('a pipe says where it stopped, and a second run continues there', async () 
   )
 })
 
-test('a file that changes after its check is an error', async () => {
+test('a file loads nothing if a row is too large for the topic that it would create', async () => {
+  const error = await load('created', `id,text\n1,a\n2,${'x'.repeat(1_100_000)}\n`, { options: '--quiet', code: 1 })
+  assert.match(error, /^ottla: Line 3: .*max.message.bytes is 1,048,588\nNo record was sent\n$/)
+})
+
+test('a pipe whose first rows are bad says that nothing was sent', async () => {
+  const { text } = await produceWith({ input: () => chunksOf('id,n\n', '1\n') }, 'unsent')
+  assert.match(text, /Line 2: .*\nNo record was sent\n$/s)
+})
+
+test('a file that changes after its check is an error, even if it keeps its size', async () => {
   await create('changed')
-  const versions = ['id\na\nb\n', 'id\na\n']
-  const { code, text } = await produceWith({ file: () => chunksOf(versions.shift()!) }, 'changed --file /file')
+  const versions = ['id\na\nb\n', 'id\nc\nb\n']
+  const file = () => chunksOf(...versions.shift()!.split(/(?=b)/))
+  const { code, text } = await produceWith({ file }, 'changed --file /file')
   assert.equal(code, 1)
-  assert.match(text, /The file changed while it was read: it had 2 rows, and then 1\n1 of 1 records were stored/)
+  assert.match(text, /The file changed after it was checked.*\n2 of 2 records were stored/)
 })
 
 test('an unclosed quote ends an endless input at the limit', async () => {

@@ -5,7 +5,7 @@
 import { aborted, printable } from '@ottla/base'
 import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeConfigs, describeTopics } from '@ottla/client/admin'
+import { describeCluster, describeConfigs, describeTopics } from '@ottla/client/admin'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
 import { retentionOf } from '@ottla/streams/retention'
@@ -70,8 +70,9 @@ const CSV_OPTIONS = [
 export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
-  const parse = options.parse ?? parserOf(context, options, leftOut)
   checkCsvOptions(options)
+  // The null marker of a CSV file has no escape sequences, because databases write `\N`.
+  const parse = options.csv === true ? null : (options.parse ?? parserOf(context, options, leftOut))
   const schemas = await schemasOf(context, topic, options)
   const input = options.csv === true ? await openCsv(context, options, schemas) : linesOf(context, options, schemas)
   if ('preview' in input && options.dryRun === true) return await input.preview()
@@ -79,7 +80,9 @@ export async function produce(context: CommandContext, topic: string, options: P
   await using client = await context.openClient(options.bootstrap)
   const partitionCount = await checkTopic(context, client, { topic, partition: options.partition, quiet })
   const source =
-    'preview' in input ? { records: await input.records(await rulesOf(client, { topic, options, signal })) } : input
+    'preview' in input
+      ? { records: await input.records(await rulesOf(client, { topic, isNew: partitionCount === 0, options, signal })) }
+      : input
   await using producer = new Producer(client, producerOptions(options))
   // Show no progress line for interactive input, because it would mix with what the user types.
   const isTyped = file === '-' && streams.inputIsTerminal
@@ -91,7 +94,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   const sending =
     'records' in source
       ? sender.sendRecords(untilAborted(source.records, signal))
-      : sender.sendLines(untilAborted(source, signal), { parse, encode: schemas?.encode ?? null })
+      : sender.sendLines(untilAborted(source, signal), { parse: parse!, encode: schemas?.encode ?? null })
   await sending.catch((error) => {
     ended = error
   })
@@ -141,33 +144,39 @@ async function warnOfRetention(
   { topic, oldestMs }: { topic: string; oldestMs: number },
 ): Promise<void> {
   if (oldestMs === Infinity) return
-  const retention = retentionOf(await settingsOf(client, { topic, signal }))
+  const retention = retentionOf(await settingsOf(client, { type: 'topic', name: topic }, signal))
   if (retention === null || oldestMs >= client.ports.clock.wallMs() - retention.retentionMs) return
   streams.writeError(
     `Warning: The timestamps go back to ${formatIsoTime(oldestMs)}, which is past the retention of "${topic}", so the broker may delete such records at once. ${retention.advice}\n`,
   )
 }
 
-/** The size of a compressed record is not known in advance. */
+/** A topic that the first record creates gets the broker's settings. The size of a compressed record is not known. */
 async function rulesOf(
   client: Client,
-  { topic, options, signal }: { topic: string; options: ProduceOptions; signal: AbortSignal },
+  { topic, isNew, options, signal }: { topic: string; isNew: boolean; options: ProduceOptions; signal: AbortSignal },
 ): Promise<TopicRules> {
-  const settings = await settingsOf(client, { topic, signal })
-  const limit = (options.compression ?? 'none') === 'none' ? settings.get('max.message.bytes') : null
+  const broker = isNew ? (await describeCluster(client, { signal }).catch(() => null))?.brokers[0] : undefined
+  const settings = await settingsOf(
+    client,
+    broker === undefined ? { type: 'topic', name: topic } : { type: 'broker', name: String(broker.nodeId) },
+    signal,
+  )
+  const limit = settings.get('max.message.bytes') ?? settings.get('message.max.bytes') ?? Infinity
   return {
-    needsKey: settings.get('cleanup.policy')?.includes('compact') ?? false,
-    recordBytesMax: Number(limit ?? Infinity),
+    needsKey: (settings.get('cleanup.policy') ?? settings.get('log.cleanup.policy'))?.includes('compact') ?? false,
+    recordBytesMax: (options.compression ?? 'none') === 'none' ? Number(limit) : Infinity,
   }
 }
 
 /** Returns no settings if they cannot be read, because producing does not need that permission. */
 async function settingsOf(
   client: Client,
-  { topic, signal }: { topic: string; signal: AbortSignal },
+  resource: { readonly type: 'topic' | 'broker'; readonly name: string },
+  signal: AbortSignal,
 ): Promise<Map<string, string | null>> {
   const call = { signal, timeoutMs: CONFIGS_WAIT_MS_MAX }
-  const [described] = await describeConfigs(client, [{ type: 'topic', name: topic }], call).catch(() => [])
+  const [described] = await describeConfigs(client, [resource], call).catch(() => [])
   return new Map(described?.entries.map(({ name, value }) => [name, value]))
 }
 
@@ -372,6 +381,7 @@ function checkCsvOptions(options: ProduceOptions): void {
     if (given !== undefined) throw new UsageError(`--${given.replaceAll(/[A-Z]/g, '-$&').toLowerCase()} ${problem}`)
   }
   if (!csv) return reject(CSV_OPTIONS, 'needs --csv')
+  reject(['repartition'], 'needs --json')
   if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
   if (schema !== undefined)
     reject(['numberFields', 'timeFields'], 'cannot be used with --schema, which gives the types')

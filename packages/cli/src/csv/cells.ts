@@ -2,7 +2,7 @@
 import { InputError } from '@ottla/insight/record-json'
 import type { FieldKind, FieldType } from '@ottla/schemas/field-types'
 import { CellError } from './cell-error.ts'
-import { shown, type Warn } from './header.ts'
+import { type Header, shown, type Warn } from './header.ts'
 import { type DecimalMark, readNumber } from './numbers.ts'
 import type { Row } from './rows.ts'
 import { type TimeOptions, TimeReader } from './times.ts'
@@ -43,7 +43,8 @@ export class CellReader {
   }
 
   /** Returns undefined if the field is to be omitted. Throws InputError. */
-  jsonOf({ cells, line }: Row, column: Column): string | undefined {
+  jsonOf(row: Row, column: Column, header: Header): string | undefined {
+    const { cells, line } = row
     const cell = cells[column.index]!
     const { kind, none } = column.type
     const trimmed = cell.trim()
@@ -55,10 +56,12 @@ export class CellReader {
         return this.#converted(text, { column, line })
       }
       if (!isMarked && kind === 'text' && (none === undefined || column.keepsEmpty === true)) return '""'
-      if (none === undefined) throw new CellError('is no value, but the schema requires one')
+      if (none === undefined)
+        throw new CellError('is no value, but the schema requires one. Fill the cell, or make the field optional')
       return none === 'null' ? 'null' : undefined
     } catch (error) {
-      throw error instanceof CellError ? cellError(error.message, { cell, column, line }) : error
+      if (!(error instanceof CellError)) throw error
+      throw cellError(error.message + header.adviceFor(row), { cell, column, line })
     }
   }
 
@@ -154,7 +157,12 @@ function nonFinite(text: string): string | null {
 function floatingPoint(text: string, kind: 'float' | 'double'): string {
   const stored = kind === 'float' ? Math.fround(Number(text)) : Number(text)
   const isLost = !Number.isFinite(stored) || (stored === 0 && /^[^e]*[1-9]/.test(text))
-  const isChanged = /^-?\d*[1-9]$/.test(text) && !isLost && BigInt(stored) !== BigInt(text)
-  if (isLost || isChanged) throw new CellError(`does not fit into a ${kind}`)
+  if (isLost || (/^-?\d+$/.test(text) && !hasDigits(stored, text))) throw new CellError(`does not fit into a ${kind}`)
   return text
+}
+
+/** Zeros at the end only give the magnitude, as in 1e23, which no double equals. */
+function hasDigits(stored: number, whole: string): boolean {
+  const digits = whole.replaceAll(/^-|(?<=[1-9])0+$/g, '')
+  return stored.toExponential(Math.min(digits.length - 1, 100)).replaceAll(/[-.]|e.*/g, '') === digits
 }

@@ -66,6 +66,7 @@ test('files as spreadsheets save them give the records of the clean file, wherev
     ...['\r\n', '\r', '\n\n', '\n  \n,\r\n', ',\n'].map((end): [string] => [rowsWith(',', end)]),
     [CLEAN.replace('\n', '\r\n')],
     [CLEAN.replace('\n', ',\n')],
+    [`,${rowsWith(',', '\n,')}`],
     [`\n;\n${rowsWith(';')}`],
     [CLEAN.replace('id,item', '"id ",item ')],
     [`\ufeff${CLEAN}`],
@@ -111,6 +112,12 @@ test('unusual names and cells are kept', async () => {
     ['__proto__,constructor\na,\n', '{"__proto__":"a","constructor":""}'],
     ['"Net\nprice",b\nx,"Big" Joe\n', String.raw`{"Net\nprice":"x","b":"\"Big\" Joe"}`],
     ['"",a,b\n1,x,y\n', '{"":"1","a":"x","b":"y"}'],
+    [',a\n0,x\n', '{"":"0","a":"x"}'],
+    [',a,b\nDE,x,y\n', '{"":"DE","a":"x","b":"y"}'],
+    ['id;"Name, first"\n1;"Doe, J"\n', '{"id":"1","Name, first":"Doe, J"}'],
+    ['5" disks;price, net\nx;y\n', String.raw`{"5\" disks":"x","price, net":"y"}`],
+    ['a,b\n=1+1,="007"\n', String.raw`{"a":"=1+1","b":"=\"007\""}`],
+    ['-\nx\n', '{"-":"x"}'],
     ['name\n\n""\n', '{"name":""}'],
     ['name;price, net\nx;y\n', '{"name":"x","price, net":"y"}'],
     ['a,,b\nx,,y\n', '{"a":"x","b":"y"}'],
@@ -128,9 +135,14 @@ test('a file that is no table is rejected with the line and the remedy', async (
     ['a,b,a\n1,2,3\n', /Line 1: two columns are named "a".*--fields/],
     [`${CLEAN}\ufeffITEM,id\nx,1\n`, /Line 5: the row is a header.*--ignore-lines 5/],
     [`${CLEAN}id,item,coupon\n1,x,\n`, /Line 5: the row is a header/],
+    [`${CLEAN}\ufeff"id","item"\n1,x\n`, /Line 5: the row is a header. To skip it/],
+    [`${CLEAN}id,price\n1,2\n`, /Line 5: the row is a header. Its columns differ/],
+    [`,Orders\n${CLEAN}`, /Line 2: column 1 has "id", but no name/],
+    [',a,b\n,1,2\nx,3,4\n', /Line 3: column 1 has "x", but no name/],
     [`${CLEAN}1\n`, /Line 5: the row has 1 cell, but the header in line 1 has 2/],
     ['id,name,note\n1,a,\n2,Smith, J,\n', /Line 3: the row has 4 cells.*\nPut quotes/],
-    ['id,name,note\n2,Smith, J,\n1,a,\n', /Line 3: the row has 3 cells, but line 2 has 4/],
+    ['id,name,note\n2,Smith, J,\n1,a,\n', /Line 2: the row has 4 cells, but the header in line 1 has 3.\nPut quotes/],
+    ['a,b\n1,2,\n3,4,,\n', /Line 3: the row has 4 cells, but line 2 has 3/],
     ['a, b\n  \n\t\n1\n', /Line 4: the row has 1 cell/],
     ['a,b\n1,"x\n2,y\n', /Line 2: a quote is not closed/],
     ['a,b\r\n\r\n1,"x\r\n2,"y z"\r\n', /Line 3: a cell is not closed/],
@@ -154,6 +166,7 @@ test('a row that only looks odd is loaded, with a warning', async () => {
   const cases: [file: string, rows: number, warning: RegExp][] = [
     ['a,b\nx,1\ny,2\nTotal,3\n', 3, /Line 4 looks like a row of totals/],
     ['a,b\n,kg\nx,1\ny,2\n', 3, /Line 2 looks like a row of units/],
+    ['Report,March\nid,item\n1,x\n2,y\n', 3, /If line 2 is the header, skip the title .* --ignore-lines 1\n/],
     ['a,b,c\nx,y,z\na,b,d\n', 2, /Line 3 looks like a second header/],
     ['a,b\nx,1,\ny,2,\n', 2, /Line 2 has more cells than there are names/],
     ['x,1\ny,2\n', 1, /Line 1 is read as the header.*--fields/],
@@ -163,7 +176,7 @@ test('a row that only looks odd is loaded, with a warning', async () => {
   ]
   for (const [file, rows, warning] of cases) {
     const { code, out, err } = await dryRun(file)
-    assert.deepEqual([code, out.split('\n').length - 1, err.split('\n').length - 1], [0, rows, 1], file)
+    assert.deepEqual([code, out.split('\n').length - 1, err.split('Warning').length - 1], [0, rows, 1], file)
     assert.match(err, warning)
   }
 })
@@ -176,6 +189,17 @@ test('a key is the value of its field, and an empty cell is no key', async () =>
   assert.equal(out, '{"key":"007","value":{"Order ID":"007","n":1}}\n{"value":{"Order ID":"","n":null}}\n')
 })
 
+test('the null marker of a database needs no escaping', async () => {
+  assert.deepEqual(await valuesOf('a,b\n\\N,x\n', '--null-marker \\N'), [{ a: null, b: 'x' }])
+})
+
+test('an invalid cell in a row of totals or units names the way to skip that row', async () => {
+  const errorIn = (rows: string) => errorOf(`a,b\n${rows}`, '--number-fields a')
+  assert.match(await errorIn('1,2\nTotal,2\n'), /If line 3 is a row of totals, skip it with --ignore-lines 3\n/)
+  assert.match(await errorIn('kg,m\n1,2\n'), /If line 2 is a row of units, skip it with --ignore-lines 2\n/)
+  for (const rows of ['x,2\n1,2\n', '1,2\nx,y\n', 'x,y\n']) assert.doesNotMatch(await errorIn(rows), /--ignore-lines/)
+})
+
 test('numbers keep every digit', async () => {
   const numbers = (cells: string[], options = '') => converted(cells, `--number-fields a ${options}`)
   assert.deepEqual(
@@ -185,10 +209,14 @@ test('numbers keep every digit', async () => {
   assert.deepEqual(await numbers(['1.209', '1,209', '1\u00a0209,5'], '--decimal comma'), ['1209', '1.209', '1209.5'])
   assert.deepEqual(await numbers(['1.209', '1,209'], '--decimal point'), ['1.209', '1209'])
   assert.deepEqual(await numbers(['1.209', '0.209']), ['1.209', '0.209'])
-  for (const cell of ['1.209', '1,209']) assert.match(`${await numbers(['5', cell])}`, /Line 3: .*--decimal point or/)
+  assert.deepEqual(await numbers(['(1.209,49)', '3,25-'], '--decimal comma'), ['-1209.49', '-3.25'])
+  assert.match(`${await numbers(['$5'])}`, /without units or currency signs/)
+  assert.match(`${await numbers(['#DIV/0!'])}`, /--null-marker/)
+  for (const cell of ['1.209', '1,209', '(1.209)'])
+    assert.match(`${await numbers(['5', cell])}`, /Line 3: .*--decimal point or/)
   for (const cell of ['12,5', '1.209,49', '1.209.000']) assert.match(`${await numbers([cell])}`, /add --decimal comma/)
   assert.match(`${await numbers(['9.49'], '--decimal comma')}`, /not a number with a decimal comma/)
-  for (const cell of ['(5)', '5-', '5 kg', '5%', '0x10', '1 2', '-', '.', 'e5', 'NaN', '10²'])
+  for (const cell of ['(-5)', '-5-', '(5', '5 kg', '5%', '0x10', '1 2', '-', '.', 'e5', 'NaN', '10²'])
     assert.match(`${await numbers([cell])}`, /Line 2: .* in column "a" is not a number like/)
 })
 
@@ -208,6 +236,10 @@ test('times become ISO 8601, and neither their order nor their zone is guessed',
     ['Mar 1, 2024', '', '2024-03-01'],
     ['1 March 2024', '', '2024-03-01'],
     ['01-Mar-69', '--date-format dmy', '1969-03-01'],
+    ['Fri, 01 Mar 2024 23:30:00 GMT', '', '2024-03-01T23:30:00Z'],
+    ['1890-01-01 00:53:28+00:53:28', '', '1890-01-01T00:00:00Z'],
+    ['01032024', '--date-format dmy', '2024-03-01'],
+    ['20120301', '--date-format dmy', /is not a date or time/],
     ['20240301', '--date-format ymd', '2024-03-01'],
     ['01.03.24 23:30', `--date-format dmy ${berlin}`, '2024-03-01T22:30:00Z'],
     ['7/1/2024 12:05 AM', `--date-format mdy ${berlin}`, '2024-06-30T22:05:00Z'],
@@ -237,6 +269,7 @@ test('times become ISO 8601, and neither their order nor their zone is guessed',
 test('an option that would have no effect is rejected', async () => {
   for (const options of [
     '--json',
+    '--repartition',
     '-K :',
     '--decimal comma',
     '--time-zone UTC',

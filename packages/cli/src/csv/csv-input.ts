@@ -2,6 +2,7 @@
  * The input of `ottla produce --csv`: one record for each row. A file is read twice, first to check all of it and then
  * to send it, so a bad file loads nothing and memory does not grow with its size. A pipe can be read only once.
  */
+import { crc32 } from 'node:zlib'
 import { errorMessageOf, printable } from '@ottla/base'
 import type { ProducerRecord } from '@ottla/client/producer'
 import { InputError } from '@ottla/insight/record-json'
@@ -55,6 +56,8 @@ export class CsvInput {
   readonly #headers: ReturnType<typeof parseHeaders>
   readonly #overheadBytes: number
   readonly #warned = new Set<string>()
+  /** The checksum of the bytes that were read last. */
+  #checksum = 0
 
   static async open(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
     const types: Record<string, RowJsonOptions['types']['key']> = {}
@@ -95,7 +98,8 @@ export class CsvInput {
   async records(rules: TopicRules): Promise<AsyncIterable<readonly NumberedRecord[]>> {
     const { file = '-' } = this.#options
     const isFile = file !== '-' && (await this.#context.streams.isRegularFile(file))
-    return this.#checkedRecords(rules, isFile ? await this.#check(rules) : null)
+    if (isFile) await this.#check(rules)
+    return this.#checkedRecords(rules, isFile ? this.#checksum : null)
   }
 
   /** Returns the number of rows. */
@@ -114,54 +118,62 @@ export class CsvInput {
       this.#cells.checkDecimalMarks()
       return count
     } catch (cause) {
-      if (!(cause instanceof InputError || cause instanceof CommandError)) throw cause
-      throw new CommandError(`${errorMessageOf(cause)}\nNo record was sent`, { cause })
+      throw withNothingSent(cause)
     } finally {
       progress.clear()
     }
   }
 
-  async *#checkedRecords(rules: TopicRules, checkedCount: number | null): AsyncGenerator<readonly NumberedRecord[]> {
-    let count = 0
-    for await (const records of this.#read(rules)) {
-      this.#cells.checkDecimalMarks()
-      count += records.length
-      yield records
+  /** `checked` is the checksum of a file that has been checked. */
+  async *#checkedRecords(rules: TopicRules, checked: number | null): AsyncGenerator<readonly NumberedRecord[]> {
+    let hasRecords = false
+    try {
+      for await (const records of this.#read(rules)) {
+        this.#cells.checkDecimalMarks()
+        hasRecords = true
+        yield records
+      }
+      if (checked !== null && checked !== this.#checksum)
+        throw new CommandError('The file changed after it was checked, so the records may be a mix of both versions')
+    } catch (cause) {
+      throw hasRecords ? cause : withNothingSent(cause)
     }
-    if (checkedCount !== null && count !== checkedCount)
-      throw new CommandError(
-        `The file changed while it was read: it had ${countOf(checkedCount, 'row')}, and then ${countText(count)}`,
-      )
   }
 
-  /** Yields the records of a block only if all its rows are valid. */
+  /** Yields the records of a block only if it has any, and all its rows are valid. */
   async *#read(rules: TopicRules): AsyncGenerator<RowRecord[]> {
-    const { streams } = this.#context
-    const { file = '-', fields } = this.#options
+    const { fields } = this.#options
     let header = fields === undefined ? null : new Header({ cells: namesOf(fields), line: null }, this.#warn)
     let json: RowJson | null = null
-    let count = 0
-    for await (const { rows, dialect } of csvRows(file === '-' ? streams.input() : streams.file(file), this.#options)) {
+    for await (const { rows, dialect } of csvRows(this.#chunks(), this.#options)) {
       const data = header === null ? rows.slice(1) : rows
       header ??= new Header(rows[0]!, this.#warn)
-      // A title is reported as such, and not as a missing column.
-      if (json === null) for (const row of data) header.check(row)
-      const isChecked = json === null
+      if (data.length === 0) continue
+      // This comes first, so that a title is reported as such, and not as a missing column.
+      for (const row of data) header.check(row)
       json ??= new RowJson(header, { ...this.#options, types: this.#types, dialect, cells: this.#cells })
       const records: RowRecord[] = []
       for (const row of data) {
-        if (!isChecked) header.check(row)
         const plain = this.#recordOf(row, json)
         const record = this.#schemas === null ? plain : await this.#encoded(plain, this.#schemas)
         this.#checkRules(record, rules)
         records.push(record)
       }
-      count += records.length
       yield records
     }
     header?.end()
-    if (count === 0)
+    if (json === null)
       this.#warn('empty', header?.line == null ? 'The input has no rows' : 'The input has a header, but no rows')
+  }
+
+  async *#chunks(): AsyncGenerator<Buffer> {
+    const { streams } = this.#context
+    const { file = '-' } = this.#options
+    this.#checksum = 0
+    for await (const chunk of file === '-' ? streams.input() : streams.file(file)) {
+      this.#checksum = crc32(chunk, this.#checksum)
+      yield chunk
+    }
   }
 
   #recordOf(row: Row, json: RowJson): RowRecord {
@@ -174,8 +186,9 @@ export class CsvInput {
   }
 
   async #encoded(plain: RowRecord, { encode }: RecordSchemas): Promise<RowRecord> {
-    const record = await encode(plain.record, plain.line)
-    return { ...plain, record, bytes: lengthOf(record) }
+    const { key, value, line, nextLine } = plain
+    const record = await encode(plain.record, line)
+    return { record, key, value, line, nextLine, bytes: lengthOf(record) }
   }
 
   #checkRules({ key, record, line }: RowRecord, { needsKey, recordBytesMax }: TopicRules): void {
@@ -199,6 +212,11 @@ export class CsvInput {
     this.#warned.add(cause)
     this.#context.streams.writeError(`Warning: ${printable(text)}\n`)
   }
+}
+
+function withNothingSent(cause: unknown): unknown {
+  if (!(cause instanceof InputError || cause instanceof CommandError)) return cause
+  return new CommandError(`${errorMessageOf(cause)}\nNo record was sent`, { cause })
 }
 
 function namesOf(lists: readonly string[]): string[] {

@@ -18,7 +18,7 @@ const TOTAL = /^\s*((grand |sub)?totals?|totale|sum|summe|gesamt(summe|ergebnis)
 
 export class Header {
   /** The name of each column. A column without a name is null, and must be empty. */
-  readonly names: readonly (string | null)[]
+  readonly names: (string | null)[]
   /** Null if the names come from --fields. */
   readonly line: number | null
   readonly #warn: Warn
@@ -30,9 +30,7 @@ export class Header {
   /** `source` is the first row of the file, or the names of --fields. Throws InputError. */
   constructor(source: Row | { readonly cells: readonly string[]; readonly line: null }, warn: Warn) {
     const names = source.cells.map((cell) => cell.trim())
-    // R and pandas write the row's label into a first column without a name.
-    const hasLabels = names.length > 2 && names.lastIndexOf('') === 0
-    this.names = names.map((name) => (name === '' && !hasLabels ? null : name))
+    this.names = names.map((name) => (name === '' ? null : name))
     this.line = source.line
     this.#warn = warn
     this.#looseNames = new Set(names.map(looseName).filter((name) => name !== ''))
@@ -50,6 +48,7 @@ export class Header {
     const { cells, line } = row
     this.#checkNotHeader(row)
     this.#checkWidth(row)
+    if (this.#last === null && this.#hasLabel(row)) this.names[0] = ''
     for (let i = 0; i < cells.length; i++) {
       if (this.names[i] != null || cells[i]!.trim() === '') continue
       const remedy = `To name all columns, add --fields NAME,…${this.line === null ? '' : ` --ignore-lines ${this.line}`}`
@@ -62,11 +61,18 @@ export class Header {
     if (this.#first.length < TITLE_ROWS_MAX && this.#first.push(row) === TITLE_ROWS_MAX) this.#warnOfUnits()
   }
 
+  /** The remedy for an invalid cell, if its row may be no data. */
+  adviceFor(row: Row): string {
+    const isUnits = row === this.#first[0] && row.cells.length > 1 && !hasFigure(row) && this.#first.some(hasFigure)
+    if (!isUnits && !isTotal(row)) return ''
+    return `\nIf line ${row.line} is a row of ${isUnits ? 'units' : 'totals'}, skip it with --ignore-lines ${row.line}`
+  }
+
   /** Called after the last row. */
   end(): void {
     if (this.#first.length < TITLE_ROWS_MAX) this.#warnOfUnits()
     const last = this.#last
-    if (last === null || !TOTAL.test(last.cells.find((cell) => cell.trim() !== '') ?? '')) return
+    if (last === null || !isTotal(last)) return
     this.#warn(
       'total',
       `Line ${last.line} looks like a row of totals, but is read as data. To skip it, add --ignore-lines ${last.line}`,
@@ -91,20 +97,33 @@ export class Header {
     )
   }
 
+  /**
+   * R and pandas write the row's label into a first column without a name. Above only one other column, such a header
+   * may instead be a title.
+   */
+  #hasLabel({ cells: [label = ''] }: Row): boolean {
+    return this.names.lastIndexOf(null) === 0 && (this.names.length > 2 ? label.trim() !== '' : FIGURE.test(label))
+  }
+
   /** Finds the header of a second export. With --fields, only the first line can be a header. */
   #checkNotHeader({ cells, line }: Row): void {
     if (this.line === null && line > 1) return
     // This test is cheap, and almost always decides.
     if (cells.some((cell) => FIGURE.test(cell) && !this.names.includes(cell))) return
-    const { size } = new Set(cells.map(looseName).filter((name) => this.#looseNames.has(name)))
-    if (size <= this.#looseNames.size / 2) return
+    const names = cells.map(looseName)
+    const { size } = new Set(names.filter((name) => this.#looseNames.has(name)))
+    if (size === 0) return
     const remedy = `To skip it, add --ignore-lines ${line}`
-    if (size < this.#looseNames.size)
-      this.#warn('repeat', `Line ${line} looks like a second header, but is read as data. ${remedy}`)
-    else {
+    // The second export may have other columns. It still has a name where the data has a figure.
+    const replacesFigure = (name: string, i: number): boolean =>
+      this.#looseNames.has(name) && !FIGURE.test(name) && FIGURE.test(this.#first[0]?.cells[i] ?? '')
+    if (size === this.#looseNames.size || names.some(replacesFigure)) {
       const other = this.line === null ? '' : `. If it is data, add --fields NAME,… --ignore-lines ${this.line}`
-      throw new InputError(line, `the row is a header. ${remedy}${other}`)
+      const own = size === this.#looseNames.size ? remedy : 'Its columns differ, so load the rows below it separately'
+      throw new InputError(line, `the row is a header. ${own}${other}`)
     }
+    if (size > this.#looseNames.size / 2)
+      this.#warn('repeat', `Line ${line} looks like a second header, but is read as data. ${remedy}`)
   }
 
   /**
@@ -123,27 +142,30 @@ export class Header {
         `Line ${row.line} has more cells than there are names. They are empty, and are ignored. Check that no cell has a delimiter without quotes`,
       )
     if (first === undefined && fitsHeader) return
-    const isLikeHeader = first === undefined || first.cells.length === this.names.length
-    const width = isLikeHeader ? this.names.length : first.cells.length
-    const other = isLikeHeader
-      ? this.line === null
-        ? '--fields'
-        : `the header in line ${this.line}`
-      : `line ${first.line}`
+    const header = this.line === null ? '--fields' : `the header in line ${this.line}`
+    if (first === undefined || first.cells.length === this.names.length)
+      throw this.#widthError(row, { other: header, width: this.names.length })
+    if (length === this.names.length) throw this.#widthError(first, { other: header, width: length })
+    throw this.#widthError(row, { other: `line ${first.line}`, width: first.cells.length })
+  }
+
+  #widthError(row: Row, { other, width }: { other: string; width: number }): InputError {
+    const { length } = row.cells
     const correction = length > width ? 'Put quotes around a cell that contains the delimiter' : 'Add the missing cells'
     const remedy =
       width === 1
         ? 'If the file has one column, name a --delimiter that it does not contain'
         : `${correction}, or skip the row with --ignore-lines ${row.line}`
-    const title = length > width || first === undefined ? this.#titleAdvice(row) : ''
-    throw new InputError(
+    const title = length > width || this.#last === null ? this.#titleAdvice(row) : ''
+    return new InputError(
       row.line,
       `the row has ${countOf(length, 'cell')}, but ${other} has ${width}.${title}\n${remedy}`,
     )
   }
 
-  #titleAdvice({ line, cells }: Row): string {
-    const isData = this.names.length > 1 && !this.names.includes(null) && cells.some((cell) => FIGURE.test(cell))
+  #titleAdvice(row: Row): string {
+    const { line } = row
+    const isData = this.names.length > 1 && !this.names.includes(null) && hasFigure(row)
     if (isData || this.line === null || this.#first.length >= TITLE_ROWS_MAX) return ''
     return `\nIf line ${line} is the header, skip the title above it with --ignore-lines ${line === 2 ? 1 : `1-${line - 1}`}`
   }
@@ -151,7 +173,7 @@ export class Header {
   /** Warns if the first row has no figure, but text in a column of figures. */
   #warnOfUnits(): void {
     const [first, ...others] = this.#first
-    if (first === undefined || others.length < 2 || first.cells.some((cell) => FIGURE.test(cell))) return
+    if (first === undefined || others.length < 2 || hasFigure(first)) return
     const hasFigures = (column: number): boolean => {
       const cells = others.map((row) => row.cells[column]!).filter((cell) => cell.trim() !== '')
       return cells.length > 0 && cells.every((cell) => FIGURE.test(cell))
@@ -160,17 +182,28 @@ export class Header {
     const { line } = first
     this.#warn(
       'units',
-      `Line ${line} looks like a row of units or a second header, but is read as data. To skip it, add --ignore-lines ${line}`,
+      `Line ${line} looks like a row of units or a second header, but is read as data. To skip it, add --ignore-lines ${line}${this.#titleAdvice(first)}`,
     )
   }
 }
 
-/** The form in which `Order ID`, `order_id` and `orderId` are equal. */
+function hasFigure({ cells }: Row): boolean {
+  return cells.some((cell) => FIGURE.test(cell))
+}
+
+function isTotal({ cells }: Row): boolean {
+  return TOTAL.test(cells.find((cell) => cell.trim() !== '') ?? '')
+}
+
+/**
+ * The form in which `Order ID`, `order_id` and `orderId` are equal. A quoted name keeps its quotes after the byte order
+ * mark of a second file.
+ */
 export function looseName(name: string): string {
   return name
     .normalize()
     .toLowerCase()
-    .replaceAll(/[\s_-]/g, '')
+    .replaceAll(/[\s"_-]/g, '')
 }
 
 /** Quotes a name or a cell for a message. */

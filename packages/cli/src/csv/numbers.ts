@@ -21,6 +21,8 @@ const AMBIGUOUS = /^[-+]?[1-9]\d{0,2}[.,]\d{3}$/
 const EXPONENT_MAX = 40
 /** Excel saves a number with this many digits as `1.23457E+11`, without the others. */
 const EXCEL_DIGITS = 12
+/** How accounts and banks write a negative amount: `(3.25)` or `3.25-`. */
+const NEGATIVE = /^\((.+)\)$|^(.+)-$/
 const FULL_WIDTH = /[＋-９]/g
 
 function formOf(mark: string, group: string): RegExp {
@@ -38,7 +40,8 @@ export function readNumber(
 ): CellNumber {
   if (PLAIN.test(cell)) return { text: cell, point: null }
   if (mark !== 'comma' && PLAIN_FRACTION.test(cell) && !AMBIGUOUS.test(cell)) return { text: cell, point: 'proven' }
-  const text = cell.replace('−', '-').replaceAll(FULL_WIDTH, (character) => character.normalize('NFKC'))
+  const ascii = cell.replace('−', '-').replaceAll(FULL_WIDTH, (character) => character.normalize('NFKC'))
+  const text = ascii.replace(NEGATIVE, '-$1$2')
   const parts = FORMS[mark ?? 'point'].exec(text)?.groups
   if (parts === undefined) throw notNumber(text, mark)
   const { sign, whole = '', fraction = '', exponent = '0' } = parts
@@ -67,6 +70,9 @@ function notNumber(text: string, mark: DecimalMark | undefined): CellError {
     return new CellError(`is not a number with a decimal point. If the file has decimal commas, add --decimal comma`)
   if (mark === 'comma' && FORMS.point.test(text)) return new CellError('is not a number with a decimal comma')
   const example = mark === 'comma' ? '-1209,49' : '-1209.49'
-  const marker = /\d/.test(text) ? '' : '. If it means that there is no value, name it with --null-marker'
-  return new CellError(`is not a number like ${example}${marker}`)
+  // Spreadsheets write errors such as #DIV/0!.
+  const remedy = /^(?!#).*\d/.test(text)
+    ? 'Export the column without units or currency signs, or load it as text'
+    : 'If it means that there is no value, name it with --null-marker'
+  return new CellError(`is not a number like ${example}. ${remedy}`)
 }

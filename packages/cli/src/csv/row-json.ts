@@ -74,12 +74,12 @@ export class RowJson {
   #jsonOf(row: Row, source: Column | readonly Member[]): string | null {
     const { cells } = this.#options
     if ('index' in source) {
-      const json = cells.jsonOf(row, source) ?? 'null'
+      const json = cells.jsonOf(row, source, this.#header) ?? 'null'
       return json === 'null' ? null : json
     }
     let members = ''
     for (const { column, prefix } of source) {
-      const json = cells.jsonOf(row, column)
+      const json = cells.jsonOf(row, column, this.#header)
       if (json !== undefined) members += members === '' ? prefix + json : `,${prefix}${json}`
     }
     return `{${members}}`
@@ -129,7 +129,7 @@ export class RowJson {
 
   #noField(name: string, { part, fields }: { part: string; fields: readonly NamedField[] }): CommandError {
     const names = fields.map((field) => field.names[0])
-    const meant = nearest(name, names)
+    const meant = name === '' ? null : nearest(name, names)
     const { line, advice, names: columns } = this.#header
     const matching = columns.filter((one) => one !== null && fieldNamed(one, fields) !== undefined)
     return new CommandError(

@@ -112,7 +112,10 @@ function dialectOf(
     return { dialect, rows, width, fitting: rows.filter(({ cells }) => cells.length === width).length }
   })
   if (!isAll && tried.some(({ width }) => width === 0) && !tried.some(({ width }) => width > 1)) return null
-  const [best, second] = tried.filter(({ width }) => width > 1).sort((a, b) => b.fitting - a.fitting)
+  const splitting = tried.filter(({ width }) => width > 1)
+  // The comma in `id;"Name, first"` is no candidate, because it leaves half of a quoted name.
+  const whole = splitting.filter(({ rows }) => !rows[0]!.cells.some((name) => name.includes('"')))
+  const [best, second] = (whole.length > 0 ? whole : splitting).sort((a, b) => b.fitting - a.fitting)
   if (best === undefined) return { delimiters: delimiter === undefined ? DELIMITERS : [delimiter], isPadded: trim }
   if (second === undefined) return best.dialect
   if (!isAll && text.length < SAMPLE_BYTES) return null

@@ -26,12 +26,18 @@ interface WrittenTime {
 }
 
 const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?)?(?:\s?(?<half>[ap])\.?m\.?)?`
-const OFFSET = String.raw`z|utc|gmt|(?:utc|gmt)?[-+]\d\d(?::?\d\d)?`
+const OFFSET = String.raw`z|utc|gmt|(?:utc|gmt)?[-+]\d\d(?::?\d\d){0,2}`
+const WEEKDAY = '(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? '
 const ONLY_CLOCK = new RegExp(`^${CLOCK}$`, 'i')
-const DATE_TIME = new RegExp(String.raw`^(?<date>.{6,30}?)(?:(?:t|,?\s{1,2})${CLOCK}\s?(?<offset>${OFFSET})?)?$`, 'i')
+const DATE_TIME = new RegExp(
+  String.raw`^(?:${WEEKDAY})?(?<date>.{6,30}?)(?:(?:t|,?\s{1,2})${CLOCK}\s?(?<offset>${OFFSET})?)?$`,
+  'i',
+)
 /** ISO 8601 without separators. */
 const BASIC = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)/
 const DATE = /^(\d{1,4}|[a-z]{3,9})(?:[-/.,年]\s?|\s)(\d\d?|[a-z]{3,9})(?:[-/.,月]\s?|\s)(\d{1,4})[.日]?$/i
+/** The usual form of an instant. Its day may still be missing from the calendar. */
+const ISO_UTC = /^\d{4}-\d\d-\d\dT([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?Z$/
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 /** As in POSIX, a year of two digits is between 1969 and 2068. */
 const CENTURY_PIVOT = 69
@@ -55,6 +61,7 @@ export class TimeReader {
   /** Throws CellError. */
   read(cell: string, kind: TimeKind): string {
     if (kind === 'clock') return clockText(cell)
+    if (kind !== 'date' && kind !== 'local' && ISO_UTC.test(cell) && this.#days.has(cell.slice(0, 10))) return cell
     const { wallMs, fraction, hasClock, offsetMs } = this.#parse(cell)
     if (kind === 'date' || (kind === 'any' && !hasClock)) {
       if (wallMs % DAY_MS !== 0 || /[1-9]/.test(fraction))
@@ -97,7 +104,8 @@ export class TimeReader {
 }
 
 function dayMsOf(date: string, format: DateFormat | undefined): number {
-  const digits = format === 'ymd' ? /^(\d{4})(\d\d)(\d\d)$/ : /^(\d\d)(\d\d)(\d{4})$/
+  // With another century, 20120301 would be a day of the year 301.
+  const digits = format === 'ymd' ? /^(\d{4})(\d\d)(\d\d)$/ : /^(\d\d)(\d\d)((?:19|20)\d\d)$/
   const parts = (DATE.exec(date) ?? digits.exec(date))?.slice(1)
   if (parts === undefined) throw new CellError(NOT_A_TIME)
   const order = evidentOrder(parts) ?? format
@@ -134,7 +142,7 @@ function clockText(cell: string): string {
   return secondsText(clockMs(parts)).slice('1970-01-01T'.length) + (fraction === undefined ? '' : `.${fraction}`)
 }
 
-/** Also reads what Intl prints, whose offsets before 1900 have seconds. */
+/** Also reads what Intl prints. Offsets before 1900 have seconds. */
 function offsetMsOf(text: string): number {
   const [, sign, hours = 0, minutes = 0, seconds = 0] = /([-+])(\d\d):?(\d\d)?:?(\d\d)?$/.exec(text) ?? []
   if (Number(hours) > 23 || Number(minutes) > 59) throw new CellError('has no valid offset from UTC')

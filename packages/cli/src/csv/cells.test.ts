@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type CellOptions, CellReader, type Column } from './cells.ts'
+import { Header } from './header.ts'
+
+type Case = [type: Column['type'], cell: string, expected: string | undefined | RegExp]
+
+function assertCases(cases: readonly Case[], options: CellOptions = {}): void {
+  const reader = new CellReader(options, assert.fail)
+  const header = new Header({ cells: ['a'], line: null }, assert.fail)
+  for (const [type, cell, expected] of cases) {
+    const column = { index: 0, name: 'a', type, scope: 0 }
+    const read = () => reader.jsonOf({ cells: [cell], line: 2, nextLine: 3 }, column, header)
+    if (expected instanceof RegExp) assert.throws(read, expected, cell)
+    else assert.equal(read(), expected, cell)
+  }
+}
+
+test('an empty cell is null, absent or empty text, and never a number', () => {
+  assertCases(
+    [
+      [{ kind: 'text' }, '', '""'],
+      [{ kind: 'text' }, 'n/a', /schema requires one/],
+      [{ kind: 'text', none: 'null' }, '', 'null'],
+      [{ kind: 'integer', none: 'null' }, ' n/a', 'null'],
+      [{ kind: 'integer', none: 'absent' }, ' ', undefined],
+      [{ kind: 'integer' }, '', /the empty cell in column "a" .* make the field optional/],
+    ],
+    { nullMarker: 'n/a' },
+  )
+})
+
+test('an integer or a decimal is exact, or an error', () => {
+  assertCases([
+    [{ kind: 'integer' }, '1.000', /--decimal point or/],
+    [{ kind: 'decimal', scale: 2 }, '1.200', /--decimal point or/],
+    [{ kind: 'integer' }, '1200.00', '1200'],
+    [{ kind: 'integer' }, '-0', '0'],
+    [{ kind: 'integer' }, '1.2E+10', '12000000000'],
+    [{ kind: 'integer' }, '1.23457E+11', /may have lost digits/],
+    [{ kind: 'integer' }, '1.23456789012E+11', '123456789012'],
+    [{ kind: 'integer' }, '1.05', /not a whole number/],
+    [{ kind: 'decimal', scale: 2 }, '0.120', '"0.120"'],
+    [{ kind: 'decimal', scale: 2 }, '0.125', /more than the 2 decimal places/],
+    [{ kind: 'decimal' }, '1E+11', /may have lost digits/],
+  ])
+})
+
+test('a floating-point number rounds a fraction, but no whole number', () => {
+  assertCases([
+    [{ kind: 'float' }, '19.99', '19.99'],
+    [{ kind: 'float' }, '30000000000', '30000000000'],
+    [{ kind: 'float' }, '-16777217', /does not fit into a float/],
+    [{ kind: 'float' }, '1e-50', /does not fit/],
+    [{ kind: 'float' }, '1e50', /does not fit/],
+    [{ kind: 'double' }, '0', '0'],
+    [{ kind: 'double' }, '0.0', '0.0'],
+    [{ kind: 'double' }, '-16777217', '-16777217'],
+    [{ kind: 'double' }, '1.2345678901234567e+20', '123456789012345670000'],
+    [{ kind: 'double' }, '12345678901234567890', /does not fit into a double/],
+    [{ kind: 'double' }, '-inf', '"-Infinity"'],
+    [{ kind: 'double' }, 'Infinity', '"Infinity"'],
+    [{ kind: 'double' }, 'NaN', '"NaN"'],
+  ])
+})
+
+test('booleans, symbols and JSON are read without their surrounding spaces', () => {
+  assertCases([
+    [{ kind: 'boolean' }, ' t', 'true'],
+    [{ kind: 'boolean' }, 'False', 'false'],
+    [{ kind: 'boolean' }, 'not', /neither true nor false/],
+    [{ kind: 'symbol' }, ' PAID ', '"PAID"'],
+    [{ kind: 'json' }, '[1,\n2]', '[1, 2]'],
+    [{ kind: 'json' }, '1,"b":2', /is not JSON/],
+  ])
+})
+
+test('a time has the form of its field, also when its day has been read before', () => {
+  assertCases([
+    [{ kind: 'instant' }, '2024-03-01T23:30:00Z', '"2024-03-01T23:30:00Z"'],
+    [{ kind: 'instant', scale: 3 }, '2024-03-01T23:30:00.1230Z', '"2024-03-01T23:30:00.1230Z"'],
+    [{ kind: 'instant', scale: 3 }, '2024-03-01T23:30:00.1234Z', /more than the 3 decimal places/],
+    [{ kind: 'instant' }, '2024-03-01T23:30:00+01:00', '"2024-03-01T22:30:00Z"'],
+    [{ kind: 'instant' }, '2024-03-01T24:30:00Z', /no valid time of day/],
+    [{ kind: 'instant' }, '2024-02-30T23:30:00Z', /not a day of the calendar/],
+    [{ kind: 'local' }, '2024-03-01 23:30:00.5', '"2024-03-01T23:30:00.5"'],
+    [{ kind: 'local' }, '2024-03-01T23:30:00Z', /has a time zone/],
+    [{ kind: 'date' }, '2024-03-01 00:00:00.000', '"2024-03-01"'],
+    [{ kind: 'date' }, '2024-03-01 00:00:00.001', /has a time of day/],
+    [{ kind: 'date' }, '2024-03-01T23:30:00Z', /has a time of day/],
+    [{ kind: 'clock' }, '11:59:59.5 PM', '"23:59:59.5"'],
+    [{ kind: 'clock' }, '9:05', '"09:05:00"'],
+    [{ kind: 'clock' }, '13:00 PM', /no valid time of day/],
+    [{ kind: 'clock' }, 'noon', /not a time of day/],
+  ])
+})
