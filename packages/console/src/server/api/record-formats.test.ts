@@ -18,6 +18,7 @@ const USER = {
     { name: 'email', type: 'string' },
   ],
 }
+const ORDER = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message Order { int64 order_id = 1; }' }
 const SCHEMAS: Readonly<Record<string, object>> = {
   '/schemas/ids/1': { schema: JSON.stringify(USER) },
   '/schemas/ids/2': { schema: '"string"' },
@@ -27,6 +28,9 @@ const SCHEMAS: Readonly<Record<string, object>> = {
     schema: 'syntax = "proto3"; message A {} message User { string email = 1; }',
   },
   '/schemas/ids/3': { schemaType: 'JSON', schema: '{"type":"object"}' },
+  '/subjects/t-value/versions/latest': { ...ORDER, id: 4 },
+  '/schemas/ids/4': ORDER,
+  '/schemas/ids/4?subject=t-value': ORDER,
 }
 /** These bytes encode the user with the id 9223372036854775807 and the email address a@b.c. */
 const USER_BYTES = Buffer.concat([Buffer.from('0000000001feffffffffffffffff010a', 'hex'), Buffer.from('a@b.c')])
@@ -179,6 +183,13 @@ test("shows and searches the logical types in an envelope of Kafka Connect's Jso
   await using one = await open([{ value: `{"schema":${schema},"payload":20574}` }])
   const [row] = await one.search('value=2026-05-01')
   assert.equal(row?.value.text, `{"schema":${schema},"payload":"2026-05-01"}`)
+})
+
+test("encodes the JSON of Protobuf's libraries, as the command does", async () => {
+  await using one = await open([])
+  const body = { key: null, value: { text: '{"orderId":"9007199254740993"}' }, encode: ['value'] }
+  await one.console.get('/topics/t/records', { body })
+  assert.equal((await one.search(''))[0]?.value.text, '{"order_id":9007199254740993}')
 })
 
 test('truncates a list of thousands of headers, and reports the number omitted', async () => {
