@@ -119,7 +119,8 @@ export class Header {
       this.#looseNames.has(name) && !FIGURE.test(name) && FIGURE.test(this.#first[0]?.cells[i] ?? '')
     if (size === this.#looseNames.size || names.some(replacesFigure)) {
       const other = this.line === null ? '' : `. If it is data, add --fields NAME,… --ignore-lines ${this.line}`
-      const own = size === this.#looseNames.size ? remedy : 'Its columns differ, so load the rows below it separately'
+      const isSame = this.names.every((name, i) => looseName(name ?? '') === (names[i] ?? ''))
+      const own = isSame ? remedy : 'Its columns differ, so load the rows below it separately'
       throw new InputError(line, `the row is a header. ${own}${other}`)
     }
     if (size > this.#looseNames.size / 2)
