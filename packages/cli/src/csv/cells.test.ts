@@ -60,6 +60,8 @@ test('a floating-point number rounds a fraction, but no whole number', () => {
     [{ kind: 'double' }, '12345678901234567890', /does not fit into a double/],
     [{ kind: 'double' }, '-inf', '"-Infinity"'],
     [{ kind: 'double' }, 'Infinity', '"Infinity"'],
+    [{ kind: 'double' }, '0.1e-400', /does not fit/],
+    [{ kind: 'double' }, 'info', /is not a number/],
     [{ kind: 'double' }, 'NaN', '"NaN"'],
   ])
 })
@@ -82,6 +84,8 @@ test('a time has the form of its field, also when its day has been read before',
     [{ kind: 'instant', scale: 3 }, '2024-03-01T23:30:00.1234Z', /more than the 3 decimal places/],
     [{ kind: 'instant' }, '2024-03-01T23:30:00+01:00', '"2024-03-01T22:30:00Z"'],
     [{ kind: 'instant' }, '2024-03-01T24:30:00Z', /no valid time of day/],
+    [{ kind: 'instant' }, '2024-03-01T1x:30:00Z', /is not a date or time/],
+    [{ kind: 'instant' }, '2024-03-01T23:30:00+25:00', /no valid offset/],
     [{ kind: 'instant' }, '2024-02-30T23:30:00Z', /not a day of the calendar/],
     [{ kind: 'local' }, '2024-03-01 23:30:00.5', '"2024-03-01T23:30:00.5"'],
     [{ kind: 'local' }, '2024-03-01T23:30:00Z', /has a time zone/],

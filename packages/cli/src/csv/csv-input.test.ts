@@ -41,6 +41,7 @@ async function valuesOf(file: string | Buffer, options = '', chunkBytes?: number
 async function errorOf(file: string | Buffer, options = '', code = 1): Promise<string> {
   const outcome = await dryRun(file, options)
   assert.deepEqual([outcome.code, outcome.out], [code, ''], String(file).slice(0, 200))
+  if (code === 1) assert.match(outcome.err, /\nNo record was sent\n$/)
   return outcome.err
 }
 
@@ -107,6 +108,13 @@ test('any table that is written as RFC 4180 says is read back, with the line of 
   await fc.assert(property, { numRuns: 100 })
 })
 
+test('the end of a chunk decides neither the delimiter nor the number of a line', async () => {
+  const values = await valuesOf('name;price, net\nx;1,5\ny;2\n', '', 1)
+  assert.deepEqual(values.at(-1), { name: 'y', 'price, net': '2' })
+  assert.deepEqual(await valuesOf('a\nsep=x\n', '', 1), [{ a: 'sep=x' }])
+  assert.match((await dryRun('a,b\n"x",y\n\n\nz\n', '', 12)).err, /^ottla: Line 5: /)
+})
+
 test('unusual names and cells are kept', async () => {
   const cases: [file: string, value: string][] = [
     ['__proto__,constructor\na,\n', '{"__proto__":"a","constructor":""}'],
@@ -171,6 +179,7 @@ test('a row that only looks odd is loaded, with a warning', async () => {
     ['a,b\nx,1,\ny,2,\n', 2, /Line 2 has more cells than there are names/],
     ['x,1\ny,2\n', 1, /Line 1 is read as the header.*--fields/],
     ['a,b\nx, y\nx, z\n', 2, /Line 2: the spaces .* "b" are kept.*--trim/],
+    ['a, b,c\nx, y,z\n', 1, /the spaces .* are kept/],
     ['a,b\n', 0, /a header, but no rows/],
     ['', 0, /has no rows/],
   ]
@@ -187,6 +196,12 @@ test('a key is the value of its field, and an empty cell is no key', async () =>
     '--key-field order_id --number-fields n --ignore-fields x --null-marker n/a',
   )
   assert.equal(out, '{"key":"007","value":{"Order ID":"007","n":1}}\n{"value":{"Order ID":"","n":null}}\n')
+})
+
+test('a key may be omitted from the value, and an option never picks one of two similar columns', async () => {
+  const { out } = await dryRun('id,ID,n\n1,2,3\n', '--key-field ID --ignore-fields ID')
+  assert.equal(out, '{"key":"2","value":{"id":"1","n":"3"}}\n')
+  assert.match(await errorOf('id,ID,n\n1,2,3\n', '--key-field Id'), /there is no column "Id"/)
 })
 
 test('the null marker of a database needs no escaping', async () => {
@@ -275,6 +290,7 @@ test('an option that would have no effect is rejected', async () => {
     '--time-zone UTC',
     '--encoding raw',
     '--ignore-lines 3-2',
+    '--ignore-lines x',
     '--fields a,a',
     '--key-field id,item',
     '--time-fields id --time-zone Mars',
