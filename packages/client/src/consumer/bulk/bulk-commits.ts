@@ -78,11 +78,7 @@ export class BulkCommits {
     const firstOffsetOf = this.#options.bulks.firstOffsets()
     return this.#options.consumer().uncommitted.flatMap((read) => {
       const state = this.#assigned.get(partitionKey(read))
-      if (state === undefined) return []
-      const offset = firstOffsetOf(read)
-      if (offset >= read.offset) return [read]
-      const isStored = offset === state.stored?.offset && read.topicId === state.stored.topicId
-      return isStored ? [] : [{ ...read, offset, leaderEpoch: -1 }]
+      return (state && dueOffset(read, { firstHeld: firstOffsetOf(read), stored: state.stored })) ?? []
     })
   }
 
@@ -101,4 +97,17 @@ export class BulkCommits {
       return false
     }
   }
+}
+
+/**
+ * Returns the offset to commit for a partition, or null if it is stored already. `read` is the group consumer's
+ * uncommitted offset, whose leader epoch does not apply to an earlier one.
+ */
+export function dueOffset(
+  read: NewOffset,
+  { firstHeld, stored }: { firstHeld: number; stored: NewOffset | null },
+): NewOffset | null {
+  if (firstHeld >= read.offset) return read
+  const isStored = firstHeld === stored?.offset && read.topicId === stored.topicId
+  return isStored ? null : { ...read, offset: firstHeld, leaderEpoch: -1 }
 }

@@ -259,6 +259,7 @@ for (const protocol of PROTOCOLS) {
         assert.ok(Math.abs(it.time.monotonicMs() - beganMs - 3000) < 50)
         assert.deepEqual([await ended, await it.committed()], ['resolved', '2 0'])
         assert.deepEqual((await it.admin.describeGroups(['g']))[0]!.members, [])
+        assert.equal(it.warnings.filter((one) => one.includes('OTTLA_UNFINISHED_CALL')).length, 1)
       },
     )
   }
@@ -295,6 +296,26 @@ for (const protocol of PROTOCOLS) {
       assert.deepEqual([first.calls.length, await it.committed()], [2, '0 0'])
     },
   )
+
+  scenario(`${protocol}: a rebalance waits for a call that is longer than the session`, async (it) => {
+    await it.send(0, 'a')
+    await it.send(1, 'b')
+    const first = await it.start({ protocol }, () => it.time.sleep(100_000))
+    await it.time.sleep(2000)
+    const second = await it.start({ protocol })
+    await it.time.sleep(120_000)
+    assert.deepEqual([first.calls, second.calls, await it.committed()], [['ab'], [], '1 1'])
+    assert.deepEqual([first.consumer.lag().length, second.consumer.lag().length], [1, 1])
+    assert.doesNotMatch(`${it.warnings}`, /OTTLA_UNFINISHED_CALL/)
+  })
+
+  scenario(`${protocol}: a partition that is added later is read from its beginning`, async (it) => {
+    const { calls } = await it.start({ protocol, from: 'end' })
+    await it.admin.createPartitions([{ name: 't', total: 3 }])
+    await it.open().send('t', { partition: 2, value: 'a' })
+    await it.time.sleep(320_000)
+    assert.deepEqual([calls, await it.committed()], [['a'], '0 0 1'])
+  })
 
   scenario(`${protocol}: a call that returns after its partitions have come back commits nothing`, async (it) => {
     await it.send(0, 'ab')

@@ -35,6 +35,11 @@ const SESSION_CHECK_MS = 100
 /** After this fraction of the processing timeout, a running call stops the intake, so that the timeout applies. */
 const INTAKE_TIME_SHARE = 1 / 8
 
+const FAILED_AT_STOP = 'a call has failed while the consumer was stopping, and its records will come again'
+const UNFINISHED_CALL =
+  'a call has outlasted the wait of a stop or a rebalance, so its records will come again. Lower recordsMax, or raise ' +
+  'drainTimeoutMs or rebalanceTimeoutMs. Within a handler, await consumer.close() instead of kafka.close()'
+
 /** The state of one `forEach`. */
 interface Run {
   readonly handler: BulkHandler
@@ -55,7 +60,7 @@ interface Call {
  *
  * A call gets records of all assigned partitions, each partition's in order, one call at a time. If it returns, they
  * are committed; if it throws, none is, and they come again. A running call is never aborted: a stop or a rebalance
- * waits for it, and if that wait runs out, nothing of it is committed.
+ * waits for it, and if that wait runs out, nothing of it is committed, and the warning `OTTLA_UNFINISHED_CALL` says so.
  */
 export class BulkConsumer {
   readonly #client: Client
@@ -134,8 +139,8 @@ export class BulkConsumer {
 
   /**
    * Calls the handler with up to `recordsMax` records at a time, at least once for each record. The records stay valid
-   * after the call, but retain their fetch responses, so copy what you keep. The next call does not wait for the
-   * commit.
+   * after the call, but retain their fetch responses, so copy what you keep. A retry gets the same bytes and headers,
+   * so do not overwrite them. The next call does not wait for the commit.
    *
    * Rejects with the handler's error after the last attempt, with ProcessingTimeoutError after a call that has exceeded
    * `processingTimeoutMs`, and with the other errors of `GroupConsumer.forEach`. It can then be called again, and
@@ -256,8 +261,7 @@ export class BulkConsumer {
     } catch (error) {
       if (!signal.aborted)
         return await retries.failed(bulk, { error, isExcused: call.isVoid || !this.#consumer.health().isReady })
-      const text = `a call has failed while the consumer was stopping, and its records will come again: ${errorText(error)}`
-      this.#client.events.warn('OTTLA_FAILED_AT_STOP', `Group "${this.#options.group}": ${text}`)
+      this.#warn('OTTLA_FAILED_AT_STOP', `${FAILED_AT_STOP}: ${errorText(error)}`)
       return false
     }
   }
@@ -293,6 +297,7 @@ export class BulkConsumer {
     await withinLimits({ ...limits, timers: this.#client.activeTime, what: 'the running call' }, async (signal) => {
       while (this.#call === call) await this.#changes.wait({ signal })
     }).catch(() => {
+      if (!call.isVoid) this.#warn('OTTLA_UNFINISHED_CALL', UNFINISHED_CALL)
       call.isVoid = true
     })
   }
@@ -310,6 +315,10 @@ export class BulkConsumer {
     this.#commitOverdue.abort()
     await leaving
     this.#client.parts.delete(this.#part)
+  }
+
+  #warn(code: string, text: string): void {
+    this.#client.events.warn(code, `Group "${this.#options.group}": ${text}`)
   }
 
   /** Resolves when `act` has, or after the timeout. */

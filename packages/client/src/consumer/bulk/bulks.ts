@@ -50,7 +50,7 @@ export class Bulk {
     return this.chunks.some(({ batch }) => partitionKeys.has(partitionKey(batch)))
   }
 
-  /** Returns copies, so that a handler that changes its argument changes neither a retry nor a commit. */
+  /** Returns shallow copies, so that a handler may change the array and reassign fields. The bytes are shared. */
   records(): ConsumerRecord[] {
     const copies: ConsumerRecord[] = []
     for (const { records } of this.chunks)
