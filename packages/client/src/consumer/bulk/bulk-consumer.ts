@@ -147,6 +147,9 @@ export class BulkConsumer {
    * begins with the records that have failed. Resolves after `close` or `kafka.close`, once the running call has ended.
    * A call that throws during a stop only causes the warning `OTTLA_FAILED_AT_STOP`, because its database may have been
    * closed.
+   *
+   * A corrupt batch ends `forEach` when it arrives, possibly before a call has received the records that precede it.
+   * So check the group's offset before you move the group past such a batch.
    */
   async forEach(handler: BulkHandler, options: BulkForEachOptions = {}): Promise<void> {
     checkOptions('BulkConsumer.forEach', options)
