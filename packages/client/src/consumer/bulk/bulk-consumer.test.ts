@@ -1,7 +1,8 @@
 /** Tests the limits, retries and endings of a bulk consumer, against a real broker in simulated time. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { deferred } from '@ottla/base'
+import { deferred, seededRandom } from '@ottla/base'
+import { StallingProcess } from '@ottla/base/testing/stalling-process.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { DisposedError, ProcessingTimeoutError, UnrecoverableError } from '../../errors.ts'
@@ -307,6 +308,21 @@ for (const protocol of PROTOCOLS) {
     assert.deepEqual([first.calls, second.calls, await it.committed()], [['ab'], [], '1 1'])
     assert.deepEqual([first.consumer.lag().length, second.consumer.lag().length], [1, 1])
     assert.doesNotMatch(`${it.warnings}`, /OTTLA_UNFINISHED_CALL/)
+  })
+
+  scenario(`${protocol}: calls that block the event loop one after another keep the session`, async (it) => {
+    await it.send(0, 'abcdef')
+    it.network.delay('app', 'broker', () => 1)
+    const app = new StallingProcess(it.time, it.network.join('app'))
+    const kafka = it.open({ ports: { network: app.network, clock: app, timers: app, random: seededRandom(7) } })
+    const consumer = await kafka.bulkConsumer({ group: 'g', topics: ['t'], from: 'beginning', protocol, recordsMax: 1 })
+    const calls: string[] = []
+    void consumer.forEach((records) => {
+      calls.push(valuesOf(records))
+      app.stall(35_000)
+    })
+    await it.time.sleep(230_000)
+    assert.deepEqual([calls.join(''), await it.committed(), it.warnings], ['abcdef', '6 0', []])
   })
 
   scenario(`${protocol}: a partition that is added later is read from its beginning`, async (it) => {
