@@ -4,7 +4,9 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { ProcessingTimeoutError } from '../errors.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { OwnedPartition } from './group/owned-partition.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
+import { lagOf } from './probes.ts'
 
 async function fixture({ open }: Application, options: Partial<GroupConsumerOptions>) {
   const own = open()
@@ -78,3 +80,21 @@ test('a paused partition has no known lag, and transactions add none with read_c
     await time.sleep(2000)
     assert.deepEqual(lags(), [0, null])
   }))
+
+const FETCHED = { highWatermark: 9, lastStableOffset: 7, failures: 0, respondedMs: 4500 }
+
+for (const [name, position, offset, isolation, lag] of [
+  ['without a position', null, 3, 'read_uncommitted', null],
+  ['without an offset', FETCHED, null, 'read_uncommitted', null],
+  ['before the first fetch', { ...FETCHED, highWatermark: -1 }, 3, 'read_uncommitted', null],
+  ['up to the high watermark', FETCHED, 3, 'read_uncommitted', 6],
+  ['up to the last stable offset', FETCHED, 3, 'read_committed', 4],
+  ['at the end', FETCHED, 9, 'read_uncommitted', 0],
+  ['at the end after a failed fetch', { ...FETCHED, failures: 1 }, 9, 'read_uncommitted', null],
+  ['at the end of an old response', { ...FETCHED, respondedMs: 4499 }, 9, 'read_uncommitted', null],
+] as const) {
+  test(`the lag ${name} is ${lag}`, () => {
+    const owned = { topic: 't', partition: 1, position, nextOffset: () => offset } as unknown as OwnedPartition
+    assert.deepEqual(lagOf(owned, { isolation, fetchWaitMs: 500, nowMs: 10_000 }), { topic: 't', partition: 1, lag })
+  })
+}

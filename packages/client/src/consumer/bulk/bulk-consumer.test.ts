@@ -50,7 +50,8 @@ async function fixture(t: TestContext, application: Application) {
       handler: BulkHandler = () => {},
       ofForEach: BulkForEachOptions = {},
     ) {
-      const kafka = open()
+      const events: string[] = []
+      const kafka = open({ onEvent: ({ type }) => void events.push(type) })
       const consumer = await kafka.bulkConsumer({ group: 'g', topics: ['t'], from: 'beginning', ...options })
       const calls: string[] = []
       const timesMs: number[] = []
@@ -67,7 +68,7 @@ async function fixture(t: TestContext, application: Application) {
           )
       const ended = consume()
       await consumer.ready()
-      return { kafka, consumer, calls, timesMs, consume, ended }
+      return { kafka, consumer, events, calls, timesMs, consume, ended }
     },
   }
 }
@@ -215,14 +216,72 @@ scenario('a database that is down for long costs neither a record, nor the membe
     deadLetters: { producer: it.producer, topic: 'dead' },
   }
   const options = { recordsMax: 2, processingTimeoutMs: 20_000 }
-  const { consumer } = await it.start(options, handler, retries)
+  const { consumer, events } = await it.start(options, handler, retries)
   await it.time.sleep(400_000)
   assert.deepEqual(consumer.health(), { isLive: true, isReady: true, error: null })
+  assert.ok(events.includes('assigned') && !events.includes('lost'))
+  assert.match(`${it.warnings}`, /failed 3 times with 2 records.*down.*OTTLA_RETRYING/)
   const second = await it.start(options, handler, retries)
   assert.equal(second.consumer.lag().length, 1)
   isDown = false
   await it.time.sleep(120_000)
   assert.deepEqual([valuesOf(written), await it.records('dead')], ['abcdefghijkl', []])
+})
+
+for (const [blame, attempts, hasDeadLetters, callCount] of [
+  ['record', 3, false, 3],
+  ['environment', 2, true, 2],
+  ['fatal', 3, true, 1],
+  ['transient', 1, false, 1],
+] as const) {
+  scenario(`an error with the blame "${blame}" ends forEach after ${callCount} of ${attempts} attempts`, async (it) => {
+    await it.send(0, 'ab')
+    const failure = Object.assign(new Error('failed'), { blame })
+    const options = { attempts, ...(hasDeadLetters && { deadLetters: { producer: it.producer, topic: 'dead' } }) }
+    const { calls, ended } = await it.start({}, () => Promise.reject(failure), options)
+    assert.equal(await ended, failure)
+    assert.deepEqual([calls, await it.committed(), await it.records('dead')], [Array(callCount).fill('ab'), '0 0', []])
+  })
+}
+
+scenario('a call that fails without a session uses no attempt, and makes no dead letter', async (it) => {
+  await it.send(0, 'a')
+  const gate = deferred<void>()
+  const deadLetters = { producer: it.producer, topic: 'dead' }
+  const member = await it.start({}, () => member.calls.length === 1 && gate.promise, { deadLetters })
+  await it.time.sleep(2000)
+  it.network.cut('broker', 'process-1')
+  await it.time.sleep(50_000)
+  gate.reject(new Error('unreachable'))
+  await it.time.sleep(1000)
+  it.network.heal('broker', 'process-1')
+  await it.time.sleep(60_000)
+  assert.deepEqual([member.calls, await it.committed(), await it.records('dead')], [['a', 'a'], '1 0', []])
+})
+
+scenario('a rebalance in a backlog repeats nothing', async (it) => {
+  for (const value of 'abcdefgh') await it.send(value.charCodeAt(0) % 2, value)
+  const options = { protocol: 'classic', assignors: ['range'], recordsMax: 1 } as const
+  const first = await it.start(options, () => it.time.sleep(7000))
+  const second = await it.start(options)
+  await it.time.sleep(60_000)
+  assert.equal([...first.calls, ...second.calls].sort().join(''), 'abcdefgh')
+  assert.deepEqual([second.calls.length > 0, await it.committed()], [true, '4 4'])
+})
+
+scenario('a last commit that keeps failing is reported, and does not hold up a rebalance', async (it, t) => {
+  await it.send(0, 'a')
+  await it.send(1, 'b')
+  new Intercepts(t).on(OffsetCommit, async (_request, send) => {
+    const response = await send()
+    for (const { partitions } of response.topics) for (const row of partitions) setError(row, 'ILLEGAL_GENERATION')
+    return response
+  })
+  const first = await it.start({})
+  await it.time.sleep(3000)
+  const second = await it.start({})
+  assert.equal(second.consumer.lag().length, 1)
+  assert.ok(first.events.includes('commit-failed'))
 })
 
 scenario('slow calls from one large batch each get the whole processing timeout', async (it) => {

@@ -42,6 +42,7 @@ function bulksOf(batches: readonly FetchedBatch[]): Bulks {
 function callsOf(bulks: Bulks): string[] {
   const calls: string[] = []
   for (let bulk = bulks.first; bulk !== undefined; bulk = bulks.first) {
+    assert.ok(bulk.chunks.every(({ records }) => records.length > 0))
     const values = bulk.records().map(({ value }) => `${value ?? '-'}`)
     calls.push(bulk.isSealed ? `${values}` : `${values} at ${bulk.dueMs}`)
     bulks.finish(bulk)
