@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import type { Input } from '../json-input.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
 
-const TEXT = 'syntax = "proto3"; message M { int64 id = 1; bytes raw = 2; }'
+const TEXT = `syntax = "proto3"; import "google/protobuf/struct.proto";
+  message M { int64 id = 1; bytes raw = 2; google.protobuf.Struct extra = 3; google.protobuf.Value any = 4; }`
 
 function encoderOf(input: Input): (value: unknown) => string {
   const kind = new ProtobufKind({ wanted: null, longs: 'number', message: null, input })
@@ -18,6 +19,14 @@ test("JSON input may be that of Protobuf's libraries, but its bytes are never gu
   assert.equal(encode({ id: '17', raw: '' }), encode({ id: 17, raw: '' }))
   assert.equal(encode({ id: 17, raw: 'A' }), '0811120141')
   assert.throws(() => encode({ raw: 'A', id: 'x' }), /id: expected a 64-bit integer/)
+})
+
+test('a Struct or a Value that has another meaning in each kind of JSON is never guessed', () => {
+  const encode = encoderOf('json')
+  const spelledOut = { fields: { a: { stringValue: 'x' } } }
+  assert.equal(encode({ id: '17', extra: { a: 'x' } }), encode({ id: 17, extra: spelledOut }))
+  assert.throws(() => encode({ id: '17', extra: spelledOut }), /"fields" may be a key of your object/)
+  assert.throws(() => encode({ any: { numberValue: '1' } }), /"numberValue" may be a key of your object/)
 })
 
 test("an application's value cannot have an integer as a string", () => {

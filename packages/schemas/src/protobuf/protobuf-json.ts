@@ -40,26 +40,29 @@ export function protobufJsonReader(
 
 /**
  * Encodes both kinds of JSON that describe a message: what `consume --decode` prints, and what Protobuf's libraries
- * write. The second is tried if a value is not of the first. A string in a bytes field is then rejected, because it is
- * text in one kind and base64 in the other.
+ * write. The second is tried if a value is not of the first. A part that has another meaning in each kind is then
+ * rejected: a string in a bytes field, and an object that could spell out the fields of a Struct or a Value.
  */
 export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array {
   const writer = new MessageWriter('json')
-  let hasBytes = false
-  const reader = new JsonReader((text) => {
-    hasBytes ||= text !== ''
-    return text
-  })
+  let doubt: string | null = null
+  const reader = new JsonReader(
+    (text) => {
+      if (text !== '') doubt = 'the string in a bytes field may be text or base64. Write {"base64": "…"}'
+      return text
+    },
+    (key) => {
+      doubt = `"${key}" may be a key of your object, or a field of Protobuf's Struct or Value. Write the record as consume --decode prints it`
+    },
+  )
   return (value) => {
     try {
       return writer.write(type, value)
     } catch {
-      hasBytes = false
+      doubt = null
       const bytes = writer.write(type, reader.message(type, value, 0))
-      if (!hasBytes) return bytes
-      throw new ValueError(
-        'the string in a bytes field may be text or base64. Write {"base64": "…"}, or add --protobuf-json to ottla produce',
-      )
+      if (doubt === null) return bytes
+      throw new ValueError(`${doubt}, or add --protobuf-json to ottla produce`)
     }
   }
 }
@@ -76,13 +79,16 @@ export function base64Bytes(text: string): Buffer {
 
 class JsonReader {
   readonly #bytesOf: ProtobufJsonOptions['bytesOf']
+  readonly #onOwnField: (key: string) => void
   readonly #fields = new Map<protobuf.Type, ReadonlyMap<string, Field>>()
   /** protobufjs builds a full name anew at each access. */
   readonly #fullNames = new Map<protobuf.Type, string>()
   readonly #writer = new MessageWriter('json')
 
-  constructor(bytesOf: ProtobufJsonOptions['bytesOf']) {
+  /** `onOwnField` is called for a Struct or a Value whose only key is the name of one of its own fields. */
+  constructor(bytesOf: ProtobufJsonOptions['bytesOf'], onOwnField: (key: string) => void = () => {}) {
     this.#bytesOf = bytesOf
+    this.#onOwnField = onOwnField
   }
 
   message(type: protobuf.Type, value: unknown, depth: number): unknown {
@@ -125,6 +131,11 @@ class JsonReader {
   /** Returns undefined unless the value has the special form of its type. */
   #wellKnown(type: protobuf.Type, value: unknown, depth: number): unknown {
     const name = this.#fullNameOf(type).replace(GOOGLE, '')
+    if ((name === 'Value' || name === 'Struct') && isObject(value)) {
+      const [key, other] = Object.keys(value)
+      const fields = getOrInsert(this.#fields, type, () => fieldsByName(type))
+      if (key !== undefined && other === undefined && fields.has(key)) this.#onOwnField(key)
+    }
     if (name === 'Value') return dynamicValue(value, depth)
     if (value === null) return undefined
     if (isWrapper(type))
