@@ -170,12 +170,19 @@ test('a line without an end is rejected at the limit', async () => {
   assert.match(await errorOf(`a,b\n${'x'.repeat(ROW_BYTES_MAX + 1)}`), /Line 2: the line is longer than 8/)
 })
 
+test('a cell may have the name of its column, unless that column has only figures', async () => {
+  assert.equal((await valuesOf('key,value\nretries,3\nmode,fast\nsort_by,value\n')).length, 3)
+  assert.match(await errorOf('key,value\nretries,3\nwait,5\nname,value\n'), /Line 4: the row is a header/)
+})
+
 test('a row that only looks odd is loaded, with a warning', async () => {
   const cases: [file: string, rows: number, warning: RegExp][] = [
     ['a,b\nx,1\ny,2\nTotal,3\n', 3, /Line 4 looks like a row of totals/],
     ['a,b\n,kg\nx,1\ny,2\n', 3, /Line 2 looks like a row of units/],
     ['Report,March\nid,item\n1,x\n2,y\n', 3, /If line 2 is the header, skip the title .* --ignore-lines 1\n/],
     ['a,b,c\nx,y,z\na,b,d\n', 2, /Line 3 looks like a second header/],
+    ['field,old,new,user\nprice,10,12,ann\nrole,admin,user,bob\n', 2, /Line 3 looks like a second header/],
+    [',0\n0,apple\n1,pear\n', 2, /Line 1 is read as the header/],
     ['a,b\nx,1,\ny,2,\n', 2, /Line 2 has more cells than there are names/],
     ['x,1\ny,2\n', 1, /Line 1 is read as the header.*--fields/],
     ['a,b\nx, y\nx, z\n', 2, /Line 2: the spaces .* "b" are kept.*--trim/],

@@ -111,20 +111,27 @@ export class Header {
     // This test is cheap, and almost always decides.
     if (cells.some((cell) => FIGURE.test(cell) && !this.names.includes(cell))) return
     const names = cells.map(looseName)
-    const { size } = new Set(names.filter((name) => this.#looseNames.has(name)))
-    if (size === 0) return
+    const matching = new Set(names.filter((name) => this.#looseNames.has(name)))
+    const { size } = matching
+    const isSame = this.names.every((name, i) => looseName(name ?? '') === (names[i] ?? ''))
+    // Names can be figures, such as years or the 0 of pandas, and data can have these too.
+    if (size === 0 || (!isSame && matching.values().every((name) => FIGURE.test(name)))) return
     const remedy = `To skip it, add --ignore-lines ${line}`
-    // The second export may have other columns. It still has a name where the data has a figure.
-    const replacesFigure = (name: string, i: number): boolean =>
-      this.#looseNames.has(name) && !FIGURE.test(name) && FIGURE.test(this.#first[0]?.cells[i] ?? '')
-    if (size === this.#looseNames.size || names.some(replacesFigure)) {
+    // The second export may have other columns. It still has a name where the data has figures.
+    const figureColumns = [...names.keys()].filter(
+      (i) => matching.has(names[i]!) && !FIGURE.test(names[i]!) && this.#hasFiguresIn(i),
+    )
+    if (size === this.#looseNames.size || figureColumns.some((i) => names[i] === looseName(this.names[i] ?? ''))) {
       const other = this.line === null ? '' : `. If it is data, add --fields NAME,… --ignore-lines ${this.line}`
-      const isSame = this.names.every((name, i) => looseName(name ?? '') === (names[i] ?? ''))
       const own = isSame ? remedy : 'Its columns differ, so load the rows below it separately'
       throw new InputError(line, `the row is a header. ${own}${other}`)
     }
-    if (size > this.#looseNames.size / 2)
+    if (size > this.#looseNames.size / 2 || figureColumns.length > 0)
       this.#warn('repeat', `Line ${line} looks like a second header, but is read as data. ${remedy}`)
+  }
+
+  #hasFiguresIn(column: number): boolean {
+    return this.#first.length > 0 && this.#first.every(({ cells }) => FIGURE.test(cells[column] ?? ''))
   }
 
   /**
