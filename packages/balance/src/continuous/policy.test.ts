@@ -334,5 +334,5 @@ test('uneven counts alone cause no copy of a large partition, and the status say
   model.bytesOf = (partition) => (partition < 4 ? 50 * GB : 10 * GB)
   model.run(90)
   assert.deepEqual(model.copies, [])
-  assert.match(model.status!.message, /broker 1 has 33% of the mean of 12 replicas.* ottla cluster balance$/)
+  assert.match(model.status!.message, /broker 1 has 33% of the mean of 12 replicas.* ottla cluster plan$/)
 })

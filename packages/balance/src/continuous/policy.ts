@@ -47,7 +47,8 @@ const DELETION_MS = 5 * MINUTE_MS
 const PLANNING = 'The moves have ended, and the next plan is due'
 const EVEN = 'The replicas, bytes and traffic are even'
 const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
-const LIMITS_OF_COUNTS = 'Only small partitions are copied for a count. To copy large ones too: ottla cluster balance'
+const LIMITS_OF_COUNTS =
+  'Only small partitions are copied for a count, and only where racks, traffic and disk space allow. To see whether large ones would help: ottla cluster plan'
 const LIMITS_OF_TRAFFIC =
   'Leaders change at most every five minutes, and replicas are copied only for the load of the last day'
 
