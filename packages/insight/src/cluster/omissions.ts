@@ -44,7 +44,8 @@ export async function mayOmitTopics({ client, memory: { permissions } }: Asker):
     return (lacksSome && unread.length > 0) || (await hasHiddenTopics(client, { topics, directories }))
   }
   // A broker that cannot be reached must not hold up the command.
-  return await withTimeout(readDisks, { ...BOUND, timers: client.ports.timers }).catch(() => lacksSome)
+  const isShown = await withTimeout(readDisks, { ...BOUND, timers: client.ports.timers }).catch(() => undefined)
+  return isShown ?? lacksSome
 }
 
 /** The log directories also list the topics that the caller may not describe. */
