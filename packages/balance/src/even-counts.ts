@@ -8,7 +8,7 @@
 import { firstIndex } from '@ottla/base'
 import { evenPairs } from './pairs.ts'
 import type { Placement, Way } from './placement.ts'
-import { AIM, type Bounds, BYTES_LIMIT, COUNT_LIMIT, countBounds } from './tolerances.ts'
+import { AIM, type Bounds, BYTES_LIMIT, boundsAround, COUNT_LIMIT, countBounds } from './tolerances.ts'
 
 /** The most replicas that are tried as the one taken in exchange, and the most that are given for it. */
 const EXCHANGES_MAX = 256
@@ -131,14 +131,7 @@ function fittingRun(sums: readonly number[], { bytes, count }: Record<'bytes' | 
 function byteRangeOf(placement: Placement, { from, to }: Way, tolerance: number): Bounds {
   const giver = placement.amountOn(from, 'bytes')
   const taker = placement.amountOn(to, 'bytes')
-  const mean = placement.meanOf('bytes')
-  // Racks or disks may keep both brokers above or below the mean. They are then even if their bytes are about equal.
-  // The aim applies to that, because the step for bytes would undo a larger difference.
-  const isApart = Math.min(giver, taker) > mean * (1 + tolerance) || Math.max(giver, taker) < mean * (1 - tolerance)
-  const middle = isApart ? (giver + taker) / 2 : mean
-  const slack = mean * (isApart ? Math.min(AIM, tolerance) : tolerance)
-  const low = middle - slack
-  const high = middle + slack
+  const { least: low, most: high } = boundsAround(placement.meanOf('bytes'), tolerance)
   return {
     least: Math.max(Math.min(low, taker) - taker, giver - Math.max(high, giver)),
     most: Math.min(Math.max(high, taker) - taker, giver - Math.min(low, giver)),

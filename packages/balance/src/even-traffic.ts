@@ -14,7 +14,7 @@ export function evenTrafficByLeaders(placement: Placement): void {
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     const { changes } = placement
     for (const index of busy) {
-      if (placement.isLight(placement.costOf(index).leader)) break
+      if (placement.isLight(index, placement.costOf(index).leader)) continue
       const from = placement.leaderOf(index)!
       const others = placement.replicasOf(index).filter((id) => id !== from && placement.mayLead(id))
       const [to] = others.sort((a, b) => loads.of(a) - loads.of(b))
@@ -38,7 +38,7 @@ export function evenTrafficByCopies(placement: Placement): void {
   for (const index of busyPartitions(placement, benefit)) {
     for (const from of placement.replicasOf(index).filter((id) => brokers.includes(id) && loads.isOverloaded(id))) {
       const load = placement.loadOf(index, from)
-      if (placement.isLight(load)) continue
+      if (placement.isLight(index, load)) continue
       const takers = brokers.filter(
         (to) => loads.isImprovedBy({ from, to, load }) && placement.mayMove(index, { from, to }, 'traffic'),
       )

@@ -159,8 +159,9 @@ export class Placement {
     return this.bytesOf(index) <= this.#smallBytesMax
   }
 
-  isLight(load: number): boolean {
-    return load <= this.#lightLoadMax
+  /** Takes a load of the partition. That of a large one may be low only at the moment, so it always counts. */
+  isLight(index: number, load: number): boolean {
+    return this.isSmall(index) && load <= this.#lightLoadMax
   }
 
   /** The bytes by which the move changes what the plan copies. Taking back an earlier move saves its copy. */
@@ -208,7 +209,7 @@ export class Placement {
   mayMove(index: number, way: Way, goal: Purpose['goal']): boolean {
     const { from, to } = way
     const load = this.loadOf(index, from)
-    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(load)
+    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(index, load)
     if (!isExempt && this.loads.isHarmedBy({ from, to, load })) return false
     return this.mayPlace(index, way)
   }
@@ -222,7 +223,7 @@ export class Placement {
     if (given.reduce((sum, index) => sum + needed(index, to), needed(taken, from)) > Math.max(0, disk.capacity))
       return false
     const heavy = (index: number, id: number): number =>
-      this.isLight(this.loadOf(index, id)) ? 0 : this.loadOf(index, id)
+      this.isLight(index, this.loadOf(index, id)) ? 0 : this.loadOf(index, id)
     const load = given.reduce((sum, index) => sum + heavy(index, from), -heavy(taken, to))
     return !this.loads.isHarmedBy({ from, to, load })
   }

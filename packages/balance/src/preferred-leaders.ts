@@ -99,7 +99,7 @@ class PreferredLeaders {
   #mayTransfer(index: number, way: Way): boolean {
     const placement = this.#placement
     const load = placement.costOf(index).leader
-    return (this.#isUrgent && placement.isLight(load)) || !placement.loads.isHarmedBy({ ...way, load })
+    return (this.#isUrgent && placement.isLight(index, load)) || !placement.loads.isHarmedBy({ ...way, load })
   }
 
   #countOf(id: number): number {

@@ -11,8 +11,8 @@ export const BYTES_LIMIT = 0.1
 export const COUNT_LIMIT = 0.2
 
 /**
- * A partition with at most this fraction of the mean partition's bytes is small, and a load of at most this fraction of
- * the mean partition's is light. Moving either changes a broker's counts far more than its bytes or load, so the counts
+ * A partition with at most this fraction of the mean partition's bytes is small. Its load is light if that too is at
+ * most this fraction of the mean. Moving it changes a broker's counts far more than its bytes or load, so the counts
  * decide.
  */
 export const NEGLIGIBLE_SHARE = 0.1
