@@ -577,10 +577,10 @@ describe('the console', available, () => {
   })
 
   test('the lag of a stopped group is a lower bound, and its partitions without a commit are listed', async () => {
-    await createTopics(console.client, [{ name: 'invoices', partitions: 3 }])
+    await createTopics(console.client, [{ name: 'receipts', partitions: 3 }])
     await using producer = new Producer(console.client)
-    for (const partition of [0, 0, 1, 2]) await producer.send('invoices', { partition, value: 'x' })
-    await alterGroupOffsets(console.client, 'halted', { offsets: [{ topic: 'invoices', partition: 0, offset: 1 }] })
+    for (const partition of [0, 0, 1, 2]) await producer.send('receipts', { partition, value: 'x' })
+    await alterGroupOffsets(console.client, 'halted', { offsets: [{ topic: 'receipts', partition: 0, offset: 1 }] })
     const page = await console.open('/groups/halted')
     await page.getByText('The lag omits 2 partitions with records but no commit.').waitFor()
     assert.equal(await page.locator('.facts dd').first().textContent(), '≥ 1')
