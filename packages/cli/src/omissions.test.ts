@@ -170,7 +170,7 @@ test('with a broker down, the lists and the plan say what they lack', async () =
   assert.match(await cluster.ottla('cluster plan'), /The bytes omit 1 partition without a running replica/)
 })
 
-test('a user without Describe on the cluster is told only of what the ACLs hide or forbid', async () => {
+test('a user without Describe on the cluster is warned only of what the ACLs hide or forbid', async () => {
   await using cluster = await threeMachines(AUTHORIZER)
   await cluster.ottla('topic create orders')
   await commit(cluster, 'g', ['orders'])

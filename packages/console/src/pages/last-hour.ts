@@ -11,7 +11,7 @@ const EVERY_MS = 20_000
 /** The charts are low, so that the problems below them are on the first screen. */
 const HEIGHT = 130
 
-/** `summaries` tell which groups have partitions with an unknown lag. */
+/** `summaries` show which groups have partitions with an unknown lag. */
 export function LastHourCharts({ summaries }: { summaries: readonly GroupSummary[] }): JSX.Element {
   const { t } = useConsole()
   const { data, failure } = useData<LastHour>('last-hour', EVERY_MS)

@@ -81,7 +81,7 @@ class JsonReader {
   readonly #bytesOf: ProtobufJsonOptions['bytesOf']
   readonly #onOwnField: (key: string) => void
   readonly #fields = new Map<protobuf.Type, ReadonlyMap<string, Field>>()
-  /** protobufjs builds a full name anew at each access. */
+  /** protobufjs recomputes a full name on each access. */
   readonly #fullNames = new Map<protobuf.Type, string>()
   readonly #writer = new MessageWriter('json')
 
