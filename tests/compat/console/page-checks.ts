@@ -11,7 +11,7 @@ import type { Locator, Page } from 'playwright-core'
 import { waitUntil } from '../../support/wait-until.ts'
 import type { OperatedCluster } from './operated-cluster.ts'
 import { dialogOf, goTo } from './secured-console.ts'
-import { fakeLagHistory, fillViews, show, VIEWS } from './views.ts'
+import { fakeFullOverview, fakeLagHistory, fillViews, show, VIEWS } from './views.ts'
 
 const VARIANTS = [
   { colorScheme: 'light', locale: 'en-US' },
@@ -64,6 +64,26 @@ export function pageChecks(started: () => OperatedCluster, { isExhaustive }: { i
           }
         }
         assert.deepEqual(problems, [])
+        await page.context().close()
+      })
+    }
+
+    for (const locale of ['en-US', 'zh-CN'] as const) {
+      test(`fits the overview on the screen with its longest notes (${locale})`, async () => {
+        const { console, origins } = started()
+        const page = await console.open('admin', `${origins[0]}/nowhere`, { locale })
+        await fakeFullOverview(page, origins[0])
+        await page.evaluate(`${probes};\n0`)
+        await goTo(page, '/')
+        await page.locator('.tiles').getByText('9,000').waitFor()
+        await page
+          .locator('.tiles')
+          .getByText(/100 ?%/)
+          .waitFor()
+        for (const width of [320, NARROW.width, 701, 1001]) {
+          await page.setViewportSize({ width, height: NARROW.height })
+          assert.deepEqual(await page.evaluate('overflows()'), [], `${width}px`)
+        }
         await page.context().close()
       })
     }

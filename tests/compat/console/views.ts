@@ -56,6 +56,18 @@ export async function fakeLagHistory(page: Page): Promise<void> {
   await page.route(/\/api\/v1\/groups\/.*\/lag\?/, (route) => route.fulfill({ json }))
 }
 
+/** What the overview shows depends on the machine's disk, and on which groups have a verdict yet. This is the most. */
+export async function fakeFullOverview(page: Page, origin: string): Promise<void> {
+  const cluster = await (await page.request.get(`${origin}/api/v1/cluster`)).json()
+  for (const broker of cluster.brokers)
+    for (const disk of broker.disks) Object.assign(disk, { freeBytes: 1e9, totalBytes: 999e9 })
+  await page.route('**/api/v1/cluster', (route) => route.fulfill({ json: cluster }))
+  const furthest = [{ name: LONG, state: 'Empty', members: 0, lag: 1e12, lagSeconds: 1e6, verdict: 'stopped' }]
+  const problems = [{ severity: 'error', message: LONG, advice: LONG, page: `/groups/${GROUP}` }]
+  const groups = { total: 20_000, counted: 10_000, behind: 9_000, furthest, problems }
+  await page.route('**/api/v1/groups-behind', (route) => route.fulfill({ json: groups }))
+}
+
 export async function show(page: Page, { path, loaded }: View): Promise<void> {
   await goTo(page, path)
   await page.locator(loaded).first().waitFor()
