@@ -77,12 +77,18 @@ const TOOLS = {
     package: 'libssl-dev',
     works: async () => existsSync('/usr/include/openssl/ssl.h'),
   },
+  /** These two are needed by the benchmark's volumes. */
+  'libfuse3-dev': { package: 'libfuse3-dev', works: async () => existsSync('/usr/include/fuse3/fuse.h') },
+  mkfs: {
+    package: 'e2fsprogs xfsprogs',
+    works: async () => (await ends('mkfs.ext4', ['-V'])) && (await ends('mkfs.xfs', ['-V'])),
+  },
 } as const satisfies Readonly<Record<string, Tool>>
 
 export type ToolName = keyof typeof TOOLS
 
 /** Only interop programs and measurements need these. */
-const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev']
+const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev', 'libfuse3-dev', 'mkfs']
 export const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 
 /** The packages that the test runner installs. tests/guide.md has the same list. */

@@ -2,20 +2,25 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { Broker } from '@ottla/broker'
 import { listOffsets, openClient } from '@ottla/client'
-import { createTopics } from '@ottla/client/admin'
+import { createTopics, listGroupOffsets, listGroups } from '@ottla/client/admin'
+import { waitUntil } from '../../../tests/support/wait-until.ts'
 import { numberOf, runCommand } from './child.ts'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from './frames.ts'
 import { GeneratorSession } from './generator-session.ts'
 import { prepareProduce } from './loads/replay.ts'
 import { produceSteadily } from './loads/steady.ts'
+import { connectCallers } from './loads/waits.ts'
 import { loadDirectory } from './paths.ts'
 import { Workbench } from './workbench.ts'
 
 const LOAD = { partitions: 2, records: 10, valueBytes: 1000, connections: 3, requests: 7 }
 const RDKAFKA = 'librdkafka/rdkafka.h'
 const OPENSSL = 'openssl/ssl.h'
+/** The tests do not install these. */
+const OPTIONAL_HEADERS: Record<string, string> = { 'replay.c': OPENSSL, 'volume.c': 'fuse3/fuse.h' }
 
 /**
  * Skips the test without a compiler or the header. CI must have them, except OpenSSL's, which the tests do not install.
@@ -152,11 +157,39 @@ describe('load generators against an in-memory broker', () => {
     assert.equal(end!.offset, 1 + 300 / 4)
   })
 
+  for (const [operation, written] of [
+    // A transaction writes a record and a marker to each partition.
+    ['transaction', 2],
+    ['send', 1],
+    ['commit', 0],
+  ] as const) {
+    test(`the generator of waits completes each ${operation} that it counts`, async (context) => {
+      if (lacks(context, RDKAFKA)) return
+      const target = { bootstrap: broker.bootstrap, topic: operation, partitions: 2 }
+      await using client = await openClient({ bootstrap: broker.bootstrap })
+      await createTopics(client, [{ name: operation, partitions: 2, replicationFactor: 1 }])
+      const load = { ...target, operation, count: 2, valueBytes: 100, callers: 1 }
+      await using callers = await connectCallers(bench, { ...load, client: 'librdkafka' })
+      const { operations } = (await callers.repeat(0.1)) as { operations: number }
+      const committed = async () => {
+        const group = (await listGroups(client)).find(({ groupId }) => groupId.startsWith(`${operation}-`))
+        return group === undefined ? [] : (await listGroupOffsets(client, group.groupId)).map(({ offset }) => offset)
+      }
+      // The first operation is not counted, and the last markers follow the response.
+      const total = operations + 1
+      const offsets = { transaction: [2 * total], send: [], commit: [total, total] }[operation]
+      const places = [0, 1].map((partition) => ({ topic: operation, partition, at: 'end' as const }))
+      await waitUntil('all records and offsets', async () => {
+        const ends = (await listOffsets(client, places)).map(({ offset }) => offset)
+        return isDeepStrictEqual([ends, await committed()], [[written * total, written * total], offsets])
+      })
+    })
+  }
+
   test('the C code compiles without warnings', async (context) => {
     if (lacks(context, RDKAFKA)) return
-    const hasOpenssl = existsSync(`/usr/include/${OPENSSL}`)
     const sources = readdirSync(loadDirectory).filter(
-      (name) => name.endsWith('.c') && (hasOpenssl || name !== 'replay.c'),
+      (name) => name.endsWith('.c') && existsSync(`/usr/include/${OPTIONAL_HEADERS[name] ?? 'stdio.h'}`),
     )
     const flags = ['-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic', '-Werror']
     for (const name of sources) await runCommand('cc', [...flags, `${loadDirectory}${name}`], { timeoutMs: 60_000 })

@@ -3,7 +3,7 @@ import { installMissing, type ToolName } from '../../../tests/support/debian.ts'
 import { runCommand } from './child.ts'
 import { loadDirectory } from './paths.ts'
 
-export type Generator = 'replay' | 'steady' | 'latency' | 'warm-pages' | 'floor' | 'append'
+export type Generator = 'replay' | 'steady' | 'latency' | 'warm-pages' | 'floor' | 'append' | 'waits' | 'volume'
 
 interface Program {
   /** The source files that the program needs in addition to its own file and wire.c. */
@@ -15,6 +15,8 @@ interface Program {
 const PROGRAMS: Readonly<Record<Generator, Program>> = {
   replay: { sources: [], libraries: ['-lssl', '-lcrypto', '-pthread'], tools: ['gcc', 'libssl-dev'] },
   steady: { sources: ['times'], libraries: ['-lrdkafka', '-pthread'], tools: ['librdkafka-dev'] },
+  waits: { sources: ['times'], libraries: ['-lrdkafka', '-pthread'], tools: ['librdkafka-dev'] },
+  volume: { sources: [], libraries: ['-lfuse3', '-pthread'], tools: ['gcc', 'libfuse3-dev'] },
   latency: { sources: ['times'], libraries: [], tools: ['gcc'] },
   'warm-pages': { sources: [], libraries: [], tools: ['gcc'] },
   append: { sources: ['times'], libraries: ['-pthread'], tools: ['gcc'] },

@@ -89,18 +89,16 @@ async function measure(
 ): Promise<number> {
   const { rounds, pointRounds, warmUpRoundsMax, samples } = options
   const common = { warmUpRoundsMax: warmUpRoundsMax.row, progress, signal: interruption.signal }
-  const groups = [...Map.groupBy(rows, groupOf).values()]
-  const layoutOf = (group: readonly Row[] = []): string | undefined =>
-    group.flatMap(({ contenders }) => contenders).find(({ layout }) => layout !== undefined)?.layout
-  for (const [index, group] of groups.entries()) {
+  const layoutOf = (row: Row | undefined): string | undefined => row?.contenders[0]?.layout
+  for (const group of Map.groupBy(rows, groupOf).values()) {
     for (const row of group) {
       const save = (entries: readonly Entry[]): void => {
         results.rows[row.name] = entries
         writeResults(samples, results)
       }
       await measureRow(row, { ...common, save, rounds: row.isPoint === true ? pointRounds : rounds })
+      if (layoutOf(row) !== layoutOf(rows[rows.indexOf(row) + 1])) await options.shared.stopTemporary()
     }
-    if (layoutOf(group) !== layoutOf(groups[index + 1])) await options.shared.stopClusters()
     print(comparisonTable(group.map(({ name }) => ({ workload: name, entries: results.rows[name]! }))))
   }
   return rows.some(({ name }) => results.rows[name]!.some(({ failure }) => failure !== null)) ? 1 : 0

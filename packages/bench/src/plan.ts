@@ -20,6 +20,7 @@ import { replicatedRows } from './rows/replicated-rows.ts'
 import { sizingRows } from './rows/sizing-rows.ts'
 import { ONE_BROKER_CURVE, steadyRows } from './rows/steady-rows.ts'
 import { volumeRows } from './rows/volume-rows.ts'
+import { waitRows } from './rows/wait-rows.ts'
 import { writeRows } from './rows/write-rows.ts'
 import type { Field } from './systems/field.ts'
 
@@ -43,6 +44,7 @@ const GROUPS = [
   replicatedRows,
   lightRows,
   openMessagingRows,
+  waitRows,
   volumeRows,
   compactionRows,
   footprintRows,

@@ -18,8 +18,8 @@ export interface WorkbenchOptions {
   readonly noteVersion: (server: string, version: string) => void
 }
 
-/** What a load has done: bytes of record values before compression, or requests. */
-export type Work = ({ readonly bytes: number } | { readonly requests: number }) & {
+/** What a load has done: bytes of record values before compression, requests, or operations of an application. */
+export type Work = ({ readonly bytes: number } | { readonly requests: number } | { readonly operations: number }) & {
   /** The duration by the generator's own clock. Default: the time that the load took. */
   readonly seconds?: number
   /** Additional metrics. */
@@ -27,7 +27,7 @@ export type Work = ({ readonly bytes: number } | { readonly requests: number }) 
 }
 
 /** The commands of load/KafkaTools.java. */
-type KafkaTool = 'producer' | 'consumer' | 'keyed' | 'connect' | 'exchange' | 'disconnect'
+type KafkaTool = 'producer' | 'consumer' | 'keyed' | 'connect' | 'exchange' | 'call' | 'repeat' | 'disconnect'
 
 export const RUN_MS_MAX = 180_000
 /** `--quick` divides each count by this. */
@@ -138,9 +138,7 @@ export class Workbench implements AsyncDisposable {
     const { work, compilers } = spentBetween(threads, threadTimes(pids))
     return {
       ...done.more,
-      ...('bytes' in done
-        ? { 'MB/s': done.bytes / 1e6 / seconds, 'CPU s/GB': (work / done.bytes) * 1e9 }
-        : { 'requests/s': done.requests / seconds, 'CPU µs/request': (work / done.requests) * 1e6 }),
+      ...rateAndCost(done, { seconds, cpuSeconds: work }),
       ...(compilers === null ? {} : { [COMPILERS]: (compilers / (compilers + work)) * 100 }),
       [GENERATOR]: (this.#generatorSeconds() - generator) / work,
     }
@@ -155,4 +153,11 @@ export class Workbench implements AsyncDisposable {
   #generatorSeconds(): number {
     return processSeconds(process.pid).children + (this.#tools === null ? 0 : processSeconds(this.#tools.pid).own)
   }
+}
+
+function rateAndCost(done: Work, { seconds, cpuSeconds }: { seconds: number; cpuSeconds: number }): Sample {
+  if ('bytes' in done) return { 'MB/s': done.bytes / 1e6 / seconds, 'CPU s/GB': (cpuSeconds / done.bytes) * 1e9 }
+  if ('requests' in done)
+    return { 'requests/s': done.requests / seconds, 'CPU µs/request': (cpuSeconds / done.requests) * 1e6 }
+  return { 'operations/s': done.operations / seconds, 'CPU ms/operation': (cpuSeconds / done.operations) * 1e3 }
 }

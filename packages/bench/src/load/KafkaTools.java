@@ -14,9 +14,11 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -27,6 +29,7 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.consumer.RetriableCommitFailedException;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -43,7 +46,7 @@ public class KafkaTools {
   public static void main(String[] unused) throws Exception {
     var input = new BufferedReader(new InputStreamReader(System.in));
     var responses = System.out;
-    OpenMessaging clients = null;
+    AutoCloseable clients = null;
     responses.println("{}");
     for (String line; (line = input.readLine()) != null; ) {
       var output = new ByteArrayOutputStream();
@@ -55,7 +58,9 @@ public class KafkaTools {
         case "consumer" -> ConsumerPerformance.main(arguments);
         case "keyed" -> keyed(arguments);
         case "connect" -> clients = new OpenMessaging(arguments);
-        case "exchange" -> clients.exchange(arguments);
+        case "exchange" -> ((OpenMessaging) clients).exchange(arguments);
+        case "call" -> clients = new Waits(arguments);
+        case "repeat" -> ((Waits) clients).repeat(Double.parseDouble(arguments[0]));
         case "disconnect" -> { if (clients != null) clients.close(); }
         default -> throw new IllegalArgumentException("Unknown tool: " + words[0]);
       }
@@ -106,7 +111,7 @@ public class KafkaTools {
  * The clients of the OpenMessaging Benchmark's workload: four producers of records without keys, and a group of four consumers that commit
  * after each poll. They connect before the measurement.
  */
-class OpenMessaging {
+class OpenMessaging implements AutoCloseable {
   static final int CLIENTS = KafkaTools.CLIENTS;
 
   final String topic;
@@ -164,7 +169,7 @@ class OpenMessaging {
     System.out.print("{\"p50\":" + counted[counted.length / 2] / 1e6 + ",\"p99\":" + counted[(int) (counted.length * 0.99)] / 1e6 + "}");
   }
 
-  void close() throws Exception {
+  public void close() throws Exception {
     isClosing = true;
     producers.forEach(KafkaProducer::close);
     for (var task : tasks) task.get();
@@ -203,6 +208,98 @@ class OpenMessaging {
       if (failure != null) throw new IllegalStateException("A client failed: " + failure);
       for (var task : tasks) if (task.isDone()) task.get();
       Thread.sleep(10);
+    }
+  }
+}
+
+/** Repeats an operation that an application waits for. waits.c has the same operations, and describes them. */
+class Waits implements AutoCloseable {
+  final String topic, operation;
+  final int partitions, count;
+  final byte[] value;
+  final List<Caller> callers = new ArrayList<>();
+  final ExecutorService threads = Executors.newCachedThreadPool();
+
+  /** BOOTSTRAP TOPIC PARTITIONS OPERATION COUNT BYTES CALLERS: returns when each caller has completed one operation. */
+  Waits(String[] arguments) throws Exception {
+    topic = arguments[1];
+    partitions = Integer.parseInt(arguments[2]);
+    operation = arguments[3];
+    count = Integer.parseInt(arguments[4]);
+    value = new byte[Integer.parseInt(arguments[5])];
+    for (int index = 0; index < Integer.parseInt(arguments[6]); index++) callers.add(new Caller(arguments[0], topic + "-" + System.nanoTime()));
+    repeat(0);
+  }
+
+  void repeat(double seconds) throws Exception {
+    long start = System.nanoTime(), end = start + (long) (seconds * 1e9);
+    var waited = new ArrayList<Long>();
+    var loops = callers.stream().<Callable<List<Long>>>map(caller -> () -> caller.repeatUntil(end)).toList();
+    for (var loop : threads.invokeAll(loops)) waited.addAll(loop.get());
+    double spent = (System.nanoTime() - start) / 1e9;
+    waited.sort(null);
+    System.out.print("{\"operations\":" + waited.size() + ",\"seconds\":" + spent + ",\"waited\":{\"p50\":" + waited.get(waited.size() / 2) / 1e6
+        + ",\"p99\":" + waited.get((int) (waited.size() * 0.99)) / 1e6 + "}}");
+  }
+
+  public void close() {
+    for (var caller : callers) {
+      caller.producer.close();
+      caller.consumer.close();
+    }
+    threads.shutdown();
+  }
+
+  class Caller {
+    final KafkaProducer<byte[], byte[]> producer;
+    final KafkaConsumer<byte[], byte[]> consumer;
+    long turn;
+
+    /** `name` names its group and its transactional id. */
+    Caller(String bootstrap, String name) {
+      var producing = new HashMap<String, Object>(Map.of("bootstrap.servers", bootstrap, "linger.ms", 0));
+      if (operation.equals("transaction")) producing.put("transactional.id", name);
+      Map<String, Object> consuming = Map.of("bootstrap.servers", bootstrap, "group.id", name, "enable.auto.commit", false);
+      producer = new KafkaProducer<>(producing, new ByteArraySerializer(), new ByteArraySerializer());
+      consumer = new KafkaConsumer<>(consuming, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+      if (operation.equals("transaction")) producer.initTransactions();
+    }
+
+    /** Completes at least one operation, and returns the ns that each took. */
+    List<Long> repeatUntil(long end) throws Exception {
+      var waited = new ArrayList<Long>();
+      for (long began = System.nanoTime(), now; ; began = now) {
+        operate();
+        now = System.nanoTime();
+        waited.add(now - began);
+        if (now >= end) return waited;
+      }
+    }
+
+    private void operate() throws Exception {
+      switch (operation) {
+        case "send" -> { for (var sent : produce()) sent.get(); }
+        case "commit" -> consumer.commitSync(offsets(count, ++turn));
+        case "transaction" -> {
+          producer.beginTransaction();
+          produce();
+          producer.sendOffsetsToTransaction(offsets(1, turn), consumer.groupMetadata());
+          producer.commitTransaction();
+        }
+        default -> throw new IllegalArgumentException("Unknown operation: " + operation);
+      }
+    }
+
+    private List<Future<?>> produce() {
+      var sent = new ArrayList<Future<?>>();
+      for (int i = 0; i < count; i++) sent.add(producer.send(new ProducerRecord<>(topic, (int) (turn++ % partitions), null, value)));
+      return sent;
+    }
+
+    private Map<TopicPartition, OffsetAndMetadata> offsets(int offsetCount, long offset) {
+      var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+      for (int partition = 0; partition < offsetCount; partition++) offsets.put(new TopicPartition(topic, partition), new OffsetAndMetadata(offset));
+      return offsets;
     }
   }
 }

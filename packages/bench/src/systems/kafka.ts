@@ -11,6 +11,12 @@ import { interBrokerTlsSettings, tlsSettings } from './tls.ts'
 
 // The broker is paused for minutes while other brokers are measured, and must not be fenced in the meantime.
 const SETTINGS = { ...COMMON_SETTINGS, 'broker.session.timeout.ms': '3600000' }
+/** These are Kafka's defaults, which `ApacheKafka` lowers for a single node. */
+const CLUSTER_SETTINGS = {
+  'offsets.topic.replication.factor': '3',
+  'transaction.state.log.replication.factor': '3',
+  'transaction.state.log.min.isr': '2',
+}
 
 export function kafkaSystem(bench: Workbench): System {
   const system: System = {
@@ -32,6 +38,7 @@ async function start(bench: Workbench, system: System, options: StartOptions): P
   const { directory = bench.newPath(), keepsData = false, isComplete = false, brokers = 1 } = options
   const settings = {
     ...SETTINGS,
+    ...(brokers >= 3 ? CLUSTER_SETTINGS : {}),
     ...(isComplete ? await tlsSettings(bench) : {}),
     ...(options.replicatesOverTls === true ? await interBrokerTlsSettings(bench) : {}),
     ...options.settings,

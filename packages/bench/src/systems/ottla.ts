@@ -65,12 +65,10 @@ async function start(
       ([key, value]) => ['--set', `${key}=${value}`],
     ),
   ]
-  const variables = Object.entries(options.environment ?? {}).map(([name, value]) => `${name}=${value}`)
   const startedMs = systemClock.monotonicMs()
   const broker = await BrokerProcess.start({
     dataDir: directory,
     ottla: options.command,
-    wrapper: variables.length === 0 ? [] : ['env', ...variables],
     args,
     ...(isComplete ? { listen: null } : {}),
   })

@@ -21,8 +21,6 @@ export interface StartOptions {
   readonly replicatesOverTls?: boolean
   /** Further settings of each broker. */
   readonly settings?: Settings
-  /** Further environment variables of Ottla's brokers. */
-  readonly environment?: Settings
 }
 
 export interface System {
