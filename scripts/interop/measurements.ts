@@ -20,7 +20,7 @@ export const MEASUREMENTS: readonly Program[] = [
   },
   {
     name: 'first-record',
-    path: 'compat/first-record.ts',
+    path: 'compat/clients/first-record.ts',
     summary:
       'Measures the time from starting a broker to the first record of a Python test, beside Apache Kafka. Build the package first',
     needs: [KAFKA, LIBRDKAFKA],
@@ -50,10 +50,10 @@ export const MEASUREMENTS: readonly Program[] = [
     name: 'nexmark',
     path: 'compat/nexmark/run.ts',
     usage:
-      '[QUERY… | state] [--systems ottla,kafka] [--events 10000000] [--keys 1000000] [--commit-ms 1000] [--seed 1] [--directory DIR]',
+      '[QUERY… | state] [--systems ottla,kafka] [--events 1000000] [--keys 1000000] [--commit-ms 1000] [--rounds 5] [--seed 1]',
     summary:
       'Measures Nexmark queries, a restore and a takeover in ottla/streams and in Kafka Streams, and compares the results',
-    needs: [KAFKA, '5 GB of disk space'],
+    needs: [KAFKA],
   },
   {
     name: 'oracle-coverage',

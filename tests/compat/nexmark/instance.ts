@@ -1,19 +1,24 @@
-/** Starts and observes the process of an application, for either `ottla/streams` or Kafka Streams. */
+/** Starts and observes the process that runs the applications (application.ts), for either `ottla/streams` or Kafka Streams. */
 import { once } from 'node:events'
+import { spentBetween, threadTimes } from '../../../packages/bench/src/process-usage.ts'
 import { Child } from '../../support/child.ts'
 import { cpuSecondsOf, NODE26, peakResidentBytes } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { type Command, jvmProgram, QUICK_JVM } from '../foreign/toolchains.ts'
 
 export const SYSTEMS = ['ottla', 'kafka'] as const
 export type System = (typeof SYSTEMS)[number]
 
-/** The parallel collector takes less CPU time than the default, G1. */
-const JVM_FLAGS = ['-XX:+UseParallelGC', '-Xmx1G']
+/** The parallel collector takes less CPU time than the default, G1. A compiler thread that ended could not be counted. */
+const JVM_FLAGS = ['-XX:+UseParallelGC', '-Xmx1G', '-XX:-UseDynamicNumberOfCompilerThreads']
 /** A generous timeout that only guards against hangs. */
 const WAIT_MS_MAX = 1_800_000
 
 export interface Usage {
+  /** Without that of a JVM's compilers. */
   readonly cpuSeconds: number
+  /** Null for Ottla. */
+  readonly compilerSeconds: number | null
   readonly peakBytes: number
 }
 
@@ -29,11 +34,25 @@ export class Instance implements AsyncDisposable {
   readonly #child: Child
 
   constructor(command: Command) {
-    this.#child = new Child(command, { onLine: (line) => (this.role = line) })
+    this.#child = new Child(command, { stdin: 'pipe', onLine: (line) => (this.role = line) })
   }
 
+  /** The CPU times since the start of the process. */
   get usage(): Usage {
-    return { cpuSeconds: cpuSecondsOf(this.#child.pid), peakBytes: peakResidentBytes(this.#child.pid) }
+    const { pid } = this.#child
+    const { compilers } = spentBetween(new Map(), threadTimes([pid]))
+    const cpuSeconds = cpuSecondsOf(pid) - (compilers ?? 0)
+    return { cpuSeconds, compilerSeconds: compilers, peakBytes: peakResidentBytes(pid) }
+  }
+
+  start(words: readonly string[]): void {
+    this.role = 'waiting'
+    this.#child.write(`${words.join('\t')}\n`)
+  }
+
+  async stop(): Promise<void> {
+    this.#child.write('\n')
+    await this.during(waitUntil('the application to stop', () => this.role === 'stopped'))
   }
 
   /** Rejects if the process exits before the work is done. */

@@ -22,7 +22,7 @@ const EXPIRY_MS = 7_000
 
 export interface Setting {
   readonly kafka: Kafka
-  readonly brokers: string
+  /** Includes the address of the broker. */
   readonly command: Command
 }
 
@@ -30,17 +30,11 @@ export interface Measured extends Usage {
   readonly wallSeconds: number
 }
 
-/** Creates a topic with these records, unless an earlier invocation has already populated it. */
-export async function provideTopic(
+export async function createTopicWith(
   kafka: Kafka,
   { name, count, records }: { name: string; count: number; records: Iterable<ProducerRecord> },
 ): Promise<void> {
   const admin = await kafka.admin()
-  if ((await admin.listTopics()).some((topic) => topic.name === name)) {
-    const [end] = await admin.listOffsets([{ topic: name, partition: 0, at: 'end' }])
-    if (end!.offset === count) return
-    await admin.deleteTopics([name])
-  }
   const [created] = await admin.createTopics([{ name, partitions: 1 }])
   if (created!.error !== null) throw created!.error
   await using producer = await kafka.producer()
@@ -54,15 +48,31 @@ export async function provideTopic(
   await sending
 }
 
+/** The instance may have run other applications before. The CPU time includes this one's start, but not its stop. */
 export async function measureQuery(
   setting: Setting,
-  { query, input, commitMs }: { query: QueryName; input: string; commitMs: number },
+  { instance, query, input, commitMs }: { instance: Instance; query: QueryName; input: string; commitMs: number },
 ): Promise<Measured & { digest: string }> {
   await using application = await Application.create(setting, query)
-  const startedMs = performance.now()
-  await using instance = application.start({ input, commitMs })
+  const elapsed = stopwatch(instance)
+  application.start(instance, { input, commitMs })
   const digest = await instance.during(application.digest(TABLE_QUERIES.includes(query)))
-  return { ...instance.usage, wallSeconds: (performance.now() - startedMs) / 1000, digest }
+  const measured = elapsed()
+  await instance.stop()
+  return { ...measured, digest }
+}
+
+function stopwatch(instance: Instance): () => Measured {
+  const [startedMs, before] = [performance.now(), instance.usage]
+  return () => {
+    const { cpuSeconds, compilerSeconds, peakBytes } = instance.usage
+    return {
+      cpuSeconds: cpuSeconds - before.cpuSeconds,
+      compilerSeconds: compilerSeconds === null ? null : compilerSeconds - (before.compilerSeconds ?? 0),
+      peakBytes,
+      wallSeconds: (performance.now() - startedMs) / 1000,
+    }
+  }
 }
 
 /** The CPU time of a takeover is measured on the standby, starting at the kill. */
@@ -72,8 +82,12 @@ export async function measureRecovery(
 ): Promise<{ restore: Measured; takeover: Measured }> {
   await using application = await Application.create(setting, 'state')
   const input = `${application.id}-rows`
-  await provideTopic(setting.kafka, { name: input, count: keyCount, records: rows(keyCount) })
-  const start = (): Instance => application.start({ input, commitMs: STATE_COMMIT_MS })
+  await createTopicWith(setting.kafka, { name: input, count: keyCount, records: rows(keyCount) })
+  const start = (): Instance => {
+    const instance = new Instance(setting.command)
+    application.start(instance, { input, commitMs: STATE_COMMIT_MS })
+    return instance
+  }
   const probe = (index: number): Promise<void> => application.probe(input, index)
   {
     await using loader = start()
@@ -81,21 +95,19 @@ export async function measureRecovery(
   }
   await sleep(EXPIRY_MS)
 
-  const startedMs = performance.now()
   await using first = start()
+  const sinceStart = stopwatch(first)
   await first.during(probe(1))
-  const restore = { ...first.usage, wallSeconds: (performance.now() - startedMs) / 1000 }
+  const restore = sinceStart()
 
   await using second = start()
   while ([first.role, second.role].sort().join() !== 'active,standby')
     await first.during(second.during(sleep(ROLE_POLL_MS)))
   const [active, standby] = first.role === 'active' ? [first, second] : [second, first]
-  const [killedMs, before] = [performance.now(), standby.usage]
+  const sinceKill = stopwatch(standby)
   await active[Symbol.asyncDispose]()
   await standby.during(probe(2))
-  const { cpuSeconds, peakBytes } = standby.usage
-  const wallSeconds = (performance.now() - killedMs) / 1000
-  return { restore, takeover: { cpuSeconds: cpuSeconds - before.cpuSeconds, peakBytes, wallSeconds } }
+  return { restore, takeover: sinceKill() }
 }
 
 class Application implements AsyncDisposable {
@@ -107,7 +119,7 @@ class Application implements AsyncDisposable {
 
   static async create(setting: Setting, query: QueryName | 'state'): Promise<Application> {
     const application = new Application(setting, query)
-    await provideTopic(setting.kafka, { name: application.#results, count: 0, records: [] })
+    await createTopicWith(setting.kafka, { name: application.#results, count: 0, records: [] })
     return application
   }
 
@@ -118,18 +130,9 @@ class Application implements AsyncDisposable {
     this.#results = `${this.id}-results`
   }
 
-  /** Starts an instance with an empty state directory. */
-  start({ input, commitMs }: { input: string; commitMs: number }): Instance {
-    const { command, brokers } = this.#setting
-    return new Instance([
-      ...command,
-      this.#query,
-      brokers,
-      this.id,
-      input,
-      this.#directory.of(randomUUID()),
-      String(commitMs),
-    ])
+  /** Starts it with an empty state directory. */
+  start(instance: Instance, { input, commitMs }: { input: string; commitMs: number }): void {
+    instance.start([this.#query, this.id, input, this.#directory.of(randomUUID()), String(commitMs)])
   }
 
   /**

@@ -1,6 +1,8 @@
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
+import java.io.BufferedReader;
 import java.io.IOException;
+import java.io.InputStreamReader;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -17,7 +19,7 @@ import org.apache.kafka.streams.processor.api.ContextualProcessor;
 import org.apache.kafka.streams.processor.api.Record;
 
 /**
- * The Kafka Streams side of tests/compat/nexmark. queries.ts there has the same queries, and application.ts the same arguments and output.
+ * The Kafka Streams side of tests/compat/nexmark. queries.ts there has the same queries, and application.ts the same input and output.
  * Inputs and results are JSON. Internal keys and numeric values are binary, which is the cheapest form here.
  */
 public class Nexmark {
@@ -53,7 +55,21 @@ public class Nexmark {
   static final Set<String> STATES = Set.of("OR", "ID", "CA");
 
   public static void main(String[] arguments) throws Exception {
-    String query = arguments[0], id = arguments[2], input = arguments[3];
+    var lines = new BufferedReader(new InputStreamReader(System.in));
+    for (String line; (line = lines.readLine()) != null; ) {
+      try (KafkaStreams streams = start(arguments[0], line.split("\t"))) {
+        while (line.startsWith("state\t") && !lines.ready()) {
+          Thread.sleep(500);
+          System.out.println(role(streams));
+        }
+        lines.readLine();
+      }
+      System.out.println("stopped");
+    }
+  }
+
+  static KafkaStreams start(String brokers, String[] arguments) {
+    String query = arguments[0], id = arguments[1], input = arguments[2];
     StreamsBuilder builder = new StreamsBuilder();
     if (query.equals("state")) state(builder.stream(input, Consumed.with(TEXT, TEXT))).to(id + "-results", Produced.with(TEXT, TEXT));
     else {
@@ -61,10 +77,10 @@ public class Nexmark {
       results.mapValues(value -> (Object) value).to(id + "-results", Produced.with(TEXT, json(Object.class)));
     }
     Properties settings = new Properties();
-    settings.put("bootstrap.servers", arguments[1]);
+    settings.put("bootstrap.servers", brokers);
     settings.put("application.id", id);
-    settings.put("state.dir", arguments[4]);
-    settings.put("commit.interval.ms", arguments[5]);
+    settings.put("state.dir", arguments[3]);
+    settings.put("commit.interval.ms", arguments[4]);
     settings.put("processing.guarantee", "exactly_once_v2");
     settings.put("statestore.cache.max.bytes", 128 << 20);
     settings.put("producer.batch.size", 256 << 10);
@@ -78,10 +94,7 @@ public class Nexmark {
       return StreamThreadExceptionResponse.SHUTDOWN_CLIENT;
     });
     streams.start();
-    while (query.equals("state")) {
-      Thread.sleep(500);
-      System.out.println(role(streams));
-    }
+    return streams;
   }
 
   static String role(KafkaStreams streams) {
