@@ -43,7 +43,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'audit-schema',
-    path: 'compat/audit-schema.ts',
+    path: 'compat/security/audit-schema.ts',
     summary: 'Validates every kind of audit event against the JSON Schemas of OCSF',
     needs: [VENV],
     least: '10 stored events, and three broken ones that the validator rejects',
@@ -96,7 +96,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'file-ranges',
-    path: 'compat/file-ranges.ts',
+    path: 'compat/system-calls/file-ranges.ts',
     usage: '[sendfile|disabled|oldest …]',
     summary:
       'Compares the records that readers get with and without sendfile, while segments are deleted, compacted and truncated',
@@ -668,7 +668,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'rehearsal',
-    path: 'compat/rehearsal.ts',
+    path: 'compat/package/rehearsal.ts',
     summary: 'Publishes a release to registries on this machine, through two failures, and uses what they serve',
     needs: ['npm run release', '.ci/build-image', 'root', 'Helm', 'the packages in RELEASING.md'],
     least: 'a record through each published package and image',

@@ -51,7 +51,7 @@ test('rejects 0.0.0.0 as an advertised address, and suggests a fix', async () =>
   assert.match(errors, /Set advertised\.listeners=PLAINTEXT:\/\/<.+>/)
 })
 
-// tests/compat/ipv6.test.ts does the same with a wildcard address, in a network namespace.
+// tests/compat/system-calls/ipv6.test.ts does the same with a wildcard address, in a network namespace.
 test('a broker advertises the configured address instead of the one that it listens on', async () => {
   const options = { dataDir: directory.of('advertised'), listen: '127.0.0.1:0', args: ['--advertise', 'localhost:0'] }
   await using broker = await BrokerProcess.start(options)

@@ -21,7 +21,7 @@ import { TempDirectory } from '../support/temp-directory.ts'
 import { HANG_MS } from '../support/wait-until.ts'
 import { contextFor, HANDLED, MODULES } from './manual-context.ts'
 
-/** The blocks in these languages are run by manual-languages.test.ts and tests/compat/gateway*.test.ts. */
+/** The blocks in these languages are run by manual-languages.test.ts and the tests in tests/compat/gateway. */
 const OTHER_PROGRAMS = ['html', 'python', 'java', 'go', 'nginx', 'syslog-ng']
 /** The code block languages that denote commands, settings, output or diagrams rather than programs. */
 const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text', 'mermaid']

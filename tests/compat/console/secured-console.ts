@@ -13,7 +13,7 @@ import { type Acl, createAcls, listAcls, setUserCredential } from '@ottla/client
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
-import { ConsoleBrowser } from '../console-browser.ts'
+import { ConsoleBrowser } from './console-browser.ts'
 
 export const PASSWORD = 'correct-horse'
 const MECHANISM = 'SCRAM-SHA-256'

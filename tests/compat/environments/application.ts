@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test'
 import { Broker } from '@ottla/broker/broker.ts'
 import { run, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { oldestNode } from '../older-nodes.ts'
+import { oldestNode } from '../package/older-nodes.ts'
 
 export const PACKAGE_NAMES = ['kafkajs', 'ottla'] as const
 type PackageName = (typeof PACKAGE_NAMES)[number]

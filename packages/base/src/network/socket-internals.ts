@@ -1,6 +1,6 @@
 /**
  * The only file that uses internals of Node's sockets. Each function has a fallback for a runtime that lacks them.
- * tests/compat/node-versions.test.ts checks that every supported Node version has them.
+ * tests/compat/package/node-versions.test.ts checks that every supported Node version has them.
  */
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'

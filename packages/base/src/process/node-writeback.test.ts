@@ -1,4 +1,4 @@
-/** The owner's side of the writeback thread. tests/compat/writeback.test.ts runs the real thread. */
+/** The owner's side of the writeback thread. tests/compat/system-calls/writeback.test.ts runs the real thread. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DiskFile } from '../disk/disk.ts'

@@ -1,5 +1,5 @@
 /**
- * Finds the texts that have too little contrast against their background. tests/compat/console.test.ts runs this
+ * Finds the texts that have too little contrast against their background. tests/compat/console/console.test.ts runs this
  * function inside a page.
  */
 export function paleTexts(): string[] {
