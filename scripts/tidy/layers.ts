@@ -63,7 +63,8 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
 
 /**
  * These packages are not part of the npm package. They may import all product packages, but may import only
- * `SHARED_SUPPORT` from each other. The tests of every package may import it too.
+ * `SHARED_SUPPORT` from each other. The tests of every package may import it too. The rest of tests/ may also import
+ * the bench, whose rounds and tables its measurements use.
  */
 const TOOLS = ['simulator', 'bench', 'tests', 'examples', 'scripts']
 const SHARED_SUPPORT = 'tests/support/'
@@ -162,6 +163,7 @@ function violation(from: string, { target, specifier }: { target: string; specif
   const isProduct = !isTool && !isTestCode(from)
   if (isProduct && isTestCode(target)) return `product code may not import ${target}`
   if (source === imported) return isProduct ? (layerViolation(from, target) ?? brokerViolation(from, target)) : null
+  if (source === 'tests' && imported === 'bench' && !from.startsWith(SHARED_SUPPORT)) return null
   if (TOOLS.includes(imported)) {
     return !isProduct && target.startsWith(SHARED_SUPPORT) ? null : `${source} may not import ${imported}`
   }

@@ -60,6 +60,7 @@ describe('layers', () => {
     ['packages/broker/src/handlers/a.ts', '../broker.ts'],
     ['packages/broker/src/utils/a.ts', '../security/b.ts'],
     ['packages/bench/src/a.ts', '../../../tests/e2e/b.ts'],
+    ['tests/support/a.ts', '../../packages/bench/src/b.ts'],
     ['packages/unknown/src/a.ts', '@ottla/base'],
   ]
   for (const [path, specifier] of forbidden) {
@@ -84,6 +85,7 @@ describe('layers', () => {
     ['packages/broker/src/security/a.ts', '@ottla/config'],
     ['packages/broker/src/broker.ts', './network/b.ts'],
     ['packages/bench/src/a.ts', '../../../tests/support/b.ts'],
+    ['tests/compat/a.ts', '../../packages/bench/src/b.ts'],
     ['packages/broker/src/a.test.ts', '../../../tests/support/b.ts'],
     ['tests/e2e/a.ts', '@ottla/broker/testing/raw-client.ts'],
   ]
