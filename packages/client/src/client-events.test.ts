@@ -10,7 +10,7 @@ import type { ClientFacts } from './legacy/deprecated-types.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 
-async function fixture() {
+async function openFixture() {
   const cluster = await fakeCluster()
   const log = new FakeLog()
   let rejections = 0
@@ -43,7 +43,7 @@ async function fixture() {
 }
 
 test('emits events for connections, retries and throttling, and updates the send metrics', async () => {
-  const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
+  const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await openFixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
   throttle(50)
@@ -64,7 +64,7 @@ test('emits events for connections, retries and throttling, and updates the send
 })
 
 test('emits a warning if a connection is lost with requests in flight', async () => {
-  const { time, producer, broker, events } = await fixture()
+  const { time, producer, broker, events } = await openFixture()
   broker.on(Produce, () => 'hang-up')
   const failure = assert.rejects(producer.send('t', { value: 'a' }))
   await time.run(10)
@@ -77,17 +77,17 @@ test('emits events for rebalances, and for a consumer that leaves after an error
   const received: ClientEvent[] = []
   const listen = (message: unknown): void => void received.push(message as ClientEvent)
   subscribe('ottla:client', listen)
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0, 1)
-  const consumer = await it.join({ processingTimeoutMs: 8000 })
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0, 1)
+  const consumer = await fixture.join({ processingTimeoutMs: 8000 })
   const reading = assert.rejects(
-    consumer.forEach(async () => await it.time.sleep(20_000)),
+    consumer.forEach(async () => await fixture.time.sleep(20_000)),
     ProcessingTimeoutError,
   )
-  await settled(it.time, reading, 40_000)
+  await settled(fixture.time, reading, 40_000)
   const again = consumer.forEach(() => {})
-  await it.time.run(5000)
-  await settled(it.time, consumer.leave(), 1000)
+  await fixture.time.run(5000)
+  await settled(fixture.time, consumer.leave(), 1000)
   await again
   unsubscribe('ottla:client', listen)
   const ofGroup = received.filter((event) => 'group' in event)
@@ -103,7 +103,7 @@ test('the ottla:client diagnostics channel receives the events of all clients', 
   const received: unknown[] = []
   const listen = (message: unknown): void => void received.push(message)
   subscribe('ottla:client', listen)
-  const { time, kafka } = await fixture()
+  const { time, kafka } = await openFixture()
   await settled(time, kafka.close())
   unsubscribe('ottla:client', listen)
   const [{ clientId, type }] = received as [{ clientId: string; type: string }]

@@ -20,7 +20,7 @@ import {
 } from './errors.ts'
 import { FakeBroker, metadataResponse, settled } from './testing/fake-broker.ts'
 
-async function fixture() {
+async function openFixture() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('broker'), 9092)
@@ -41,7 +41,7 @@ async function fixture() {
 const metadataRequest = { topics: [{ name: 't' }] }
 
 test("uses the highest version that both sides support, within the caller's bounds", async () => {
-  const { broker, opened } = await fixture()
+  const { broker, opened } = await openFixture()
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 1 }), [1, 9])
   const connection = await opened()
   assert.equal(connection.versionOf(Metadata), 9)
@@ -51,7 +51,7 @@ test("uses the highest version that both sides support, within the caller's boun
 })
 
 test('retries ApiVersions with the version that an older broker supports', async () => {
-  const { broker, opened } = await fixture()
+  const { broker, opened } = await openFixture()
   broker.on(ApiVersions, () => ({ errorCode: 0, apiKeys: [{ apiKey: 3, minVersion: 0, maxVersion: 4 }] }), [0, 2])
   const connection = await opened()
   assert.deepEqual(
@@ -62,7 +62,7 @@ test('retries ApiVersions with the version that an older broker supports', async
 })
 
 test('matches pipelined requests to their responses, even when correlation ids wrap around', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   broker.on(Metadata, ({ topics }) => metadataResponse({ names: topics!.map(({ name }) => name!), partitions: 1 }))
   const connection = await opened({ firstCorrelationId: 0x7fff_ffff - 10 })
   const names = Array.from({ length: 50 }, (_, index) => `t${index}`)
@@ -74,7 +74,7 @@ test('matches pipelined requests to their responses, even when correlation ids w
 })
 
 test('limits in-flight requests to inFlightMax, and rejects a request if waitingMax requests are queued', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   broker.on(Metadata, () => null)
   const connection = await opened({ inFlightMax: 2, waitingMax: 1 })
   const requests = Array.from({ length: 4 }, () => connection.request(Metadata, metadataRequest))
@@ -91,7 +91,7 @@ test('limits in-flight requests to inFlightMax, and rejects a request if waiting
 })
 
 test('a lost connection fails all pending and later requests', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   broker.on(Metadata, () => 'hang-up')
   const connection = await opened()
   const both = [connection.request(Metadata, metadataRequest), connection.request(Metadata, metadataRequest)]
@@ -103,7 +103,7 @@ test('a lost connection fails all pending and later requests', async () => {
 })
 
 test('a broker is not considered unresponsive while it throttles the client', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   const response = metadataResponse({ names: ['t'], partitions: 1 })
   let readsAtMs = 0
   broker.on(Metadata, async () => {
@@ -120,7 +120,7 @@ test('a broker is not considered unresponsive while it throttles the client', as
 })
 
 test('a request timeout closes the connection, and the error message includes the API name', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   broker.on(Metadata, () => null)
   const connection = await opened()
   const request = connection.request(Metadata, metadataRequest, { timeoutMs: 500.4 })
@@ -137,7 +137,7 @@ test('a request timeout closes the connection, and the error message includes th
 })
 
 test('a request that expects no response times out if it cannot be written', async () => {
-  const { time, network, broker, opened } = await fixture()
+  const { time, network, broker, opened } = await openFixture()
   broker.on(Produce, () => null)
   const connection = await opened({ inFlightMax: 1 })
   const produce = { transactionalId: null, acks: 0, timeoutMs: 0, topicData: [] }
@@ -158,7 +158,7 @@ test('a request that expects no response times out if it cannot be written', asy
 })
 
 test('discards the response of an aborted request, and still matches later responses', async () => {
-  const { time, broker, opened } = await fixture()
+  const { time, broker, opened } = await openFixture()
   broker.on(Metadata, ({ topics }) => metadataResponse({ names: [topics![0]!.name!], partitions: 1 }))
   const connection = await opened()
   const abort = new AbortController()
@@ -171,7 +171,7 @@ test('discards the response of an aborted request, and still matches later respo
 })
 
 test('times out after connectTimeoutMs if a broker accepts the connection but does not respond', async () => {
-  const { time, broker, open } = await fixture()
+  const { time, broker, open } = await openFixture()
   broker.on(ApiVersions, () => null)
   const failure = assert.rejects(open({ connectTimeoutMs: 1000 }), {
     name: 'RequestTimeoutError',
@@ -183,7 +183,7 @@ test('times out after connectTimeoutMs if a broker accepts the connection but do
 
 /** A token function whose identity provider never responds. */
 async function hungTokenFixture(options: { tokenTimeoutMs?: number } = {}) {
-  const { time, broker, open } = await fixture()
+  const { time, broker, open } = await openFixture()
   broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['OAUTHBEARER'] }))
   const called = deferred<void>()
   const token = (): Promise<string> => {
@@ -198,7 +198,7 @@ async function hungTokenFixture(options: { tokenTimeoutMs?: number } = {}) {
 }
 
 test('re-authenticates at most once a second, however soon the token expires', async () => {
-  const { time, broker, open } = await fixture()
+  const { time, broker, open } = await openFixture()
   let logins = 0
   broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['OAUTHBEARER'] }))
   broker.on(SaslAuthenticate, () => {
@@ -231,7 +231,7 @@ test('by default, a connection waits for its token function until it is aborted'
 })
 
 test('the connection fails with a descriptive error if the server does not speak the Kafka protocol', async () => {
-  const { time, network, open } = await fixture()
+  const { time, network, open } = await openFixture()
   await network.join('web').listen({
     host: '',
     port: 80,
@@ -251,7 +251,7 @@ test('the connection fails with a descriptive error if the server does not speak
 })
 
 /** A proxy at `line:9092` that forwards the responses of `broker` at ten bytes per 100 ms, until `isCut`. */
-async function slowLine({ time, network }: Awaited<ReturnType<typeof fixture>>): Promise<{ isCut: boolean }> {
+async function slowLine({ time, network }: Awaited<ReturnType<typeof openFixture>>): Promise<{ isCut: boolean }> {
   const state = { isCut: false }
   const host = network.join('line')
   const accept = (near: Connection): void => {
@@ -280,23 +280,23 @@ async function slowLine({ time, network }: Awaited<ReturnType<typeof fixture>>):
 }
 
 test('a large response on a slow link does not time out while bytes keep arriving', async () => {
-  const it = await fixture()
+  const fixture = await openFixture()
   const names = Array.from({ length: 20 }, (_, index) => `topic ${index}`)
-  it.broker.on(Metadata, () => metadataResponse({ names, partitions: 1 }))
-  const line = await slowLine(it)
-  const connection = await settled(it.time, it.open({ host: 'line' }), 5000)
+  fixture.broker.on(Metadata, () => metadataResponse({ names, partitions: 1 }))
+  const line = await slowLine(fixture)
+  const connection = await settled(fixture.time, fixture.open({ host: 'line' }), 5000)
   const topics = names.map((name) => ({ name }))
-  const response = await settled(it.time, connection.request(Metadata, { topics }, { timeoutMs: 500 }), 20_000)
+  const response = await settled(fixture.time, connection.request(Metadata, { topics }, { timeoutMs: 500 }), 20_000)
   assert.equal(response.topics.length, 20)
   const failure = assert.rejects(connection.request(Metadata, { topics }, { timeoutMs: 500 }), RequestTimeoutError)
-  await it.time.run(2000)
+  await fixture.time.run(2000)
   assert.ok(!connection.isClosed)
   line.isCut = true
-  await settled(it.time, failure, 700)
+  await settled(fixture.time, failure, 700)
 })
 
 test('a stall of the process does not use up the time for connecting', async () => {
-  const { time, network, open } = await fixture()
+  const { time, network, open } = await openFixture()
   network.delay('client', 'broker', () => 10)
   const opening = open({ activeTime: new ActiveTime({ clock: time, timers: time }), connectTimeoutMs: 5_000 })
   time.stall(60_000)

@@ -11,7 +11,7 @@ import { Kafka, type KafkaOptions } from './kafka.ts'
 import { FakeBroker, fakeCluster, metadataResponse, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 
-async function fixture(options: Partial<KafkaOptions> = {}) {
+async function openFixture(options: Partial<KafkaOptions> = {}) {
   const cluster = await fakeCluster()
   cluster.broker.on(Produce, () => {
     const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 7 }]
@@ -21,7 +21,7 @@ async function fixture(options: Partial<KafkaOptions> = {}) {
 }
 
 test('all objects created from one Kafka instance share a client, which is opened on first use', async () => {
-  const { time, kafka, broker } = await fixture()
+  const { time, kafka, broker } = await openFixture()
   assert.equal(broker.requests.length, 0)
   const [producer, admin, client] = await settled(time, Promise.all([kafka.producer(), kafka.admin(), kafka.client()]))
   assert.equal(await settled(time, kafka.client()), client)
@@ -37,7 +37,7 @@ test('all objects created from one Kafka instance share a client, which is opene
 })
 
 test('close() flushes all producers and then rejects further calls', async () => {
-  const { time, kafka } = await fixture()
+  const { time, kafka } = await openFixture()
   const producer = await settled(time, kafka.producer({ lingerMs: 5000 }))
   const sending = producer.send('t', { value: 'x' })
   await settled(time, kafka.close())
@@ -48,7 +48,7 @@ test('close() flushes all producers and then rejects further calls', async () =>
 })
 
 test('close waits for a first send, which is still connecting', async () => {
-  const { time, kafka } = await fixture()
+  const { time, kafka } = await openFixture()
   const sending = kafka.send('t', { value: 'x' })
   await settled(time, kafka.close())
   assert.equal((await sending).offset, 7)
@@ -78,27 +78,27 @@ function textOf(batch: Buffer): string {
 }
 
 test('close stops consumers before producers, so that running handlers can still send', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
   const values: string[] = []
-  it.broker.on(Produce, ({ topicData }) => {
+  fixture.broker.on(Produce, ({ topicData }) => {
     values.push(...topicData.flatMap(({ partitionData }) => partitionData.map(({ records }) => textOf(records!))))
     return {
       responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode: 0, baseOffset: 7 }] }],
     }
   })
-  const kafka = new Kafka({ brokers: 'broker:9092', ports: it.ports })
-  const producer = await settled(it.time, kafka.producer())
-  const consumer = await settled(it.time, kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' }), 1000)
+  const kafka = new Kafka({ brokers: 'broker:9092', ports: fixture.ports })
+  const producer = await settled(fixture.time, kafka.producer())
+  const consumer = await settled(fixture.time, kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' }), 1000)
   const reading = consumer.forEach(async ({ offset }) => {
-    await it.time.sleep(1000)
+    await fixture.time.sleep(1000)
     void producer.send('t', { partition: 0, value: `after ${offset}` })
   })
-  await it.time.run(1500)
-  await settled(it.time, kafka.close(), 2000)
+  await fixture.time.run(1500)
+  await settled(fixture.time, kafka.close(), 2000)
   await reading
   assert.equal(values.at(-1), `after ${values.length - 1}`)
-  assert.equal(it.committed.get(0), values.length)
+  assert.equal(fixture.committed.get(0), values.length)
 })
 
 test('closing aborts a pending connection attempt', async () => {
@@ -148,7 +148,7 @@ test('a client can be configured to wait for brokers that are still starting', a
 })
 
 test('the client holds on to a producer only while it has records', async () => {
-  const { time, kafka } = await fixture()
+  const { time, kafka } = await openFixture()
   const [client, producer] = await settled(time, Promise.all([kafka.client(), kafka.producer()]))
   const sending = producer.send('t', { value: 'x' })
   assert.equal(client.parts.size, 1)
@@ -159,7 +159,7 @@ test('the client holds on to a producer only while it has records', async () => 
 })
 
 test('records for a partition that no longer exists fail long before their delivery timeout', async () => {
-  const { time, kafka, broker } = await fixture()
+  const { time, kafka, broker } = await openFixture()
   await settled(time, kafka.send('t', { value: 'x' }))
   const partitionResponses = [{ index: 0, errorCode: 3, baseOffset: -1 }]
   broker.on(Produce, () => ({ responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses }] }))
@@ -168,7 +168,7 @@ test('records for a partition that no longer exists fail long before their deliv
 })
 
 test('buffered records outlast an outage that follows one report of a missing topic', async () => {
-  const { time, kafka, broker } = await fixture()
+  const { time, kafka, broker } = await openFixture()
   await settled(time, kafka.send('t', { value: 'x' }))
   const produced = (errorCode: number) => () => ({
     responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode, baseOffset: 1 }] }],

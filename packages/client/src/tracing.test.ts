@@ -126,10 +126,10 @@ test('a client with tracing traces every kind of send once, and a relay only con
 
 test('each iteration of a loop, and each call of a batch handler, gets one span that lasts as long as it does', async () => {
   const { api, spans } = fakeApi()
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
   const tracing = new Tracing(api)
-  const kafka = new Kafka({ brokers: 'broker:9092', ports: it.ports, tracing })
+  const kafka = new Kafka({ brokers: 'broker:9092', ports: fixture.ports, tracing })
   const taken = () => spans.splice(0).map((span) => [span['messaging.batch.message_count'] ?? 1, span['ended']].join())
   const assignments = [{ topic: 't', partition: 0, from: 0, until: 6 }]
   const run = async (): Promise<void> => {
@@ -148,7 +148,7 @@ test('each iteration of a loop, and each call of a batch handler, gets one span 
     assert.deepEqual([ofLoop, taken()], Array(2).fill(['3,true', '3,true']))
     await kafka.close()
   }
-  await settled(it.time, run(), 5_000)
+  await settled(fixture.time, run(), 5_000)
 })
 
 /** A fake API whose context is the content of the trace headers, and follows asynchronous calls. */

@@ -123,7 +123,7 @@ test('delays and rate-limits the responses to invalid tokens, and logs the sourc
   assert.equal(await send('right'), 429, 'Otherwise an attacker would not have to wait for responses')
   assert.equal(await send('right', '192.0.2.8'), 200)
   for (let i = 0; i < GUESSES_MAX; i++)
-    guesses.push(send(`wrong${i}`, `2001:db8::${i}`).then((it) => statuses.push(it)))
+    guesses.push(send(`wrong${i}`, `2001:db8::${i}`).then((fixture) => statuses.push(fixture)))
   assert.equal(await send('right', '2001:db8::ffff'), 429)
   assert.deepEqual(statuses, [])
   await service.time.advance(1_000)

@@ -35,7 +35,7 @@ const SILENT = {
 }
 
 /** Starts three brokers. Each topic has a single partition, which is on the first broker. */
-async function fixture(topics: readonly string[]) {
+async function openFixture(topics: readonly string[]) {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 }))
   const connect = async () => await openClient({ bootstrap: cluster.bootstrap, ports: { timers: FAST_TIMERS } })
@@ -71,42 +71,42 @@ async function replicasOf(client: Client): Promise<Record<string, readonly numbe
 }
 
 test('skips planned reassignments that a replication factor increase or a topic deletion made obsolete', async () => {
-  await using it = await fixture(['deleted', 'raised', 'same'])
+  await using fixture = await openFixture(['deleted', 'raised', 'same'])
   const stale = await execution(
-    it.client,
+    fixture.client,
     ['deleted', 'raised', 'same'].map((topic) => moveTo(2, topic)),
   )
-  await deleteTopics(it.client, ['deleted'])
-  await alterPartitionReassignments(it.client, [{ topic: 'raised', partition: 0, replicas: [1, 3] }])
+  await deleteTopics(fixture.client, ['deleted'])
+  await alterPartitionReassignments(fixture.client, [{ topic: 'raised', partition: 0, replicas: [1, 3] }])
   assert.deepEqual(await stale.run(), [])
-  assert.deepEqual(await replicasOf(it.client), { raised: [1, 3], same: [2] })
+  assert.deepEqual(await replicasOf(fixture.client), { raised: [1, 3], same: [2] })
   assert.deepEqual([stale.progress.movesDone, stale.progress.moves], [1, 1])
 })
 
 test('completes the unblocked reassignments, then fails with the id of the offline broker that blocks the others', async () => {
-  await using it = await fixture(['to-the-living', 'to-the-gone'])
-  const running = await execution(it.client, [moveTo(2, 'to-the-living'), moveTo(3, 'to-the-gone')])
-  await it.stopThird()
+  await using fixture = await openFixture(['to-the-living', 'to-the-gone'])
+  const running = await execution(fixture.client, [moveTo(2, 'to-the-living'), moveTo(3, 'to-the-gone')])
+  await fixture.stopThird()
   await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
   assert.deepEqual([running.progress.movesDone, running.runningMoves], [1, 1])
 })
 
 test('fails if a reassignment is blocked by an offline broker in the target replica set', async () => {
-  await using it = await fixture([])
-  await createTopics(it.client, [{ name: 'kept-by-the-gone', assignments: [[1, 3]] }])
+  await using fixture = await openFixture([])
+  await createTopics(fixture.client, [{ name: 'kept-by-the-gone', assignments: [[1, 3]] }])
   const move = { topic: 'kept-by-the-gone', partition: 0, from: [1, 3], to: [2, 3], bytes: 0 }
-  const running = await execution(it.client, [move])
-  await it.stopThird()
+  const running = await execution(fixture.client, [move])
+  await fixture.stopThird()
   await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
 })
 
 test('does not report an externally cancelled reassignment as complete, and starts no further reassignments', async () => {
-  await using it = await fixture(['cancelled'])
-  const running = await execution(it.client, [moveTo(3, 'cancelled')])
-  await it.stopThird()
+  await using fixture = await openFixture(['cancelled'])
+  const running = await execution(fixture.client, [moveTo(3, 'cancelled')])
+  await fixture.stopThird()
   const ended = assert.rejects(running.run(), /moves were cancelled, or replaced by another reassignment: cancelled-0/)
   const cancel = async () =>
-    await alterPartitionReassignments(it.client, [{ topic: 'cancelled', partition: 0, replicas: null }])
+    await alterPartitionReassignments(fixture.client, [{ topic: 'cancelled', partition: 0, replicas: null }])
   // Retry the cancellation until the reassignment has started.
   while ((await cancel())[0]!.error !== null);
   await ended
@@ -114,8 +114,8 @@ test('does not report an externally cancelled reassignment as complete, and star
 })
 
 test('plan execution continues after lost responses and failed connections, and removes its throttle', async () => {
-  await using it = await fixture(['one', 'two'])
-  const { connections } = it.client
+  await using fixture = await openFixture(['one', 'two'])
+  const { connections } = fixture.client
   const { any, to } = connections
   let calls = 0
   /** Wraps a connector so that one in seven requests is dropped or loses its response. */
@@ -134,16 +134,16 @@ test('plan execution continues after lost responses and failed connections, and 
       })
     }
   const moves = [moveTo(2, 'one'), { ...moveTo(3, 'two'), bytes: 1000 }]
-  const running = await execution(it.client, moves, 1_000_000)
+  const running = await execution(fixture.client, moves, 1_000_000)
   Object.assign(connections, { any: unsteady(any), to: unsteady(to) })
   assert.deepEqual(await running.run(), [])
   Object.assign(connections, { any, to })
-  assert.deepEqual(await replicasOf(it.client), { one: [2], two: [3] })
+  assert.deepEqual(await replicasOf(fixture.client), { one: [2], two: [3] })
   const resources = [
     ...['1', '2', '3'].map((name) => ({ type: 'broker', name }) as const),
     { type: 'topic', name: 'two' } as const,
   ]
-  const described = await describeConfigs(it.client, resources)
+  const described = await describeConfigs(fixture.client, resources)
   const left = described.flatMap(({ entries }) =>
     entries.filter(({ name, source }) => /throttled/.test(name) && /topic|dynamic/.test(source)),
   )
@@ -151,29 +151,31 @@ test('plan execution continues after lost responses and failed connections, and 
 })
 
 test('plan execution succeeds if a broker joins after the plan was computed', async () => {
-  await using it = await fixture(['moved'])
-  const { state, running } = await readCluster(it.client, { signal })
+  await using fixture = await openFixture(['moved'])
+  const { state, running } = await readCluster(fixture.client, { signal })
   const brokers = state.brokers.filter(({ id }) => id !== 3)
-  const { connections } = it.client
+  const { connections } = fixture.client
   connections.setBrokers(new Map([...connections.brokers].filter(([id]) => id !== 3)))
   const work = {
     snapshot: { state: { ...state, brokers }, running },
     plan: { ...planBalance(state), moves: [moveTo(2, 'moved')] },
   }
   const options = { ...SILENT, signal, bytesPerSecond: 1_000_000 }
-  assert.deepEqual(await new Execution(it.client, work, options).run(), [])
+  assert.deepEqual(await new Execution(fixture.client, work, options).run(), [])
 })
 
 test('the throttle is removed from the running brokers even if one broker is offline', async () => {
-  await using it = await fixture([])
+  await using fixture = await openFixture([])
   const names = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate']
   const resources = ['1', '2'].map((name) => ({ type: 'broker', name }) as const)
   const rates = async () =>
-    (await describeConfigs(it.client, resources, { names })).flatMap(({ entries }) => entries.map(({ value }) => value))
-  const throttle = new Throttle(it.client)
+    (await describeConfigs(fixture.client, resources, { names })).flatMap(({ entries }) =>
+      entries.map(({ value }) => value),
+    )
+  const throttle = new Throttle(fixture.client)
   await throttle.setRates([1, 2, 3], 1000)
   assert.deepEqual(await rates(), ['1000', '1000', '1000', '1000'])
-  await it.stopThird()
+  await fixture.stopThird()
   assert.deepEqual(await throttle.removeAll(), [3])
   assert.deepEqual(await rates(), [])
 })
@@ -190,23 +192,23 @@ async function run(connect: () => Promise<Client>, args: readonly string[], onOu
 }
 
 test('a broker can be drained if internal topics have a replica on every broker', async () => {
-  await using it = await fixture([])
-  await createTopics(it.client, [
+  await using fixture = await openFixture([])
+  await createTopics(fixture.client, [
     { name: '__consumer_offsets', assignments: [[3, 1, 2]] },
     { name: 'moved', assignments: [[3]] },
   ])
-  const { exitCode, printed } = await run(it.connect, ['cluster', 'drain', '3', '--execute'], async () => {})
+  const { exitCode, printed } = await run(fixture.connect, ['cluster', 'drain', '3', '--execute'], async () => {})
   assert.equal(exitCode, 0, printed)
-  const { moved, __consumer_offsets: offsets } = await replicasOf(it.client)
+  const { moved, __consumer_offsets: offsets } = await replicasOf(fixture.client)
   assert.equal(moved!.includes(3), false)
   assert.equal(offsets!.length, 3)
 })
 
 test('draining a broker fails if new partitions keep being assigned to it', async () => {
-  await using it = await fixture(['first'])
+  await using fixture = await openFixture(['first'])
   let topics = 0
-  const { exitCode, printed } = await run(it.connect, ['cluster', 'drain', '1', '--execute'], async () => {
-    await createTopics(it.client, [{ name: `later-${topics++}`, assignments: [[1]] }])
+  const { exitCode, printed } = await run(fixture.connect, ['cluster', 'drain', '1', '--execute'], async () => {
+    await createTopics(fixture.client, [{ name: `later-${topics++}`, assignments: [[1]] }])
   })
   assert.equal(exitCode, 1)
   assert.match(printed, /Broker 1 still has replicas of [1-9]\d* partitions.*ottla cluster drain 1 --execute/)

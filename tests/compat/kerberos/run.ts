@@ -1,6 +1,6 @@
 /**
  * Kerberos with Apache Kafka's own code: `npm run interop -- kerberos`. Java's client uses an Ottla broker past the end
- * of its tickets, and is told the cause of a rejection. Then a link migrates a topic from a Kafka whose clients and
+ * of its tickets, and reports the cause of a rejection. Then a link migrates a topic from a Kafka whose clients and
  * brokers use only Kerberos.
  */
 import assert from 'node:assert/strict'

@@ -179,7 +179,7 @@ async function compareLogs(source: Client, own: Client, ends: ReadonlyMap<string
   return count
 }
 
-async function clientsAtHand(): Promise<GroupClient[]> {
+async function availableClients(): Promise<GroupClient[]> {
   const clients = [OTTLA_848, OTTLA_CLASSIC, KAFKAJS, CONFLUENT]
   const jars = await kafkaJars().catch((error: Error) => {
     if (!maySkip()) throw error
@@ -245,7 +245,7 @@ async function main(): Promise<void> {
   const there = stack.use(await openClient({ bootstrap: from }))
   const here = stack.use(await openClient({ bootstrap: own.bootstrap }))
   for (const { name, error } of await createTopics(there, TOPICS)) assert.equal(error, null, name)
-  const clients = await clientsAtHand()
+  const clients = await availableClients()
   const first = new Load(there, 1)
   const before = stack.use(new Groups(clients, from))
   await sleep(5_000)

@@ -169,7 +169,7 @@ const write = (page: Page, topic: string): Promise<number> =>
   statusFrom(page, `/api/v1/topics/${topic}/records`, { key: null, value: { text: 'by the API' } })
 const linkTo = (page: Page, topic: string) => page.getByRole('link', { name: topic, exact: true })
 
-export const STORIES: Readonly<Record<string, (company: Company) => Promise<void>>> = {
+export const SCENARIOS: Readonly<Record<string, (company: Company) => Promise<void>>> = {
   async 'a member of a group sees and writes only its topics, and loses access when removed from it'(company) {
     const { url, provider, admin } = company
     const page = await company.newPage()

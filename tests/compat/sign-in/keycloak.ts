@@ -1,6 +1,6 @@
 /**
  * Runs the setup of docs/operate/single-sign-on.md with Keycloak, whose client and settings it takes from that page:
- * the stories of company.ts, Confluent's serializers, and the services in front of Apache Kafka. Maven fetches Keycloak
+ * the scenarios of company.ts, Confluent's serializers, and the services in front of Apache Kafka. Maven fetches Keycloak
  * into `~/.cache/ottla` on first use.
  */
 import assert from 'node:assert/strict'
@@ -24,7 +24,7 @@ import {
   PASSWORD,
   PEOPLE,
   type Provider,
-  STORIES,
+  SCENARIOS,
   startCompany,
 } from './company.ts'
 
@@ -155,7 +155,7 @@ async function main(): Promise<void> {
   )
   await using company = await startCompany(keycloak, { ca, port })
   const parts = {
-    ...STORIES,
+    ...SCENARIOS,
     'Confluent’s serializers act with the permissions of their group': () => serializers(company, ca),
     'the services accept tokens and sign people in, in front of Apache Kafka': () =>
       beforeKafka(company, standalonePort),

@@ -1,5 +1,5 @@
 /**
- * People sign in to the console with OpenID Connect, in Chromium. `npm run interop -- keycloak` tells the same stories
+ * People sign in to the console with OpenID Connect, in Chromium. `npm run interop -- keycloak` runs the same scenarios
  * with Keycloak.
  */
 import assert from 'node:assert/strict'
@@ -8,7 +8,7 @@ import type { Page } from 'playwright-core'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { needs } from '../../support/debian.ts'
 import { reservePort } from '../../support/ports.ts'
-import { type Company, consoleUrlAt, STORIES, signIn, startCompany } from './company.ts'
+import { type Company, consoleUrlAt, SCENARIOS, signIn, startCompany } from './company.ts'
 import { type NpmProvider, startNpmProvider } from './npm-provider.ts'
 
 const PATHS = ['/api/v1/topics', '/registry/subjects', '/topics/pay-in/records?limit=1']
@@ -26,7 +26,7 @@ describe('signing in to the console', await needs('chromium', 'nginx', 'openssl'
 
   after(async () => await stack.disposeAsync())
 
-  for (const [name, story] of Object.entries(STORIES)) test(name, () => story(company))
+  for (const [name, scenario] of Object.entries(SCENARIOS)) test(name, () => scenario(company))
 
   test('a browser enters with a password while the provider is down', async () => {
     const page = await company.newPage('en-US', { httpCredentials: { username: 'admin', password: 'pw' } })

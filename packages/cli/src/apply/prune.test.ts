@@ -23,36 +23,46 @@ const ACLS = 'ann allow,ann deny,bob deny'
 const DONE = 'new; ann:256; bob deny'
 
 /** Acts between the plan and the first change. */
-const afterPlan = (act: (it: TwoBrokers) => Promise<unknown>) => (it: TwoBrokers) =>
-  it.faults.before(CreateAcls, () => act(it))
+const afterPlan = (act: (fixture: TwoBrokers) => Promise<unknown>) => (fixture: TwoBrokers) =>
+  fixture.faults.before(CreateAcls, () => act(fixture))
 
-const CASES: [event: string, act: (it: TwoBrokers) => unknown, code: number, state: string][] = [
-  ['a topic is recreated', afterPlan((it) => it.recreate('a')), 0, `a ${DONE}`],
-  ['a topic is deleted', afterPlan((it) => deleteTopics(it.client, ['a'])), 0, DONE],
+const CASES: [event: string, act: (fixture: TwoBrokers) => unknown, code: number, state: string][] = [
+  ['a topic is recreated', afterPlan((fixture) => fixture.recreate('a')), 0, `a ${DONE}`],
+  ['a topic is deleted', afterPlan((fixture) => deleteTopics(fixture.client, ['a'])), 0, DONE],
   [
     'a user is deleted',
-    afterPlan((it) => deleteUserCredential(it.client, { user: 'ann', mechanism: 'SCRAM-SHA-512' })),
+    afterPlan((fixture) => deleteUserCredential(fixture.client, { user: 'ann', mechanism: 'SCRAM-SHA-512' })),
     0,
     DONE,
   ],
-  ['another creates the new topic', afterPlan((it) => it.fill('new')), 5, `a b new; ann:256 ann:512; ${ACLS}`],
-  ['a topic is hidden', afterPlan((it) => it.deny('all topic a')), 6, `b new; ann:256 ann:512; ${ACLS}`],
+  [
+    'another creates the new topic',
+    afterPlan((fixture) => fixture.fill('new')),
+    5,
+    `a b new; ann:256 ann:512; ${ACLS}`,
+  ],
+  ['a topic is hidden', afterPlan((fixture) => fixture.deny('all topic a')), 6, `b new; ann:256 ann:512; ${ACLS}`],
   [
     'a topic may not be deleted',
-    afterPlan((it) => it.deny('delete cluster').then(() => it.deny('delete topic b'))),
+    afterPlan((fixture) => fixture.deny('delete cluster').then(() => fixture.deny('delete topic b'))),
     6,
     `b new; ann:256 ann:512; ${ACLS}`,
   ],
   [
     'an ACL may not be created',
-    afterPlan((it) => it.deny('alter cluster')),
+    afterPlan((fixture) => fixture.deny('alter cluster')),
     6,
     'a b; ann:256 ann:512; ann allow,ann deny',
   ],
-  ['a user cannot be deleted', (it) => it.faults.reject(AlterUserScramCredentials), 1, `new; ann:256 ann:512; ${ACLS}`],
+  [
+    'a user cannot be deleted',
+    (fixture) => fixture.faults.reject(AlterUserScramCredentials),
+    1,
+    `new; ann:256 ann:512; ${ACLS}`,
+  ],
   [
     'the second ACL cannot be deleted',
-    (it) => it.faults.before(DeleteAcls, async () => it.faults.reject(DeleteAcls)),
+    (fixture) => fixture.faults.before(DeleteAcls, async () => fixture.faults.reject(DeleteAcls)),
     1,
     'new; ann:256; ann deny,bob deny',
   ],
@@ -66,28 +76,28 @@ async function addUser({ client }: TwoBrokers): Promise<void> {
 for (const [event, act, code, state] of CASES) {
   test(
     `pruning ${code === 0 ? 'completes' : 'stops'} if ${event}`,
-    onTwoBrokers(async (it) => {
-      await createTopics(it.client, [{ name: 'a' }, { name: 'b' }])
-      await createAcls(it.client, ['ann allow all topic x', 'ann deny write topic x'].map(aclOf))
-      await addUser(it)
-      act(it)
+    onTwoBrokers(async (fixture) => {
+      await createTopics(fixture.client, [{ name: 'a' }, { name: 'b' }])
+      await createAcls(fixture.client, ['ann allow all topic x', 'ann deny write topic x'].map(aclOf))
+      await addUser(fixture)
+      act(fixture)
       assert.match(
-        await commandLine(it)(APPLY, { code, file: FILE }),
+        await commandLine(fixture)(APPLY, { code, file: FILE }),
         code === 0 ? /Made 7 changes/ : /Stopped after \d of 7/,
       )
-      const acls = (await it.acls()).map((text) => text.split(' ', 2).join(' '))
-      assert.equal([await it.topics(), await it.users(), acls].join('; '), state)
+      const acls = (await fixture.acls()).map((text) => text.split(' ', 2).join(' '))
+      assert.equal([await fixture.topics(), await fixture.users(), acls].join('; '), state)
     }),
   )
 }
 
 test(
   'no credential of the user of the command is pruned',
-  onTwoBrokers(async (it) => {
-    await addUser(it)
+  onTwoBrokers(async (fixture) => {
+    await addUser(fixture)
     const planAs = (username: string) => {
       const planning = {
-        client: it.client,
+        client: fixture.client,
         prune: new Set(['users']),
         context: { clientSettings: { sasl: { username } } },
       }
@@ -100,9 +110,9 @@ test(
 
 test(
   'a throttle is not pruned, and neither is a topic whose protection cannot be read',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     const apply = (options: string, topics: string, code = 0) =>
-      commandLine(it)(`apply /file ${options}`, { code, file: `topics: [${topics}]` })
+      commandLine(fixture)(`apply /file ${options}`, { code, file: `topics: [${topics}]` })
     for (const factor of [1, 2])
       assert.match(
         await apply('--json', `{ name: a, replicationFactor: ${factor} }`),
@@ -110,15 +120,15 @@ test(
       )
     await apply('--execute', '{ name: a, settings: { leader.replication.throttled.replicas: "*" } }')
     assert.equal(await apply('--prune settings', '{ name: a }'), 'Nothing to change.\n')
-    it.faults.once(DescribeConfigs, async () => ({ results: [{ errorCode: -1 }] }))
+    fixture.faults.once(DescribeConfigs, async () => ({ results: [{ errorCode: -1 }] }))
     await apply('--prune topics --execute', '', 1)
-    assert.equal(await it.topics(), 'a')
+    assert.equal(await fixture.topics(), 'a')
   }),
 )
 
 test(
   'an ACL that differs from a listed one in any field is pruned, and no other',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     const listed = aclOf('bob deny read topic x')
     const differences = [
       {},
@@ -131,28 +141,28 @@ test(
       { host: '10.0.0.1' },
     ] as const
     await createAcls(
-      it.client,
+      fixture.client,
       differences.map((difference) => ({ ...listed, ...difference })),
     )
-    await commandLine(it)('apply /file --prune acls --execute', {
+    await commandLine(fixture)('apply /file --prune acls --execute', {
       file: 'acls: [{ principal: User:bob, deny: read, topic: x }]',
     })
-    assert.deepEqual(await listAcls(it.client), [listed])
+    assert.deepEqual(await listAcls(fixture.client), [listed])
   }),
 )
 
 test(
   'nothing is pruned without --execute, or if the file lacks the section of any named kind',
-  onTwoBrokers(async (it) => {
-    await createTopics(it.client, [{ name: 'a' }])
-    await addUser(it)
+  onTwoBrokers(async (fixture) => {
+    await createTopics(fixture.client, [{ name: 'a' }])
+    await addUser(fixture)
     for (const [options, file, code] of [
       ['topics,users --json', 'topics: []\nusers: []', 0],
       ['topics,users --execute', 'topics: []', 2],
       ['users,acls --execute', 'users: []', 2],
       ['users,settings --execute', 'users: []', 2],
     ] as const)
-      await commandLine(it)(`apply /file --prune ${options}`, { code, file })
-    assert.deepEqual([await it.topics(), await it.users()], ['a', 'ann:256 ann:512'])
+      await commandLine(fixture)(`apply /file --prune ${options}`, { code, file })
+    assert.deepEqual([await fixture.topics(), await fixture.users()], ['a', 'ann:256 ann:512'])
   }),
 )

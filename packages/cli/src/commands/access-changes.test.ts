@@ -10,8 +10,8 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'acl remove takes only the ACLs that match every option, and names those that remain after a failure',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     const acl = aclOf('ann allow read topic a')
     const differences = [
       { principal: 'User:bob' },
@@ -22,13 +22,13 @@ test(
       { patternType: 'prefixed' },
       { host: '10.0.0.1' },
     ] as const
-    await createAcls(it.client, [acl, ...differences.map((difference) => ({ ...acl, ...difference }))])
+    await createAcls(fixture.client, [acl, ...differences.map((difference) => ({ ...acl, ...difference }))])
     assert.match(
       await ottla('acl remove User:ann --allow read --topic a --host *'),
       /HOST\nUser:ann allow read topic a \*\n$/,
     )
-    assert.equal((await it.acls()).length, differences.length)
-    it.faults.once(DeleteAcls, async ({ filters }, send) => {
+    assert.equal((await fixture.acls()).length, differences.length)
+    fixture.faults.once(DeleteAcls, async ({ filters }, send) => {
       await send({ filters: filters.slice(0, 1) })
       throw new Error('planted')
     })
@@ -36,23 +36,23 @@ test(
       await ottla('acl remove User:ann --topic b --group a', { code: 1 }),
       /HOST\nUser:ann allow read topic b \*\nNot removed: allow read on group a\nottla: planted\n$/,
     )
-    it.faults.once(CreateAcls, async (_, send) => {
+    fixture.faults.once(CreateAcls, async (_, send) => {
       const response = await send()
       setError(response.results[1], 'INVALID_REQUEST')
       return response
     })
     assert.match(await ottla('acl add User:eve --allow read -t a -t b', { code: 1 }), /HOST\n.* topic a \*\nottla: /)
-    await it.deny('alter cluster')
+    await fixture.deny('alter cluster')
     assert.match(await ottla('acl remove User:ann', { code: 6 }), /^ottla: /)
   }),
 )
 
 test(
   'user remove takes one mechanism of one user, by default one that the user has',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     for (const user of ['ann', 'bob'])
       for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)
-        await setUserCredential(it.client, { user, mechanism, password: 'x' })
+        await setUserCredential(fixture.client, { user, mechanism, password: 'x' })
     for (const [line, code, left] of [
       ['remove bob --mechanism SCRAM-SHA-512', 0, 'ann:256 ann:512 bob:256'],
       ['remove ann', 0, 'ann:512 bob:256'],
@@ -60,8 +60,8 @@ test(
       ['remove ann', 4, 'bob:256'],
       ['set without-password', 2, 'bob:256'],
     ] as const) {
-      await commandLine(it)(`user ${line}`, { code })
-      assert.equal(await it.users(), left, line)
+      await commandLine(fixture)(`user ${line}`, { code })
+      assert.equal(await fixture.users(), left, line)
     }
   }),
 )

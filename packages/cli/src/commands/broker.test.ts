@@ -15,7 +15,7 @@ const STRAYS = Object.entries({ old: 'unknown-origin', needed: 'awaiting-replica
 
 test(
   'strays are removed only on request, and one that may be needed only by its name',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     const cases: [options: string, code: number, removed: string, secondFails?: 'listing' | 'removal'][] = [
       ['1 2', 0, ''],
       ['--name old', 0, ''],
@@ -29,16 +29,16 @@ test(
     ]
     for (const [options, code, expected, secondFails] of cases) {
       const removed: string[] = []
-      it.faults.on(DescribeStrays, async (_, __, at) => ({
+      fixture.faults.on(DescribeStrays, async (_, __, at) => ({
         errorCode: at === SECOND && secondFails === 'listing' ? -1 : 0,
         strays: STRAYS,
       }))
-      it.faults.on(RemoveStrays, async ({ strays }, _, at) => {
+      fixture.faults.on(RemoveStrays, async ({ strays }, _, at) => {
         if (at === SECOND && secondFails === 'removal') return { errorCode: -1 }
         removed.push(...strays.map(({ name }) => `${at === FIRST ? 1 : 2}:${name}`))
         return { errorCode: 0 }
       })
-      const output = await commandLine(it)(`broker strays ${options}`, { code })
+      const output = await commandLine(fixture)(`broker strays ${options}`, { code })
       const shown = Array.from(output.matchAll(/^(\d) \/data (\w+) .* removed$/gm), ([, id, name]) => `${id}:${name}`)
       assert.deepEqual([removed.sort().join(' '), shown.join(' ')], [expected, expected], options)
     }
@@ -47,14 +47,14 @@ test(
 
 test(
   'settings change for the named broker, and only a stopped broker is unregistered',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     await ottla('broker alter 2 --set message.max.bytes=5000')
     assert.match(await ottla('broker describe 2'), /message.max.bytes 5000 dynamic-broker/)
     assert.doesNotMatch(await ottla('broker describe 1'), /message.max.bytes/)
     await ottla('broker unregister 2', { code: 1 })
-    await it.stopSecond()
-    it.faults.once(UnregisterBroker, (_, send) =>
+    await fixture.stopSecond()
+    fixture.faults.once(UnregisterBroker, (_, send) =>
       send().then(() => Promise.reject(new ProtocolError('REQUEST_TIMED_OUT'))),
     )
     assert.match(await ottla('broker unregister 2 3', { code: 4 }), /^Broker 2 is unregistered\nottla: .*broker 3/)
@@ -63,15 +63,15 @@ test(
 
 test(
   'an election is unclean, and a feature is downgraded, only on request',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
     const sent: unknown[] = []
-    it.faults.on(ElectLeaders, ({ electionType, topicPartitions }, send) => {
+    fixture.faults.on(ElectLeaders, ({ electionType, topicPartitions }, send) => {
       sent.push([electionType, topicPartitions])
       return send()
     })
-    it.faults.on(UpdateFeatures, async ({ featureUpdates }) => {
+    fixture.faults.on(UpdateFeatures, async ({ featureUpdates }) => {
       sent.push(featureUpdates.map(({ upgradeType }) => upgradeType))
       return { errorCode: 0 }
     })
@@ -80,7 +80,7 @@ test(
     await ottla('cluster features --set x=1 --set y=1')
     await ottla('cluster features --set x=1 --downgrade')
     assert.deepEqual(sent, [[0, null], [1, [{ topic: 'b', partitions: [1] }]], [1, 1], [2]])
-    await it.stopSecond()
+    await fixture.stopSecond()
     assert.match(await ottla('cluster elect-leaders --unclean --topic a', { code: 1 }), /"a-1"/)
   }),
 )

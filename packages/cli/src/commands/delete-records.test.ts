@@ -9,10 +9,10 @@ const DELETE = 'topic delete-records a --before'
 
 test(
   'deletes what the options select, and nothing in a dry run or for an implausible position',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a')
-    const inSeconds = (seconds: number) => `@${it.time.wallMs() + seconds * 1_000}`
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a')
+    const inSeconds = (seconds: number) => `@${fixture.time.wallMs() + seconds * 1_000}`
     const steps: [options: string, code: number, output: RegExp, starts: string][] = [
       ['beginning', 2, /expected end/, '0 0'],
       ['-2', 2, /expected end/, '0 0'],
@@ -38,20 +38,20 @@ test(
     ]
     for (const [options, code, output, starts] of steps) {
       assert.match(await ottla(`${DELETE} ${options}`, { code }), output)
-      assert.equal(await it.starts('a'), starts, options)
+      assert.equal(await fixture.starts('a'), starts, options)
     }
   }),
 )
 
 test(
   'shows the partitions that are done, and fails if another could not be planned or deleted',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a')
-    it.faults.reject(DeleteRecords, (_, at) => at === SECOND)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a')
+    fixture.faults.reject(DeleteRecords, (_, at) => at === SECOND)
     assert.match(await ottla(`${DELETE} end`, { code: 1 }), /AT\n0 4 0 4\nottla: planted\n$/)
-    it.faults.clear()
-    it.faults.reject(ListOffsets, (_, at) => at === FIRST)
+    fixture.faults.clear()
+    fixture.faults.reject(ListOffsets, (_, at) => at === FIRST)
     assert.match(await ottla(`${DELETE} end --dry-run`, { code: 1 }), /AT\n1 4 0 4\nNothing .*\nottla: planted\n$/)
     assert.match(await ottla(`${DELETE} end`, { code: 1 }), /AT\n1 4 0 4\nottla: planted\n$/)
   }),
@@ -59,19 +59,19 @@ test(
 
 test(
   'says that the outcome is unknown if a leader stops before its response',
-  onTwoBrokers(async (it) => {
-    await it.fill('a')
-    it.faults.loseResponse(DeleteRecords, it.stopSecond)
-    const output = await commandLine(it)(`${DELETE} end --partitions 1`, { code: 1 })
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a')
+    fixture.faults.loseResponse(DeleteRecords, fixture.stopSecond)
+    const output = await commandLine(fixture)(`${DELETE} end --partitions 1`, { code: 1 })
     assert.match(output, /^The outcome is unknown for a-1: records may have been deleted\.\nottla: /)
   }),
 )
 
 test(
   'names the setting that forbids a deletion',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
     for (const [topic, setting] of Object.entries({ a: 'cleanup.policy=compact', b: 'deletion.protection=true' })) {
       await ottla(`topic alter ${topic} --set ${setting}`)
       assert.match(await ottla(`topic delete-records ${topic} --before 1`, { code: 1 }), new RegExp(setting))
@@ -82,13 +82,13 @@ test(
 for (const setting of ['cleanup.policy=compact', 'deletion.protection=true']) {
   test(
     `a dry run fails as the deletion does with ${setting}`,
-    onTwoBrokers(async (it) => {
-      const ottla = commandLine(it)
-      await it.fill('a')
+    onTwoBrokers(async (fixture) => {
+      const ottla = commandLine(fixture)
+      await fixture.fill('a')
       await ottla(`topic alter a --set ${setting}`)
       assert.match(await ottla('topic describe a'), new RegExp(setting.replace('=', '[= ]')))
       await ottla(`${DELETE} 1`, { code: 1 })
-      assert.equal(await it.starts('a'), '0 0')
+      assert.equal(await fixture.starts('a'), '0 0')
       assert.match(await ottla(`${DELETE} 1 --dry-run`, { code: 1 }), new RegExp(setting))
     }),
   )

@@ -6,11 +6,11 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'deletes only the selected offsets and groups, and fails if one of them remains',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
-    for (const group of ['g', 'h', 'i']) await it.commit(group, 'a0=1 a1=2 b0=3 b1=4')
-    await it.join('h', 'b')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
+    for (const group of ['g', 'h', 'i']) await fixture.commit(group, 'a0=1 a1=2 b0=3 b1=4')
+    await fixture.join('h', 'b')
     const steps: [line: string, code: number, output: RegExp, group: string, left: string][] = [
       [
         'delete-offsets g --topic a --dry-run',
@@ -41,9 +41,9 @@ test(
     ]
     for (const [line, code, output, group, left] of steps) {
       assert.match(await ottla(`group ${line}`, { code }), output)
-      assert.equal(await it.committed(group), left, line)
+      assert.equal(await fixture.committed(group), left, line)
     }
-    it.faults.reject(DeleteGroups, ({ groupsNames }) => groupsNames.includes('h'))
+    fixture.faults.reject(DeleteGroups, ({ groupsNames }) => groupsNames.includes('h'))
     assert.equal(await ottla('group delete i h', { code: 1 }), 'Deleted group i\nottla: planted\n')
   }),
 )

@@ -15,11 +15,11 @@ const ABORT = 'transaction abort a:1 --start-offset 5'
 
 /** Runs the scenario while two producers each have a transaction open in both partitions, from the offsets 4 and 5. */
 function withTransactions(scenario: (cluster: TwoBrokers, open: () => Promise<string>) => Promise<void>) {
-  return onTwoBrokers(async (it) => {
-    await it.fill('a')
+  return onTwoBrokers(async (fixture) => {
+    await fixture.fill('a')
     const open = async () => {
       const found = await describeProducers(
-        it.client,
+        fixture.client,
         [0, 1].map((partition) => ({ topic: 'a', partition })),
       )
       return found
@@ -33,13 +33,13 @@ function withTransactions(scenario: (cluster: TwoBrokers, open: () => Promise<st
         .join(' ')
     }
     const during = async (timestampMs: number, act: () => Promise<void>) => {
-      await using producer = new Producer(it.client, { transactionalId: `${timestampMs}` })
+      await using producer = new Producer(fixture.client, { transactionalId: `${timestampMs}` })
       await producer.transaction(async (transaction) => {
         for (const partition of [0, 1]) await transaction.send('a', { partition, value: 'x', timestampMs })
         await act()
       })
     }
-    await during(it.time.wallMs() - 60_000, () => during(1_000, () => scenario(it, open)))
+    await during(fixture.time.wallMs() - 60_000, () => during(1_000, () => scenario(fixture, open)))
   })
 }
 
@@ -54,13 +54,13 @@ function forget({ faults }: TwoBrokers): void {
 
 test(
   'only an old transaction that no coordinator will end is hanging, and only --execute aborts it',
-  withTransactions(async (it, open) => {
-    const ottla = commandLine(it)
+  withTransactions(async (fixture, open) => {
+    const ottla = commandLine(fixture)
     const hanging = async (options: string) =>
       `${(await ottla(`transaction find-hanging ${options}`)).match(/^a \d \d/gm) ?? ''}`
     assert.equal(await hanging('--topic a'), '')
     assert.match(await ottla(`${ABORT} --execute`, { code: 1 }), /is not hanging/)
-    forget(it)
+    forget(fixture)
     for (const [options, found] of Object.entries({
       '--topic a': 'a 1 5',
       '--topic a:0': '',
@@ -73,34 +73,36 @@ test(
     assert.match(await ottla(ABORT), /Nothing was changed/)
     assert.equal(await open(), '4,5 4,5')
     // A second marker could abort the producer's next transaction.
-    it.faults.loseResponse(WriteTxnMarkers, async () => it.faults.reject(WriteTxnMarkers))
-    assert.match(await ottla(`${ABORT} --execute`).finally(() => it.faults.clear()), /was aborted/)
+    fixture.faults.loseResponse(WriteTxnMarkers, async () => fixture.faults.reject(WriteTxnMarkers))
+    assert.match(await ottla(`${ABORT} --execute`).finally(() => fixture.faults.clear()), /was aborted/)
     assert.equal(await open(), '4 4,5')
   }),
 )
 
 test(
   'nothing is aborted while a coordinator cannot be asked, or if the transaction ends during the check',
-  withTransactions(async (it, open) => {
-    const ottla = commandLine(it)
-    it.faults.on(DescribeTransactions, async (_, send) => {
+  withTransactions(async (fixture, open) => {
+    const ottla = commandLine(fixture)
+    fixture.faults.on(DescribeTransactions, async (_, send) => {
       const response = await send()
       for (const row of response.transactionStates)
         setError(Object.assign(row, { topics: [] }), 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
       return response
     })
     await ottla(`${ABORT} --execute`, { code: 6 })
-    forget(it)
-    it.faults.before(ListTransactions, async () => it.faults.once(DescribeProducers, async () => ({ topics: [] })))
+    forget(fixture)
+    fixture.faults.before(ListTransactions, async () =>
+      fixture.faults.once(DescribeProducers, async () => ({ topics: [] })),
+    )
     assert.match(await ottla(`${ABORT} --execute`, { code: 1 }), /is not hanging/)
-    it.faults.on(Metadata, async (_, send) => {
+    fixture.faults.on(Metadata, async (_, send) => {
       const response = await send()
       for (const { name, partitions } of response.topics)
         if (name === '__transaction_state') Object.assign(partitions[0]!, { leaderId: -1 })
       return response
     })
     assert.match(await ottla(`${ABORT} --execute`, { code: 1 }), /"__transaction_state-0" has no leader/)
-    it.faults.clear()
+    fixture.faults.clear()
     assert.equal(await open(), '4,5 4,5')
   }),
 )

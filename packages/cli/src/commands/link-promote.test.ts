@@ -29,28 +29,28 @@ const CASES: [options: string, comparisons: string[], code: number, promoted: st
 
 test(
   'mirrors are promoted only if each difference is accepted, and stop early only if they cannot catch up',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     await createTopics(
-      it.client,
+      fixture.client,
       ['a', 'b', 'foreign', 'plain'].map((name) => ({ name })),
     )
     for (const [options, comparisons, code, expected] of CASES) {
       const links = new Map(Object.entries({ old: 'a setting', a: 'old', b: 'old', foreign: 'another' }))
       const promoted: string[] = []
       let round = 0
-      it.faults.on(DescribeConfigs, async ({ resources }) => {
+      fixture.faults.on(DescribeConfigs, async ({ resources }) => {
         const value = links.get(resources[0]!.resourceName)
         return { results: [{ errorCode: 0, configs: value === undefined ? [] : [{ name: 'mirror.link', value }] }] }
       })
-      it.faults.on(IncrementalAlterConfigs, async ({ resources }) => {
+      fixture.faults.on(IncrementalAlterConfigs, async ({ resources }) => {
         const { resourceName, configs } = resources[0]!
-        it.time.after(200, () => {
+        fixture.time.after(200, () => {
           promoted.push(`${resourceName}=${configs[0]!.value}`)
           links.delete(resourceName)
         })
         return { responses: [{ errorCode: 0 }] }
       })
-      it.faults.on(VerifyLink, async () => {
+      fixture.faults.on(VerifyLink, async () => {
         const text = comparisons[round++] ?? comparisons.at(-1)!
         const differences = Array.from(text.matchAll(/(\S+)=(\S+)/g), ([, name, status]) => ({
           name,
@@ -61,8 +61,8 @@ test(
         }))
         return { errorCode: text === 'fails' ? -1 : 0, topics: [], differences, unverified: [] }
       })
-      await commandLine(it)(`link promote old${options}`, { code })
-      if (code !== 0) await it.time.sleep(300)
+      await commandLine(fixture)(`link promote old${options}`, { code })
+      if (code !== 0) await fixture.time.sleep(300)
       assert.equal(promoted.join(' '), expected, `${options} ${comparisons}`)
     }
   }),

@@ -30,10 +30,10 @@ function withOldLink({ faults }: TwoBrokers): string[] {
 
 test(
   'a link is changed only as the options say, and its deletion names what was not mirrored',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    await it.deny('describeConfigs topic b')
-    const changes = withOldLink(it)
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    await fixture.deny('describeConfigs topic b')
+    const changes = withOldLink(fixture)
     const create = `create new --from ${SECOND} --topics`
     const created = `new bootstrap.servers=${SECOND}`
     const cases: [line: string, code: number, output: RegExp, changes: string][] = [
@@ -55,10 +55,10 @@ test(
       ],
     ]
     for (const [line, code, output, expected] of cases) {
-      assert.match(await commandLine(it)(`link ${line}`, { code, file: 'security.protocol=plaintext' }), output)
+      assert.match(await commandLine(fixture)(`link ${line}`, { code, file: 'security.protocol=plaintext' }), output)
       assert.equal(changes.splice(0).join(' '), expected, line)
     }
-    it.faults.reject(VerifyLink)
-    assert.match(await commandLine(it)('link delete old'), /source \(unknown\): planted/)
+    fixture.faults.reject(VerifyLink)
+    assert.match(await commandLine(fixture)('link delete old'), /source \(unknown\): planted/)
   }),
 )

@@ -7,13 +7,13 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'queue retry keeps to its count, and reports the jobs that it has sent before a failure',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await addDeadJobs(it.client)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await addDeadJobs(fixture.client)
     assert.equal(await ottla('queue retry q --count 1'), 'Sent 1 dead job back to q\n')
-    it.faults.reject(DeleteRecords, ({ topics }) => topics[0]!.partitions[0]!.partitionIndex === 1)
+    fixture.faults.reject(DeleteRecords, ({ topics }) => topics[0]!.partitions[0]!.partitionIndex === 1)
     assert.equal(await ottla('queue retry q', { code: 1 }), 'Sent 1 dead job back to q\nottla: planted\n')
-    it.faults.clear()
+    fixture.faults.clear()
     assert.deepEqual(JSON.parse(await ottla('queue retry q --json')), { retried: 2, kept: 0 })
     await ottla('queue pause typo', { code: 4 })
   }),

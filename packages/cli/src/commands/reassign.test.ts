@@ -9,7 +9,7 @@ import { INTERRUPT_MS, scriptedBroker } from '../testing/scripted-broker.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
 /** The topic `t` has two partitions on broker 1. */
-async function fixture() {
+async function openFixture() {
   const cluster = await threeMachines()
   const reassign = (targets: readonly (readonly number[])[], options = '--execute') => {
     const partitions = targets.map((replicas, partition) => ({ topic: 't', partition, replicas }))
@@ -30,7 +30,7 @@ async function fixture() {
 }
 
 test('a plan is only shown without --execute, and partitions that are in place are counted apart', async () => {
-  await using cluster = await fixture()
+  await using cluster = await openFixture()
   assert.match(await cluster.reassign([[2, 3], [1]], ''), /t +0 +1 +2,3\n.*\nNothing was changed/)
   assert.equal(await cluster.replicas(), '1 1')
   assert.match(await cluster.reassign([[2, 3], [1]]), /\n1 reassignment has started.*\n1 partition already had/)
@@ -38,14 +38,14 @@ test('a plan is only shown without --execute, and partitions that are in place a
 })
 
 test('a throttled plan may change the replication factor, and ends when its moves are done', async () => {
-  await using cluster = await fixture()
+  await using cluster = await openFixture()
   assert.match(await cluster.reassign([[2, 3], [3]], '--execute --throttle 1MB'), /2 moves done, and the throttle was/)
   assert.equal(await cluster.ottla('cluster moves --json'), '[]\n')
   assert.equal(await cluster.replicas(), '2,3 3')
 })
 
 test('a move changes no replication factor, makes no partition under-replicated, and does not stop ottla apply', async () => {
-  await using cluster = await fixture()
+  await using cluster = await openFixture()
   await cluster.stop(3)
   await cluster.reassign([[3], [1]])
   assert.equal(await cluster.replicas(), '3,1 1')
@@ -56,7 +56,7 @@ test('a move changes no replication factor, makes no partition under-replicated,
 })
 
 test('a reassignment and a cancellation that weaken a partition warn first, and go on', async () => {
-  await using cluster = await fixture()
+  await using cluster = await openFixture()
   assert.doesNotMatch(await cluster.reassign([[1, 2], [1]]), /Warning/)
   assert.equal(await cluster.replicas(), '1,2 1')
   const warning = /Warning: this weakens 1 partition\..*\n {2}t-0: 0 instead of 1, if a broker fails\n/
@@ -93,7 +93,7 @@ for (const [targets, report] of [
   [[[3], [3]], /\n2 reassignments were cancelled\.\n$/],
 ] as const) {
   test(`cancelling ${targets.length} of two partitions' moves restores their replicas`, async () => {
-    await using cluster = await fixture()
+    await using cluster = await openFixture()
     await cluster.stop(3)
     assert.match(await cluster.reassign(targets), /blocked until these brokers are running: 3\./)
     assert.equal(JSON.parse(await cluster.ottla('cluster moves --json')).length, targets.length)
@@ -104,19 +104,19 @@ for (const [targets, report] of [
 
 /** The broker lists three moves. */
 async function movingBroker() {
-  const it = await scriptedBroker()
+  const fixture = await scriptedBroker()
   const partitions = [0, 1, 2].map((partitionIndex) => ({
     partitionIndex,
     replicas: [1],
     addingReplicas: [],
     removingReplicas: [],
   }))
-  it.broker.on(ListPartitionReassignments, () => ({
+  fixture.broker.on(ListPartitionReassignments, () => ({
     errorCode: 0,
     errorMessage: null,
     topics: [{ name: 't', partitions }],
   }))
-  return it
+  return fixture
 }
 
 test('a move that has ended or cannot be cancelled does not count as cancelled', async () => {

@@ -8,9 +8,9 @@ const RESET = 'group reset-offsets g'
 
 test(
   'sets the selected offsets only with --execute, and warns of likely mistakes',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
     const steps: [options: string, code: number, output: RegExp, committed: string][] = [
       ['--all-topics --to end --execute', 4, /has no committed offsets/, ''],
       [
@@ -42,13 +42,13 @@ test(
     ]
     for (const [options, code, output, committed] of steps) {
       assert.match(await ottla(`${RESET} ${options}`, { code, file: 'a,0,3\nb,0,0\n' }), output)
-      assert.equal(await it.committed('g'), committed, options)
+      assert.equal(await fixture.committed('g'), committed, options)
     }
-    await it.append('b', [it.time.wallMs()])
+    await fixture.append('b', [fixture.time.wallMs()])
     assert.match(await ottla(`${RESET} --topic b:0 --by-duration PT1H`), /^TOPIC.*\nb 0 0 4 5 1\n/)
     await ottla('group reset-offsets h --topic a --to 1 --share --execute')
     assert.deepEqual(
-      (await describeGroups(it.client, ['g', 'h'])).map(({ type }) => type),
+      (await describeGroups(fixture.client, ['g', 'h'])).map(({ type }) => type),
       ['classic', 'share'],
     )
   }),
@@ -56,31 +56,31 @@ test(
 
 test(
   'fails for a group with a member, and says which offsets were set if a topic is denied',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
-    await it.deny('read topic b')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
+    await fixture.deny('read topic b')
     const output = await ottla(`${RESET} --topic a:0 --topic b:0 --to 1 --execute`, { code: 6 })
     assert.match(output, /LAG\na 0 - 1 4 3\nOnly these offsets were reset\.\nottla: Cannot set the offset of "b-0"/)
     assert.match(await ottla(`${RESET} --topic b --to 1 --execute`, { code: 6 }), /^ottla: /)
-    await it.join('g', 'a')
+    await fixture.join('g', 'a')
     assert.match(await ottla(`${RESET} --all-topics --to 2`, { code: 1 }), /has 1 member, whose commits/)
-    assert.equal(await it.committed('g'), 'a0=1')
+    assert.equal(await fixture.committed('g'), 'a0=1')
   }),
 )
 
 test(
   'a file with times positions a group by them, and never past a record that it has not read',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
-    await it.fill('a', 'b')
-    await it.commit('source', 'a0=3 a1=4 b0=1')
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a', 'b')
+    await fixture.commit('source', 'a0=3 a1=4 b0=1')
     const exported = await ottla('group export-offsets source --times')
     assert.equal(exported, 'topic,partition,offset,next-time,last-time\na,0,3,4000,\na,1,4,,4000\nb,0,1,2000,\n')
     const file = `${exported.replaceAll(/^(\w,\d),\d/gm, '$1,2')}b,1,2,,\n`
     await ottla(`${RESET} --from-file /file --execute`, { code: 4, file: `${file}b,2,2,,\n` })
-    assert.equal(await it.committed('g'), '')
+    assert.equal(await fixture.committed('g'), '')
     await ottla(`${RESET} --from-file /file --execute`, { file })
-    assert.equal(await it.committed('g'), 'a0=3 a1=4 b0=1 b1=0')
+    assert.equal(await fixture.committed('g'), 'a0=3 a1=4 b0=1 b1=0')
   }),
 )

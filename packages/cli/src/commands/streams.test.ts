@@ -8,13 +8,13 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'a reset deletes nothing in a dry run, only the named state, and says what a failure has left',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     await createTopics(
-      it.client,
+      fixture.client,
       ['app-catalog', 'app-x-changelog', 'app-y-changelog'].map((name) => ({ name })),
     )
-    await using producer = new Producer(it.client)
+    await using producer = new Producer(fixture.client)
     for (const name of ['x', 'y'])
       await producer.send('app-catalog', {
         key: `app-${name}-changelog`,
@@ -25,11 +25,11 @@ test(
       /^Would delete group app\n(Would delete topic .*\n){3}Nothing/,
     )
     assert.equal(await ottla('streams reset app --state x'), 'Deleted topic app-x-changelog\n')
-    it.faults.reject(DeleteTopics, ({ topics }) => topics[0]!.name === 'app-catalog')
+    fixture.faults.reject(DeleteTopics, ({ topics }) => topics[0]!.name === 'app-catalog')
     assert.equal(
       await ottla('streams reset app', { code: 1 }),
       'Deleted group app\nDeleted topic app-y-changelog\nNot deleted: topic app-catalog\nottla: planted\n',
     )
-    assert.equal(await it.topics(), 'app-catalog')
+    assert.equal(await fixture.topics(), 'app-catalog')
   }),
 )

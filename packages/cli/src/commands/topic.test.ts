@@ -17,7 +17,7 @@ function timeOut({ faults }: TwoBrokers, meanwhile: () => Promise<unknown>): voi
 
 const DELETIONS: [
   what: string,
-  act: (it: TwoBrokers) => unknown,
+  act: (fixture: TwoBrokers) => unknown,
   names: string,
   code: number,
   output: RegExp,
@@ -28,7 +28,7 @@ const DELETIONS: [
   ['tolerates a missing topic', () => {}, 'a c --if-exists', 0, /^Deleted topic a\n$/, 'b'],
   [
     'is denied for one topic',
-    async (it) => [await it.deny('delete topic b'), await it.deny('delete cluster')],
+    async (fixture) => [await fixture.deny('delete topic b'), await fixture.deny('delete cluster')],
     'a b --if-exists',
     6,
     /^Deleted topic a\nottla: .*"b"/,
@@ -36,17 +36,31 @@ const DELETIONS: [
   ],
   [
     'is allowed only by an ACL of the cluster',
-    (it) => createAcls(it.client, [aclOf('ann allow read topic b')]),
+    (fixture) => createAcls(fixture.client, [aclOf('ann allow read topic b')]),
     'a b',
     0,
     BOTH,
     '',
   ],
-  ['loses its response', (it) => it.faults.loseResponse(DeleteTopics), 'a c', 4, /^Deleted topic a\nottla: .*"c"/, 'b'],
-  ['is retried after a topic was recreated', (it) => timeOut(it, () => it.recreate('a')), 'a b', 0, BOTH, 'a'],
+  [
+    'loses its response',
+    (fixture) => fixture.faults.loseResponse(DeleteTopics),
+    'a c',
+    4,
+    /^Deleted topic a\nottla: .*"c"/,
+    'b',
+  ],
+  [
+    'is retried after a topic was recreated',
+    (fixture) => timeOut(fixture, () => fixture.recreate('a')),
+    'a b',
+    0,
+    BOTH,
+    'a',
+  ],
   [
     'is retried after a topic was hidden',
-    (it) => timeOut(it, () => it.deny('all topic a')),
+    (fixture) => timeOut(fixture, () => fixture.deny('all topic a')),
     'a b',
     6,
     /^Deleted topic b\nottla: .*"a"/,
@@ -57,22 +71,22 @@ const DELETIONS: [
 for (const [what, act, names, code, output, left] of DELETIONS) {
   test(
     `topic delete reports each topic if it ${what}`,
-    onTwoBrokers(async (it) => {
-      await createTopics(it.client, [{ name: 'a' }, { name: 'b' }])
-      await act(it)
-      assert.match(await commandLine(it)(`topic delete ${names}`, { code }), output)
-      await deleteAcls(it.client, [{}])
-      assert.equal(await it.topics(), left)
+    onTwoBrokers(async (fixture) => {
+      await createTopics(fixture.client, [{ name: 'a' }, { name: 'b' }])
+      await act(fixture)
+      assert.match(await commandLine(fixture)(`topic delete ${names}`, { code }), output)
+      await deleteAcls(fixture.client, [{}])
+      assert.equal(await fixture.topics(), left)
     }),
   )
 }
 
 test(
   'creating, growing and altering a topic fail unless this command has made the change',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     await ottla('topic create a -p 2 --set retention.ms=5')
-    it.faults.loseResponse(CreateTopics)
+    fixture.faults.loseResponse(CreateTopics)
     assert.match(await ottla('topic create a b -p 2', { code: 5 }), /^Created topic b with 2 .*"a": it already exists/s)
     assert.match(await ottla('topic create a -p 3 --if-not-exists'), /^Topic a is unchanged, with 2 partitions/)
     await ottla('topic create a c/d --if-not-exists', { code: 1 })
@@ -82,7 +96,7 @@ test(
     await ottla('topic alter a --unset retention.ms --set retention.bytes=7')
     const [{ configs, partitions }] = JSON.parse(await ottla('topic describe a --json'))
     assert.deepEqual([configs, partitions.length], [{ 'retention.bytes': '7' }, 3])
-    it.faults.reject(ListOffsets, (_, at) => at === SECOND)
+    fixture.faults.reject(ListOffsets, (_, at) => at === SECOND)
     for (const line of ['describe', 'offsets'])
       assert.match(await ottla(`topic ${line} a`, { code: 1 }), /\nottla: planted/)
   }),

@@ -6,7 +6,7 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'trust-clock succeeds only if every broker trusts its clock in the second round',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     const cases: [ofSecond: string[], code: number, shown: string][] = [
       [['no', 'yes'], 0, 'yes,yes'],
       [['yes', 'no'], 1, 'yes,no'],
@@ -14,11 +14,11 @@ test(
       [['yes', 'error'], 1, 'yes'],
     ]
     for (const [ofSecond, code, shown] of cases) {
-      it.faults.on(TrustClock, async (_, __, at) => {
+      fixture.faults.on(TrustClock, async (_, __, at) => {
         const answer = at === FIRST ? 'yes' : ofSecond.shift()
         return { errorCode: answer === 'error' ? -1 : 0, timeMs: 0, isTrusted: answer === 'yes' }
       })
-      assert.equal(`${(await commandLine(it)('broker trust-clock', { code })).match(/(yes|no)$/gm)}`, shown)
+      assert.equal(`${(await commandLine(fixture)('broker trust-clock', { code })).match(/(yes|no)$/gm)}`, shown)
     }
   }),
 )

@@ -7,11 +7,11 @@ import { commandLine } from '../testing/cli-fixture.ts'
 
 test(
   'kafka-consumer-groups changes only the selected offsets of inactive groups',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    await it.commit('g', 'a0=1 b0=2')
-    await it.commit('busy', 'a0=1')
-    await it.join('busy', 'a')
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    await fixture.commit('g', 'a0=1 b0=2')
+    await fixture.commit('busy', 'a0=1')
+    await fixture.join('busy', 'a')
     const reset = '--reset-offsets --group g'
     const steps: [options: string, output: RegExp, committed: string][] = [
       [`${reset} --all-topics --to-latest`, /^WARN: No action.*g a 0 4/s, 'a0=1 b0=2'],
@@ -26,13 +26,13 @@ test(
       ['--delete --group g --group busy', /'busy' could not be deleted.*successfully: 'g'\n$/s, ''],
     ]
     const script = (options: string, code = 0) =>
-      commandLine(it)(`kafka-script kafka-consumer-groups ${options}`, { code })
+      commandLine(fixture)(`kafka-script kafka-consumer-groups ${options}`, { code })
     await script('--delete --group g --dry-run', 1)
     for (const [options, output, committed] of steps) {
       assert.match(await script(options), output)
-      assert.deepEqual([await it.committed('g'), await it.committed('busy')], [committed, 'a0=1'], options)
+      assert.deepEqual([await fixture.committed('g'), await fixture.committed('busy')], [committed, 'a0=1'], options)
     }
-    await it.deny('read topic b')
+    await fixture.deny('read topic b')
     assert.match(
       await script(`${reset} --topic a --topic b:0 --to-latest --execute`),
       /OFFSET\ng a 0 4\ng a 1 4\n\nError: .*TopicAuthorization/,
@@ -42,10 +42,10 @@ test(
 
 test(
   'kafka-topics deletes the topics whose whole name matches, and kafka-configs one credential',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     await createTopics(
-      it.client,
+      fixture.client,
       ['a', 'ab', 'b', 'ba'].map((name) => ({ name, configs: { 'deletion.protection': `${name === 'ba'}` } })),
     )
     for (const [options, code, left] of [
@@ -57,25 +57,25 @@ test(
       ['--delete --topic .*', 1, 'ba'],
     ] as const) {
       await ottla(`kafka-script kafka-topics ${options}`, { code })
-      assert.equal(await it.topics(), left, options)
+      assert.equal(await fixture.topics(), left, options)
     }
     const alter = 'kafka-script kafka-configs --alter --entity-type users --entity-name ann'
     await ottla(`${alter} --add-config SCRAM-SHA-256=[password=x],SCRAM-SHA-512=[password=x]`)
     await ottla(`${alter} --delete-config SCRAM-SHA-512,producer_byte_rate`, { code: 1 })
     for (const code of [0, 1]) await ottla(`${alter} --delete-config SCRAM-SHA-256`, { code })
-    assert.equal(await it.users(), 'ann:512')
+    assert.equal(await fixture.users(), 'ann:512')
   }),
 )
 
 test(
   '--all-groups means every consumer group, and no share group',
-  onTwoBrokers(async (it) => {
-    await it.fill('a')
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a')
     const groups = ['g', 'h', 'queue']
     for (const group of groups)
-      await alterGroupOffsets(it.client, group, { offsets: offsetsOf('a0=1'), share: group === 'queue' })
+      await alterGroupOffsets(fixture.client, group, { offsets: offsetsOf('a0=1'), share: group === 'queue' })
     const script = (options: string, code = 0) =>
-      commandLine(it)(`kafka-script kafka-consumer-groups --all-groups ${options}`, { code })
+      commandLine(fixture)(`kafka-script kafka-consumer-groups --all-groups ${options}`, { code })
     for (const options of [
       '--delete --group g',
       '--delete --topic a',
@@ -85,10 +85,10 @@ test(
     ])
       await script(options, 1)
     await script('--reset-offsets --all-topics --shift-by 1 --execute')
-    assert.deepEqual(await Promise.all(groups.map(it.committed)), ['a0=2', 'a0=2', 'a0=1'])
+    assert.deepEqual(await Promise.all(groups.map(fixture.committed)), ['a0=2', 'a0=2', 'a0=1'])
     await script('--delete')
     assert.deepEqual(
-      (await listGroups(it.client)).map(({ groupId }) => groupId),
+      (await listGroups(fixture.client)).map(({ groupId }) => groupId),
       ['queue'],
     )
   }),
@@ -96,8 +96,8 @@ test(
 
 test(
   'kafka-configs changes only the named entity, and never takes a missing name for the default',
-  onTwoBrokers(async (it) => {
-    const ottla = commandLine(it)
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
     const alter = (options: string, code = 0) => ottla(`kafka-script kafka-configs --alter ${options}`, { code })
     await alter('--broker 2 --add-config message.max.bytes=5000,log.cleaner.backoff.ms=7')
     await alter('--broker 2 --delete-config log.cleaner.backoff.ms')
@@ -112,7 +112,7 @@ test(
       await alter(`${entity} --add-config producer_byte_rate=1000000`)
     await alter('--user ann --delete-config producer_byte_rate')
     await alter('--user ann --client c --add-config SCRAM-SHA-256=[password=x]', 1)
-    const left = (await listQuotas(it.client)).map(({ entity }) => `${entity.user} ${entity['client-id']}`)
-    assert.deepEqual([left.sort(), await it.users()], [['ann c', 'null undefined'], ''])
+    const left = (await listQuotas(fixture.client)).map(({ entity }) => `${entity.user} ${entity['client-id']}`)
+    assert.deepEqual([left.sort(), await fixture.users()], [['ann c', 'null undefined'], ''])
   }),
 )

@@ -48,15 +48,15 @@ const at = (topic: string, partition: number) => ({ topic, partition })
 
 test(
   'deleteRecords reaches every leader, topic and partition, and names those that it cannot',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    await createTopics(it.client, [{ name: 'c', assignments: [[1], [1]] }])
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    await createTopics(fixture.client, [{ name: 'c', assignments: [[1], [1]] }])
     const remove = async (text: string) => {
       const deletions = offsetsOf(text).map(({ offset, ...one }) => ({
         ...one,
         beforeOffset: Number.isNaN(offset) ? ('end' as const) : offset,
       }))
-      const outcomes = await deleteRecords(it.client, deletions)
+      const outcomes = await deleteRecords(fixture.client, deletions)
       return outcomes.map((one) => `${one.topic}${one.partition}=${one.logStartOffset} ${reasonOf(one.error)}`).sort()
     }
     assert.deepEqual(await remove('a0=0 a1=end b0=2 b1=5 c0=0 c1=0 c2=0'), [
@@ -68,18 +68,18 @@ test(
       'c1=0 done',
       'c2=-1 UNKNOWN_TOPIC_OR_PARTITION',
     ])
-    assert.deepEqual([await it.starts('a'), await it.starts('b')], ['0 4', '2 0'])
+    assert.deepEqual([await fixture.starts('a'), await fixture.starts('b')], ['0 4', '2 0'])
     await assert.rejects(remove('d0=0'), { error: 'UNKNOWN_TOPIC_OR_PARTITION' })
-    await it.stopSecond()
+    await fixture.stopSecond()
     assert.deepEqual(await remove('b1=3 b0=3'), ['b0=3 done', 'b1=-1 LEADER_NOT_AVAILABLE'])
   }),
 )
 
 test(
   'offsets change by partition, but those of a share group are deleted only by whole topics',
-  onTwoBrokers(async (it) => {
-    const { client } = it
-    await it.fill('a', 'b', 'c')
+  onTwoBrokers(async (fixture) => {
+    const { client } = fixture
+    await fixture.fill('a', 'b', 'c')
     const offsets = offsetsOf('a0=0 a1=2 b0=3 b1=4 c0=1')
     const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
     await incrementalAlterConfigs(client, [{ resource: { type: 'group', name: 'configured' }, changes }])
@@ -89,7 +89,7 @@ test(
       (await describeGroups(client, groups)).map(({ type }) => type),
       ['classic', 'share', 'share'],
     )
-    await it.deny('read topic c')
+    await fixture.deny('read topic c')
     const denied = 'TOPIC_AUTHORIZATION_FAILED'
     const partitions = [at('a', 1), at('b', 0), at('b', 1), at('c', 0)]
     for (const [group, outcomes, left] of [
@@ -101,8 +101,8 @@ test(
         `${denied} ${denied} done done`,
       )
       assert.equal(reasons(await deleteGroupOffsets(client, group, { partitions })), outcomes)
-      assert.equal(await it.committed(group), left)
-      await it.deny(`delete group ${group}`)
+      assert.equal(await fixture.committed(group), left)
+      await fixture.deny(`delete group ${group}`)
       await assert.rejects(deleteGroupOffsets(client, group, { partitions }), { error: 'GROUP_AUTHORIZATION_FAILED' })
     }
     await assert.rejects(alterGroupOffsets(client, 'g', { offsets, share: true }), { error: 'GROUP_ID_NOT_FOUND' })
@@ -139,8 +139,8 @@ test(
 
 test(
   'a validation changes nothing, and a removal takes only the named setting, quota or credential',
-  onTwoBrokers(async (it) => {
-    const { client } = it
+  onTwoBrokers(async (fixture) => {
+    const { client } = fixture
     await createTopics(client, [{ name: 'a', configs: { 'retention.ms': '5', 'retention.bytes': '7' } }])
     const resource = { type: 'topic', name: 'a' } as const
     for (const [validateOnly, state] of [
@@ -156,7 +156,7 @@ test(
       )
       const own = (await describeConfigs(client, [resource]))[0]!.entries.filter(({ source }) => source === 'topic')
       const { partitions } = (await describeTopics(client, ['a']))[0]!
-      assert.equal([await it.topics(), partitions.length, own.map(({ value }) => value)].join('; '), state)
+      assert.equal([await fixture.topics(), partitions.length, own.map(({ value }) => value)].join('; '), state)
     }
     const values = { producer_byte_rate: 1e6, consumer_byte_rate: 2e6 }
     await alterQuotas(
@@ -174,20 +174,20 @@ test(
       )
     const credential = { user: 'ann', mechanism: 'SCRAM-SHA-512' } as const
     for (const one of [credential, { user: 'ann' }]) await setUserCredential(client, { ...one, password: 'x' })
-    it.faults.loseResponse(AlterUserScramCredentials)
+    fixture.faults.loseResponse(AlterUserScramCredentials)
     await deleteUserCredential(client, credential)
     await assert.rejects(deleteUserCredential(client, credential), { error: 'RESOURCE_NOT_FOUND' })
-    assert.equal(await it.users(), 'ann:256')
+    assert.equal(await fixture.users(), 'ann:256')
   }),
 )
 
 test(
   'no denied operation looks like a success, or like an empty list',
-  onTwoBrokers(async (it) => {
-    const { client } = it
-    await it.fill('a')
-    await it.deny('all group g')
-    await it.deny('all cluster')
+  onTwoBrokers(async (fixture) => {
+    const { client } = fixture
+    await fixture.fill('a')
+    await fixture.deny('all group g')
+    await fixture.deny('all cluster')
     const operations: (() => Promise<unknown>)[] = [
       () => listAcls(client),
       () => deleteAcls(client, [{}]),
@@ -216,31 +216,31 @@ test(
 
 test(
   'after a lost response, topics count as deleted only if all of them are gone',
-  onTwoBrokers(async (it) => {
-    await createTopics(it.client, [{ name: 'a' }, { name: 'b', configs: { 'deletion.protection': 'true' } }])
-    it.faults.loseResponse(DeleteTopics, () => it.deny('describe topic b'))
-    await assert.rejects(deleteTopics(it.client, ['a', 'b']), ConnectionClosedError)
+  onTwoBrokers(async (fixture) => {
+    await createTopics(fixture.client, [{ name: 'a' }, { name: 'b', configs: { 'deletion.protection': 'true' } }])
+    fixture.faults.loseResponse(DeleteTopics, () => fixture.deny('describe topic b'))
+    await assert.rejects(deleteTopics(fixture.client, ['a', 'b']), ConnectionClosedError)
   }),
 )
 
 test(
   'an election has the requested type and partitions, and a cancellation needs a move',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
     const partitions = [at('a', 0), at('a', 1)]
     assert.equal(
-      reasons(await alterPartitionReassignments(it.client, [{ ...at('a', 0), replicas: null }])),
+      reasons(await alterPartitionReassignments(fixture.client, [{ ...at('a', 0), replicas: null }])),
       'NO_REASSIGNMENT_IN_PROGRESS',
     )
-    await it.stopSecond()
+    await fixture.stopSecond()
     assert.equal(
-      reasons(await electLeaders(it.client, 'preferred', { partitions })),
+      reasons(await electLeaders(fixture.client, 'preferred', { partitions })),
       'ELECTION_NOT_NEEDED PREFERRED_LEADER_NOT_AVAILABLE',
     )
     assert.equal(
-      reasons(await electLeaders(it.client, 'unclean', { partitions })),
+      reasons(await electLeaders(fixture.client, 'unclean', { partitions })),
       'ELECTION_NOT_NEEDED ELIGIBLE_LEADERS_NOT_AVAILABLE',
     )
-    assert.equal(reasons(await electLeaders(it.client, 'unclean', { partitions: [] })), '')
+    assert.equal(reasons(await electLeaders(fixture.client, 'unclean', { partitions: [] })), '')
   }),
 )

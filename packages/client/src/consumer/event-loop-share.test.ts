@@ -7,8 +7,8 @@ import type { GroupConsumer } from './group-consumer.ts'
 
 type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
-const CONSUMERS: Record<string, (it: Fixture) => Promise<GroupConsumer | AssignedConsumer>> = {
-  'a member': async (it) => await it.join(),
+const CONSUMERS: Record<string, (fixture: Fixture) => Promise<GroupConsumer | AssignedConsumer>> = {
+  'a member': async (fixture) => await fixture.join(),
   'an assigned consumer': async ({ time, client }) => {
     const range = { topic: 't', from: 'beginning', until: END } as const
     const assignments = [0, 1, 2].map((partition) => ({ ...range, partition }))
@@ -19,21 +19,21 @@ const CONSUMERS: Record<string, (it: Fixture) => Promise<GroupConsumer | Assigne
 for (const [name, open] of Object.entries(CONSUMERS)) {
   for (const way of ['forEach', 'forEachBatch', 'records', 'batches'] as const) {
     test(`${name} yields to the event loop between slow synchronous handlers (${way})`, async () => {
-      const it = await classicFixture()
-      const consumer = await open(it)
+      const fixture = await classicFixture()
+      const consumer = await open(fixture)
       const happened: string[] = []
       const handle = (): void => {
-        it.time.stall(1000)
-        if (happened.push('handled') === 1) it.time.endOfTurn(() => happened.push('other work'))
+        fixture.time.stall(1000)
+        if (happened.push('handled') === 1) fixture.time.endOfTurn(() => happened.push('other work'))
       }
       const read = async (): Promise<void> => {
         if (way === 'forEach' || way === 'forEachBatch') return await consumer[way](handle)
         for await (const _ of consumer[way]()) handle()
       }
       const reading = read().catch(() => {})
-      await it.time.run(2000)
+      await fixture.time.run(2000)
       assert.deepEqual(happened.slice(0, 3), ['handled', 'other work', 'handled'])
-      await settled(it.time, consumer[Symbol.asyncDispose](), 1000)
+      await settled(fixture.time, consumer[Symbol.asyncDispose](), 1000)
       await reading
     })
   }

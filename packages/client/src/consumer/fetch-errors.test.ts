@@ -23,7 +23,7 @@ function batch(offset: number, value = String(offset)): Buffer {
 }
 
 /** Serves three records, one per batch. `script` determines the result of each fetch. */
-async function fixture() {
+async function openFixture() {
   const cluster = await fakeCluster()
   const batches = Array.from({ length: RECORDS }, (_, offset) => batch(offset))
   const script = { error: (): ErrorName => 'NONE' }
@@ -43,8 +43,8 @@ async function fixture() {
 }
 
 /** Consumes records for up to a minute or until an error occurs, and returns their values and the error. */
-async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
-  const consumer = await it.open()
+async function readUntilError(fixture: Awaited<ReturnType<typeof openFixture>>) {
+  const consumer = await fixture.open()
   const values: string[] = []
   const reading = async (): Promise<string> => {
     try {
@@ -54,49 +54,51 @@ async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
       return String(error)
     }
   }
-  return { values, error: await settled(it.time, reading(), 60_000) }
+  return { values, error: await settled(fixture.time, reading(), 60_000) }
 }
 
 test('reports the fetch position if the broker fails to read its log', async () => {
   for (const error of ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR'] as const) {
-    const it = await fixture()
-    it.script.error = () => error
-    assert.match((await readUntilError(it)).error, new RegExp(`"t-0" at offset 0: ${error}`))
-    assert.ok(it.broker.count(Fetch) < 100)
+    const fixture = await openFixture()
+    fixture.script.error = () => error
+    assert.match((await readUntilError(fixture)).error, new RegExp(`"t-0" at offset 0: ${error}`))
+    assert.ok(fixture.broker.count(Fetch) < 100)
   }
 })
 
 test('a transient server error does not fail a reader', async () => {
-  const it = await fixture()
-  const consumer = await it.open()
+  const fixture = await openFixture()
+  const consumer = await fixture.open()
   let left = 5
-  it.script.error = () => (left-- > 0 ? 'UNKNOWN_SERVER_ERROR' : 'NONE')
-  assert.equal((await settled(it.time, consumer.records().next(), 10_000)).value?.offset, 0)
+  fixture.script.error = () => (left-- > 0 ? 'UNKNOWN_SERVER_ERROR' : 'NONE')
+  assert.equal((await settled(fixture.time, consumer.records().next(), 10_000)).value?.offset, 0)
 })
 
 test('a reader that loses authorization for the topic fails immediately', async () => {
-  const it = await fixture()
-  const consumer = await it.open()
+  const fixture = await openFixture()
+  const consumer = await fixture.open()
   const records = consumer.records()
-  for (let offset = 0; offset < RECORDS; offset++) await settled(it.time, records.next())
+  for (let offset = 0; offset < RECORDS; offset++) await settled(fixture.time, records.next())
   const rejected = assert.rejects(records.next(), /Cannot use topic "t": TOPIC_AUTHORIZATION_FAILED/)
-  it.broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
-  await settled(it.time, it.client.metadata.refresh(), 200)
-  await settled(it.time, rejected, 2000)
+  fixture.broker.on(Metadata, () =>
+    metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }),
+  )
+  await settled(fixture.time, fixture.client.metadata.refresh(), 200)
+  await settled(fixture.time, rejected, 2000)
 })
 
 test('valid records before a corrupt batch are delivered before the error', async () => {
-  const it = await fixture()
-  it.batches[2]![it.batches[2]!.length - 2]! ^= 1
-  const { values, error } = await readUntilError(it)
+  const fixture = await openFixture()
+  fixture.batches[2]![fixture.batches[2]!.length - 2]! ^= 1
+  const { values, error } = await readUntilError(fixture)
   assert.deepEqual(values, ['0', '1'])
   assert.match(error, /offset 2 of "t-0": its checksum is invalid/)
 })
 
 test('a retained record does not keep its fetch response in memory', async () => {
-  const it = await fixture()
-  it.batches[1] = batch(1, 'x'.repeat(500_000))
-  const { value: record } = await settled(it.time, (await it.open()).records().next())
+  const fixture = await openFixture()
+  fixture.batches[1] = batch(1, 'x'.repeat(500_000))
+  const { value: record } = await settled(fixture.time, (await fixture.open()).records().next())
   assert.ok(record)
   const retained = [record.key!, record.value!, record.headers[0]!.value!]
   assert.deepEqual(retained.map(String), ['key 0', '0', 'x'])
@@ -104,22 +106,22 @@ test('a retained record does not keep its fetch response in memory', async () =>
 })
 
 test('a group member continues while a deleted topic is still assigned to it', async () => {
-  const it = await classicFixture()
+  const fixture = await classicFixture()
   const response = { protocolType: 'consumer', leader: 'another', members: [], generationId: 1 }
-  it.broker.on(JoinGroup, ({ memberId, protocols }) => {
+  fixture.broker.on(JoinGroup, ({ memberId, protocols }) => {
     const error = memberId === '' ? 'MEMBER_ID_REQUIRED' : 'NONE'
     return { ...response, protocolName: protocols[0]!.name, errorCode: errorCode(error), memberId: memberId || 'm' }
   })
   const assigned = ['t', 'deleted'].map((topic) => ({ topic, partition: 0 }))
-  it.broker.on(SyncGroup, () => ({ errorCode: 0, assignment: encodeAssignment(assigned) }))
-  const consumer = await it.join({ topics: ['t', 'deleted'] })
+  fixture.broker.on(SyncGroup, () => ({ errorCode: 0, assignment: encodeAssignment(assigned) }))
+  const consumer = await fixture.join({ topics: ['t', 'deleted'] })
   const records = consumer.records()
-  for (let offset = 0; offset < END; offset++) await settled(it.time, records.next(), 1000)
+  for (let offset = 0; offset < END; offset++) await settled(fixture.time, records.next(), 1000)
   let outcome = 'reads on'
   records.next().catch((error: Error) => {
     outcome = error.message
   })
-  await it.time.run(300_000)
+  await fixture.time.run(300_000)
   assert.equal(outcome, 'reads on')
-  await settled(it.time, consumer.leave(), 10_000)
+  await settled(fixture.time, consumer.leave(), 10_000)
 })

@@ -26,71 +26,71 @@ function leavingIn(
 }
 
 test('classic: rebalance callbacks report each partition only once if the member leaves during a revocation', async () => {
-  const it = await classicFixture()
-  const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
-  it.happened()
-  it.script.assigned = partitionsOf(0, 1)
-  it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
-  await it.time.run(4000)
-  const callbacks = it.happened().filter((event) => event.startsWith('on'))
+  const fixture = await classicFixture()
+  const consumer: GroupConsumer = await fixture.join(leavingIn('onRevoked', fixture.events, () => consumer))
+  fixture.happened()
+  fixture.script.assigned = partitionsOf(0, 1)
+  fixture.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await fixture.time.run(4000)
+  const callbacks = fixture.happened().filter((event) => event.startsWith('on'))
   assert.deepEqual(callbacks, ['onRevoked 2', 'onRevoked ends', 'onRevoked 0,1', 'onRevoked ends'])
-  await settled(it.time, consumer.leave(), 100)
-  await it.client[Symbol.asyncDispose]()
-  await it.time.run(60_000)
-  assert.equal(it.time.pendingTimers, 0)
+  await settled(fixture.time, consumer.leave(), 100)
+  await fixture.client[Symbol.asyncDispose]()
+  await fixture.time.run(60_000)
+  assert.equal(fixture.time.pendingTimers, 0)
 })
 
 test('consumer protocol: a member that leaves during a revocation commits, and sends a leave heartbeat', async () => {
-  const it = await nextFixture()
-  const consumer: GroupConsumer = await it.join({
-    ...leavingIn('onRevoked', it.events, () => consumer),
+  const fixture = await nextFixture()
+  const consumer: GroupConsumer = await fixture.join({
+    ...leavingIn('onRevoked', fixture.events, () => consumer),
     autoCommit: { everyMs: 1e6 },
   })
-  it.happened()
-  it.assignedOnce([0, 1], 1)
-  await it.time.run(4000)
-  const events = it.happened()
+  fixture.happened()
+  fixture.assignedOnce([0, 1], 1)
+  await fixture.time.run(4000)
+  const events = fixture.happened()
   assert.deepEqual(events.slice(1, 3), ['onRevoked 2', 'onRevoked ends'])
   assert.deepEqual(events.slice(-1), ['beat -1'])
-  await settled(it.time, consumer.leave(), 100)
+  await settled(fixture.time, consumer.leave(), 100)
 })
 
 test('leave() is reentrant from a rebalance callback that it triggered', async () => {
-  const it = await classicFixture()
-  const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
-  it.happened()
-  await settled(it.time, consumer.leave(), 1000)
-  assert.deepEqual(it.happened().slice(-3), ['onRevoked 0,1,2', 'onRevoked ends', 'leave m'])
+  const fixture = await classicFixture()
+  const consumer: GroupConsumer = await fixture.join(leavingIn('onRevoked', fixture.events, () => consumer))
+  fixture.happened()
+  await settled(fixture.time, consumer.leave(), 1000)
+  assert.deepEqual(fixture.happened().slice(-3), ['onRevoked 0,1,2', 'onRevoked ends', 'leave m'])
 })
 
 test('leave() completes and clears the assignment when called from onAssigned or onLost', async () => {
   for (const name of ['onAssigned', 'onLost'] as const) {
-    const it = await classicFixture()
+    const fixture = await classicFixture()
     const joined = deferred<GroupConsumer>()
-    const consumer = await it.join(leavingIn(name, it.events, () => joined.promise))
+    const consumer = await fixture.join(leavingIn(name, fixture.events, () => joined.promise))
     joined.resolve(consumer)
-    it.script.heartbeat = 'UNKNOWN_MEMBER_ID'
-    await it.time.run(10_000)
-    assert.ok(it.happened().includes(`${name} ends`), name)
+    fixture.script.heartbeat = 'UNKNOWN_MEMBER_ID'
+    await fixture.time.run(10_000)
+    assert.ok(fixture.happened().includes(`${name} ends`), name)
     assert.deepEqual(consumer.assignment, [])
-    await settled(it.time, consumer.leave(), 100)
+    await settled(fixture.time, consumer.leave(), 100)
   }
 })
 
 test('leave() waits for a running rebalance callback, unless that callback is the caller', async () => {
-  const it = await classicFixture()
-  const consumer = await it.join({
+  const fixture = await classicFixture()
+  const consumer = await fixture.join({
     onRevoked: async () => {
-      await it.time.sleep(3000)
-      it.events.push('revoked')
+      await fixture.time.sleep(3000)
+      fixture.events.push('revoked')
     },
   })
-  it.happened()
-  it.script.assigned = partitionsOf(0, 1)
-  it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
-  await it.time.run(4000)
-  const leaving = consumer.leave().then(() => it.events.push('left'))
-  await settled(it.time, leaving, 20_000)
-  const events = it.happened().filter((event) => event === 'revoked' || event === 'left' || event === 'leave m')
+  fixture.happened()
+  fixture.script.assigned = partitionsOf(0, 1)
+  fixture.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await fixture.time.run(4000)
+  const leaving = consumer.leave().then(() => fixture.events.push('left'))
+  await settled(fixture.time, leaving, 20_000)
+  const events = fixture.happened().filter((event) => event === 'revoked' || event === 'left' || event === 'leave m')
   assert.deepEqual(events, ['revoked', 'revoked', 'leave m', 'left'])
 })

@@ -49,46 +49,46 @@ for (const [name, open] of [
   const farewell = name === 'classic' ? 'leave m' : 'beat -1'
 
   test(`${name}, from: 'error': the consumer fails and leaves if a partition has no committed offset`, async () => {
-    const it = await open()
-    for (const partition of [0, 2]) it.committed.set(partition, 4)
-    const consumer = await it.join({ from: 'error' })
-    await it.time.run(1000)
+    const fixture = await open()
+    for (const partition of [0, 2]) fixture.committed.set(partition, 4)
+    const consumer = await fixture.join({ from: 'error' })
+    await fixture.time.run(1000)
     await assert.rejects(
       consumer.records().next(),
       /Group "g" has no committed offset for "t-1": commit an offset.*from/,
     )
-    assert.ok(it.happened().includes(farewell))
+    assert.ok(fixture.happened().includes(farewell))
     assert.deepEqual(
-      [...it.committed],
+      [...fixture.committed],
       [
         [0, 4],
         [2, 4],
       ],
       'nothing is committed with from: error',
     )
-    assert.equal(it.broker.count(ListOffsets), 0)
+    assert.equal(fixture.broker.count(ListOffsets), 0)
   })
 
   test(`${name}, from: 'error': the consumer resumes if each partition has a committed offset`, async () => {
-    const it = await open()
-    for (const partition of [0, 1, 2]) it.committed.set(partition, 5)
-    const consumer = await it.join({ from: 'error' })
+    const fixture = await open()
+    for (const partition of [0, 1, 2]) fixture.committed.set(partition, 5)
+    const consumer = await fixture.join({ from: 'error' })
     const records = consumer.records()
-    const seen = [await take(it, records), await take(it, records), await take(it, records)]
+    const seen = [await take(fixture, records), await take(fixture, records), await take(fixture, records)]
     assert.deepEqual(seen.sort(), ['0:5', '1:5', '2:5'])
-    await settled(it.time, consumer.leave(), 1000)
+    await settled(fixture.time, consumer.leave(), 1000)
   })
 
   test(`${name}, from: 'error': the consumer fails and leaves if a committed offset is out of range`, async () => {
-    const it = await open()
-    rejectOutOfRange(it as Fixture)
-    for (const [partition, offset] of [END, END, 99].entries()) it.committed.set(partition, offset)
-    const consumer = await it.join({ from: 'error' })
+    const fixture = await open()
+    rejectOutOfRange(fixture as Fixture)
+    for (const [partition, offset] of [END, END, 99].entries()) fixture.committed.set(partition, offset)
+    const consumer = await fixture.join({ from: 'error' })
     const rejected = assert.rejects(consumer.records().next(), /Cannot read "t-2" at offset 99: it is not in the log/)
-    await it.time.run(1000)
+    await fixture.time.run(1000)
     await rejected
-    assert.ok(it.happened().includes(farewell))
-    assert.equal(it.committed.get(2), 99)
+    assert.ok(fixture.happened().includes(farewell))
+    assert.equal(fixture.committed.get(2), 99)
   })
 
   for (const [from, expected] of [
@@ -97,55 +97,55 @@ for (const [name, open] of [
     [null, END],
   ] as const) {
     test(`${name}, from: ${from}: a committed offset that is out of range is reset to ${expected}`, async () => {
-      const it = await open()
-      rejectOutOfRange(it as Fixture)
-      for (const partition of [0, 1, 2]) it.committed.set(partition, 99)
-      const consumer = await it.join({ from: from as never })
+      const fixture = await open()
+      rejectOutOfRange(fixture as Fixture)
+      for (const partition of [0, 1, 2]) fixture.committed.set(partition, 99)
+      const consumer = await fixture.join({ from: from as never })
       const reading = consumer.records().next()
       reading.catch(() => {})
-      await it.time.run(1000)
-      await settled(it.time, consumer.leave(), 1000)
-      assert.deepEqual([...it.committed.values()], [expected, expected, expected])
+      await fixture.time.run(1000)
+      await settled(fixture.time, consumer.leave(), 1000)
+      assert.deepEqual([...fixture.committed.values()], [expected, expected, expected])
       await reading
     })
   }
 
   for (const way of ['leaves', 'revokes the partition'] as const) {
     test(`${name}: after an offset reset to the log end, a member commits its position when it ${way}`, async () => {
-      const it = await open()
-      rejectOutOfRange(it as Fixture)
-      for (const partition of [0, 1, 2]) it.committed.set(partition, 99)
-      const consumer = await it.join({ from: 'end', autoCommit: { everyMs: 60_000 } })
+      const fixture = await open()
+      rejectOutOfRange(fixture as Fixture)
+      for (const partition of [0, 1, 2]) fixture.committed.set(partition, 99)
+      const consumer = await fixture.join({ from: 'end', autoCommit: { everyMs: 60_000 } })
       const reading = consumer.records().next()
       reading.catch(() => {})
-      await it.time.run(1000)
+      await fixture.time.run(1000)
       if (way === 'revokes the partition') {
-        it.script.assigned = partitionsOf()
-        it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
-        it.script.next = ({ memberEpoch }) => ({ memberEpoch, assignment: { topicPartitions: [] } })
-        await it.time.run(5000)
-      } else await settled(it.time, consumer.leave(), 1000)
-      assert.deepEqual([...it.committed.values()], [END, END, END])
-      await settled(it.time, consumer.leave(), 1000)
+        fixture.script.assigned = partitionsOf()
+        fixture.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+        fixture.script.next = ({ memberEpoch }) => ({ memberEpoch, assignment: { topicPartitions: [] } })
+        await fixture.time.run(5000)
+      } else await settled(fixture.time, consumer.leave(), 1000)
+      assert.deepEqual([...fixture.committed.values()], [END, END, END])
+      await settled(fixture.time, consumer.leave(), 1000)
     })
   }
 
   test(`${name}, from: 'end': a partition that is added later is read from its first record`, async () => {
-    const it = await open()
+    const fixture = await open()
     const metadata = (partitions: number) => metadataResponse({ names: ['t'], partitions })
-    it.broker.on(Metadata, () => metadata(2))
-    it.script.assigned = partitionsOf(0, 1, 2)
-    const consumer = await it.join({ from: 'end' })
+    fixture.broker.on(Metadata, () => metadata(2))
+    fixture.script.assigned = partitionsOf(0, 1, 2)
+    const consumer = await fixture.join({ from: 'end' })
     const records = consumer.records()
     const next = records.next()
-    it.broker.on(Metadata, () => metadata(3))
-    const { value } = await settled(it.time, next, 20_000)
+    fixture.broker.on(Metadata, () => metadata(3))
+    const { value } = await settled(fixture.time, next, 20_000)
     assert.deepEqual([value?.partition, value?.offset], [2, 0])
     assert.deepEqual(
       consumer.assignment.map(({ offset }) => offset),
       [END, END, 0],
     )
-    await settled(it.time, consumer.leave(), 1000)
+    await settled(fixture.time, consumer.leave(), 1000)
   })
 
   for (const [leader, whose] of [
@@ -153,36 +153,39 @@ for (const [name, open] of [
     [2, 'whose leader cannot be reached'],
   ] as const) {
     test(`${name}: a partition ${whose} does not block the member's other partitions`, async () => {
-      const it = await open()
-      it.committed.set(1, 5)
-      ledElsewhere(it as Fixture, { 2: leader })
-      const consumer = await it.join({})
+      const fixture = await open()
+      fixture.committed.set(1, 5)
+      ledElsewhere(fixture as Fixture, { 2: leader })
+      const consumer = await fixture.join({})
       const records = consumer.records()
       const seen: string[] = []
-      for (let count = 0; count < END + 1; count++) seen.push(await take(it, records))
+      for (let count = 0; count < END + 1; count++) seen.push(await take(fixture, records))
       assert.deepEqual(seen.sort(), ['0:0', '0:1', '0:2', '0:3', '0:4', '0:5', '1:5'])
-      ledElsewhere(it as Fixture, {})
-      assert.equal(await take(it, records), '2:0')
-      await settled(it.time, consumer.leave(), 1000)
+      ledElsewhere(fixture as Fixture, {})
+      assert.equal(await take(fixture, records), '2:0')
+      await settled(fixture.time, consumer.leave(), 1000)
     })
   }
 
   test(`${name}: keeps consuming a topic that is recreated with fewer partitions`, async () => {
-    const it = await open()
-    const consumer = await it.join({})
+    const fixture = await open()
+    const consumer = await fixture.join({})
     const records = consumer.records()
-    for (let count = 0; count < 3 * END; count++) await take(it, records)
+    for (let count = 0; count < 3 * END; count++) await take(fixture, records)
     const response = metadataResponse({ names: ['t'], partitions: 1 })
     const topicId = 'bbbbbbbbbbbbbbbbbbbbbA'
-    it.broker.on(Metadata, () => ({ ...response, topics: response.topics.map((topic) => ({ ...topic, topicId })) }))
-    it.committed.clear()
-    await settled(it.time, it.client.metadata.refresh(), 200)
+    fixture.broker.on(Metadata, () => ({
+      ...response,
+      topics: response.topics.map((topic) => ({ ...topic, topicId })),
+    }))
+    fixture.committed.clear()
+    await settled(fixture.time, fixture.client.metadata.refresh(), 200)
     const next = records.next()
     // Simulate a delay before the coordinator revokes the partitions that no longer exist.
-    await it.time.run(2000)
-    it.script.assigned = partitionsOf(0)
-    const { value } = await settled(it.time, next, 10_000)
+    await fixture.time.run(2000)
+    fixture.script.assigned = partitionsOf(0)
+    const { value } = await settled(fixture.time, next, 10_000)
     assert.deepEqual([value?.partition, value?.offset], [0, 0])
-    await settled(it.time, consumer.leave(), 1000)
+    await settled(fixture.time, consumer.leave(), 1000)
   })
 }

@@ -18,19 +18,19 @@ const FAILURE = new Error('the database is unavailable')
 const BACKOFF = { firstMs: 10, maxMs: 10 }
 
 async function transactional(options: { groupInstanceId?: string } = {}) {
-  const it = await classicFixture()
-  const { id } = serveTransactions(it, 2)
+  const fixture = await classicFixture()
+  const { id } = serveTransactions(fixture, 2)
   // A connection discovers the broker's API versions when it opens.
-  it.broker.hangUp()
-  await it.time.run(1000)
-  const producer = new Producer(it.client, { transactionalId: 'copy' })
-  return { ...it, id, producer, consumer: await it.join({ ...options, autoCommit: false }) }
+  fixture.broker.hangUp()
+  await fixture.time.run(1000)
+  const producer = new Producer(fixture.client, { transactionalId: 'copy' })
+  return { ...fixture, id, producer, consumer: await fixture.join({ ...options, autoCommit: false }) }
 }
 
 for (const concurrency of [1, 3, { keys: 3 }]) {
   test(`concurrency ${JSON.stringify(concurrency)}: the handler context reports the attempt number and commits only its own partition`, async () => {
-    const it = await classicFixture()
-    const consumer = await it.join({ autoCommit: false })
+    const fixture = await classicFixture()
+    const consumer = await fixture.join({ autoCommit: false })
     const attempts: number[] = []
     const reading = consumer.forEach(
       async ({ partition, offset }, { attempt, commit }) => {
@@ -41,66 +41,66 @@ for (const concurrency of [1, 3, { keys: 3 }]) {
       },
       { concurrency, attempts: 3, backoff: BACKOFF },
     )
-    await it.time.run(1000)
+    await fixture.time.run(1000)
     assert.deepEqual(attempts, [1, 2, 3])
-    assert.deepEqual([...it.committed.keys()], [1])
-    await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
+    assert.deepEqual([...fixture.committed.keys()], [1])
+    await settled(fixture.time, Promise.all([consumer.leave(), reading]), 1000)
   })
 }
 
 for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
   for (const setAt of [-1, 0, 1]) {
     test(`autoCommit ${autoCommit !== false}: a commit from a timer set at offset ${setAt} excludes the record being processed`, async () => {
-      const it = await classicFixture()
-      it.script.assigned = partitionsOf(0)
-      const consumer = await it.join({ autoCommit })
-      const commitLater = (): void => void it.time.sleep(100).then(async () => await consumer.commit())
+      const fixture = await classicFixture()
+      fixture.script.assigned = partitionsOf(0)
+      const consumer = await fixture.join({ autoCommit })
+      const commitLater = (): void => void fixture.time.sleep(100).then(async () => await consumer.commit())
       if (setAt < 0) commitLater()
       const handle = ({ offset }: { offset: number }): Promise<never> | undefined => {
         if (offset === setAt) commitLater()
-        return offset === 2 ? it.time.sleep(300).then(() => Promise.reject(FAILURE)) : undefined
+        return offset === 2 ? fixture.time.sleep(300).then(() => Promise.reject(FAILURE)) : undefined
       }
-      await assert.rejects(settled(it.time, consumer.forEach(handle), 1000), FAILURE)
-      assert.equal(it.committed.get(0), 2)
-      await settled(it.time, consumer.leave(), 1000)
+      await assert.rejects(settled(fixture.time, consumer.forEach(handle), 1000), FAILURE)
+      assert.equal(fixture.committed.get(0), 2)
+      await settled(fixture.time, consumer.leave(), 1000)
     })
   }
 }
 
 test('the context of a failed handler call does not commit the failed record', async () => {
-  const it = await transactional()
+  const fixture = await transactional()
   const failed = deferred<HandlerContext>()
-  const reading = it.consumer.forEach(({ offset }, context) => {
+  const reading = fixture.consumer.forEach(({ offset }, context) => {
     if (offset < 2) return
     failed.resolve(context)
     throw FAILURE
   })
-  await assert.rejects(settled(it.time, reading, 1000), FAILURE)
+  await assert.rejects(settled(fixture.time, reading, 1000), FAILURE)
   const context = await failed.promise
-  await settled(it.time, context.commit(), 1000)
-  assert.deepEqual([...it.committed], [[0, 2]])
-  const sending = it.producer.transaction((transaction) => transaction.sendOffsets(context))
-  await assert.rejects(settled(it.time, sending, 1000), /after the handler has failed/)
-  await settled(it.time, it.consumer.leave(), 1000)
+  await settled(fixture.time, context.commit(), 1000)
+  assert.deepEqual([...fixture.committed], [[0, 2]])
+  const sending = fixture.producer.transaction((transaction) => transaction.sendOffsets(context))
+  await assert.rejects(settled(fixture.time, sending, 1000), /after the handler has failed/)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test("a revocation aborts the handler's signal without counting an attempt or dead-lettering the record", async () => {
-  const it = await nextFixture()
-  const consumer = await it.join()
+  const fixture = await nextFixture()
+  const consumer = await fixture.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
   const reading = consumer.forEach(
     async ({ partition, offset }, { signal }) => {
-      if (partition === 0 && offset === 1) await it.time.sleep(60_000, { signal })
+      if (partition === 0 && offset === 1) await fixture.time.sleep(60_000, { signal })
     },
     { deadLetters },
   )
-  await it.time.run(100)
-  it.happened()
-  it.assignedOnce([1, 2], 1)
-  await it.time.run(1500)
-  assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
-  await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
-  assert.equal(it.committed.get(2), END)
+  await fixture.time.run(100)
+  fixture.happened()
+  fixture.assignedOnce([1, 2], 1)
+  await fixture.time.run(1500)
+  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
+  await settled(fixture.time, Promise.all([consumer.leave(), reading]), 1000)
+  assert.equal(fixture.committed.get(2), END)
 })
 
 for (const [waitsAfterwards, committed] of [
@@ -108,64 +108,67 @@ for (const [waitsAfterwards, committed] of [
   [true, 1],
 ] as const) {
   test(`a handler that stops forEach itself ${waitsAfterwards ? 'is aborted if it goes on' : 'and returns has finished'}`, async () => {
-    const it = await classicFixture()
-    const consumer = await it.join()
+    const fixture = await classicFixture()
+    const consumer = await fixture.join()
     const stop = new AbortController()
     const reading = consumer.forEach(
       async ({ offset }, { signal }) => {
-        await it.time.sleep(10, { signal })
+        await fixture.time.sleep(10, { signal })
         if (offset === 1) stop.abort(FAILURE)
-        if (waitsAfterwards) await it.time.sleep(10, { signal }).catch(() => {})
+        if (waitsAfterwards) await fixture.time.sleep(10, { signal }).catch(() => {})
       },
       { signal: stop.signal },
     )
-    await assert.rejects(settled(it.time, reading, 1000), FAILURE)
-    await settled(it.time, consumer.leave(), 1000)
-    assert.equal(it.committed.get(0), committed)
+    await assert.rejects(settled(fixture.time, reading, 1000), FAILURE)
+    await settled(fixture.time, consumer.leave(), 1000)
+    assert.equal(fixture.committed.get(0), committed)
   })
 }
 
 test('a handler that outlasts drainTimeoutMs is aborted, and its partition is still revoked cleanly', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join({ drainTimeoutMs: 8000, autoCommit: { everyMs: 1e6 } })
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join({ drainTimeoutMs: 8000, autoCommit: { everyMs: 1e6 } })
   void consumer.forEach(
-    async ({ offset }, { signal }) => await it.time.sleep(offset * 60_000, { signal }).catch(() => {}),
+    async ({ offset }, { signal }) => await fixture.time.sleep(offset * 60_000, { signal }).catch(() => {}),
   )
-  await it.time.run(100)
-  it.happened()
+  await fixture.time.run(100)
+  fixture.happened()
   const leaving = consumer.leave()
-  await it.time.run(7900)
-  assert.deepEqual(it.happened(), [])
-  await settled(it.time, leaving, 200)
-  assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'leave m'])
+  await fixture.time.run(7900)
+  assert.deepEqual(fixture.happened(), [])
+  await settled(fixture.time, leaving, 200)
+  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1', 'revoked 0', 'leave m'])
 })
 
 for (const afterMs of [0, 3000]) {
   test(`the group can revoke a partition during the ${afterMs === 0 ? 'first' : 'second'} callback that announces a repeat`, async () => {
-    const it = await nextFixture()
+    const fixture = await nextFixture()
     const calls: string[] = []
     const slow = (what: string) => async (some: readonly { partition: number }[]) => {
       calls.push(`${what} ${some.map(({ partition }) => partition)}`)
-      if (some.length === 1) await it.time.sleep(3000)
+      if (some.length === 1) await fixture.time.sleep(3000)
     }
-    const consumer = await it.join({ onAssigned: slow('assigned'), onRevoked: slow('revoked') })
+    const consumer = await fixture.join({ onAssigned: slow('assigned'), onRevoked: slow('revoked') })
     const stop = new AbortController()
-    const stopped = consumer.forEach(async (_, { signal }) => await it.time.sleep(60_000, { signal }).catch(() => {}), {
-      signal: stop.signal,
-    })
+    const stopped = consumer.forEach(
+      async (_, { signal }) => await fixture.time.sleep(60_000, { signal }).catch(() => {}),
+      {
+        signal: stop.signal,
+      },
+    )
     void stopped.catch(() => consumer.forEach(() => {}))
-    await it.time.run(100)
+    await fixture.time.run(100)
     stop.abort()
-    await it.time.run(100 + afterMs)
-    it.assignedOnce([1, 2], 1)
-    await it.time.run(12_000)
+    await fixture.time.run(100 + afterMs)
+    fixture.assignedOnce([1, 2], 1)
+    await fixture.time.run(12_000)
     assert.deepEqual(calls, ['assigned 0,1,2', 'revoked 0', 'assigned 0', 'revoked 0'])
     assert.deepEqual(
       consumer.assignment.map(({ partition }) => partition),
       [1, 2],
     )
-    await settled(it.time, consumer.leave(), 1000)
+    await settled(fixture.time, consumer.leave(), 1000)
   })
 }
 
@@ -230,76 +233,76 @@ test('a transaction fails if its consumer left the group before sendOffsets, so 
 
 /** The batch has more records than EXCLUSIVE_CALLS_MIN, so that later handler calls share an async context. */
 async function longRun() {
-  const it = await classicFixture()
+  const fixture = await classicFixture()
   const builder = new BatchBuilder()
   for (let count = 0; count < 10_010; count++) builder.append({ timestampMs: 1, key: null, value: null })
   const records = Buffer.from(builder.build())
-  it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
-    await it.time.sleep(maxWaitMs)
+  fixture.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+    await fixture.time.sleep(maxWaitMs)
     const row = { partitionIndex: 0, errorCode: 0, highWatermark: 10_010, abortedTransactions: null, records }
     return { responses: [{ topicId: topics[0]!.topicId, partitions: [row] }] }
   })
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
-  it.happened()
-  return { it, consumer }
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join({ autoCommit: { everyMs: 1e6 } })
+  fixture.happened()
+  return { fixture, consumer }
 }
 
 test("leave() called from an earlier handler's timer waits for the running handler, even if they share an async context", async () => {
-  const { it, consumer } = await longRun()
+  const { fixture, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
-    if (offset === 10_003) void it.time.sleep(150).then(async () => await consumer.leave())
-    if (offset >= 10_003) await it.time.sleep(100)
+    if (offset === 10_003) void fixture.time.sleep(150).then(async () => await consumer.leave())
+    if (offset >= 10_003) await fixture.time.sleep(100)
   })
-  await settled(it.time, reading, 2000)
-  assert.equal(it.committed.get(0), 10_005)
+  await settled(fixture.time, reading, 2000)
+  assert.equal(fixture.committed.get(0), 10_005)
 })
 
 test('a commit includes the current record if called by its handler, but not by a timer that shares the async context', async () => {
-  const { it, consumer } = await longRun()
+  const { fixture, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
-    if (offset === 10_003) void it.time.sleep(10).then(async () => await consumer.commit())
-    if (offset >= 10_005) await it.time.sleep(20)
+    if (offset === 10_003) void fixture.time.sleep(10).then(async () => await consumer.commit())
+    if (offset >= 10_005) await fixture.time.sleep(20)
     if (offset === 10_007) await consumer.commit()
   })
-  await it.time.run(1000)
-  assert.deepEqual(it.happened(), ['commit 0@10005 as 1', 'commit 0@10008 as 1'])
-  await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
+  await fixture.time.run(1000)
+  assert.deepEqual(fixture.happened(), ['commit 0@10005 as 1', 'commit 0@10008 as 1'])
+  await settled(fixture.time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
 test("with concurrency by key, calling leave() in a handler waits for the partition's other handlers and commits their records", async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join()
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join()
   const reading = consumer.forEach(
     async ({ offset }) => {
-      await it.time.sleep(offset === 2 ? 10 : 300)
+      await fixture.time.sleep(offset === 2 ? 10 : 300)
       if (offset === 2) await consumer.leave()
     },
     { concurrency: { keys: 3 } },
   )
-  await settled(it.time, reading, 1000)
-  assert.equal(it.committed.get(0), 2)
+  await settled(fixture.time, reading, 1000)
+  assert.equal(fixture.committed.get(0), 2)
 })
 
 test('concurrent handlers that all call leave() do not deadlock', async () => {
-  const it = await classicFixture()
-  const consumer = await it.join({ onLost: (lost) => assert.deepEqual(lost, []) })
+  const fixture = await classicFixture()
+  const consumer = await fixture.join({ onLost: (lost) => assert.deepEqual(lost, []) })
   const reading = consumer.forEach(
     async ({ partition }) => {
-      await it.time.sleep(100 + partition)
+      await fixture.time.sleep(100 + partition)
       await consumer.leave()
     },
     { concurrency: 3 },
   )
-  await settled(it.time, reading, 1000)
+  await settled(fixture.time, reading, 1000)
 })
 
 test('leave() disables the async context to avoid a memory leak on Node 22', async (t) => {
   const disable = t.mock.method(AsyncValue.prototype, 'disable')
-  const it = await classicFixture()
-  const consumer = await it.join()
-  await settled(it.time, consumer.leave(), 1000)
+  const fixture = await classicFixture()
+  const consumer = await fixture.join()
+  await settled(fixture.time, consumer.leave(), 1000)
   assert.equal(disable.mock.callCount(), 1)
 })
 

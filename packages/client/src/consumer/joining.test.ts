@@ -8,81 +8,81 @@ import { END, nextFixture, partitionsOf, take } from '../testing/group-fixture.t
 
 /** Creates a member that has joined, and has no partitions until `assign` is called. */
 async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; topics?: string[] }) {
-  const it = await nextFixture()
+  const fixture = await nextFixture()
   const log = { endOffset, delayMs: 0 }
-  it.broker.on(ListOffsets, async ({ topics }) => {
-    if (log.delayMs > 0) await it.time.sleep(log.delayMs)
+  fixture.broker.on(ListOffsets, async ({ topics }) => {
+    if (log.delayMs > 0) await fixture.time.sleep(log.delayMs)
     const rowOf = ({ partitionIndex, timestamp }: { partitionIndex: number; timestamp: number }) => {
       return { partitionIndex, errorCode: 0, offset: timestamp === -1 ? log.endOffset : 0 }
     }
     return { topics: topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(rowOf) })) }
   })
-  it.script.assigned = partitionsOf()
-  const consumer = await it.join({ topics, from: 'end', autoCommit: false })
+  fixture.script.assigned = partitionsOf()
+  const consumer = await fixture.join({ topics, from: 'end', autoCommit: false })
   const assign = (...partitions: number[]): void => {
-    it.script.next = () => ({ assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } })
+    fixture.script.next = () => ({ assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } })
   }
-  return { ...it, consumer, log, assign }
+  return { ...fixture, consumer, log, assign }
 }
 
 test('delivers a record that is produced after join but before the assignment', async () => {
-  const it = await unassigned({ endOffset: 4 })
-  it.log.endOffset = END
-  it.assign(0)
-  await settled(it.time, it.consumer.ready(), 2000)
-  assert.deepEqual(it.consumer.assignment, [{ topic: 't', partition: 0, offset: 4 }])
-  assert.equal(await take(it, it.consumer.records()), '0:4')
-  await settled(it.time, it.consumer.leave(), 1000)
+  const fixture = await unassigned({ endOffset: 4 })
+  fixture.log.endOffset = END
+  fixture.assign(0)
+  await settled(fixture.time, fixture.consumer.ready(), 2000)
+  assert.deepEqual(fixture.consumer.assignment, [{ topic: 't', partition: 0, offset: 4 }])
+  assert.equal(await take(fixture, fixture.consumer.records()), '0:4')
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('redelivers uncommitted records when a partition without a committed offset is reassigned', async () => {
-  const it = await unassigned({ endOffset: 2 })
+  const fixture = await unassigned({ endOffset: 2 })
   const seen: number[] = []
-  const reading = it.consumer.forEach(({ offset }) => void seen.push(offset))
+  const reading = fixture.consumer.forEach(({ offset }) => void seen.push(offset))
   for (const partitions of [[0], [], [0]]) {
-    it.assign(...partitions)
-    await it.time.run(3000)
+    fixture.assign(...partitions)
+    await fixture.time.run(3000)
   }
   assert.deepEqual(seen, [2, 3, 4, 5, 2, 3, 4, 5])
-  await settled(it.time, Promise.all([it.consumer.leave(), reading]), 1000)
+  await settled(fixture.time, Promise.all([fixture.consumer.leave(), reading]), 1000)
 })
 
 test('a seek before the first assignment is deferred until partitions are assigned', async () => {
-  const it = await unassigned({ endOffset: END })
-  const seeking = it.consumer.seek('beginning')
-  await it.time.run(5000)
-  it.assign(0)
-  await settled(it.time, seeking, 2000)
-  assert.equal(await take(it, it.consumer.records()), '0:0')
-  await settled(it.time, it.consumer.leave(), 1000)
+  const fixture = await unassigned({ endOffset: END })
+  const seeking = fixture.consumer.seek('beginning')
+  await fixture.time.run(5000)
+  fixture.assign(0)
+  await settled(fixture.time, seeking, 2000)
+  assert.equal(await take(fixture, fixture.consumer.records()), '0:0')
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('the later of two seeks takes effect, even if the earlier seek needs an offset lookup', async () => {
-  const it = await unassigned({ endOffset: END })
-  it.assign(0)
-  await settled(it.time, it.consumer.ready(), 2000)
-  it.log.delayMs = 100
-  await settled(it.time, Promise.all([it.consumer.seek('beginning'), it.consumer.seek(3)]), 1000)
-  assert.equal(await take(it, it.consumer.records()), '0:3')
-  await settled(it.time, it.consumer.leave(), 1000)
+  const fixture = await unassigned({ endOffset: END })
+  fixture.assign(0)
+  await settled(fixture.time, fixture.consumer.ready(), 2000)
+  fixture.log.delayMs = 100
+  await settled(fixture.time, Promise.all([fixture.consumer.seek('beginning'), fixture.consumer.seek(3)]), 1000)
+  assert.equal(await take(fixture, fixture.consumer.records()), '0:3')
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('ready() resolves for a member with an empty assignment, but not for a member that has left', async () => {
-  const it = await unassigned({ endOffset: END })
-  await settled(it.time, it.consumer.ready(), 17_000)
-  const rejected = assert.rejects(it.consumer.ready(), { name: 'DisposedError' })
-  await settled(it.time, Promise.all([it.consumer.leave(), rejected]), 1000)
+  const fixture = await unassigned({ endOffset: END })
+  await settled(fixture.time, fixture.consumer.ready(), 17_000)
+  const rejected = assert.rejects(fixture.consumer.ready(), { name: 'DisposedError' })
+  await settled(fixture.time, Promise.all([fixture.consumer.leave(), rejected]), 1000)
 })
 
 test('forEach() resolves when the consumer leaves the group, and rejects if called afterwards', async () => {
-  const it = await nextFixture()
-  const consumer = await it.join()
+  const fixture = await nextFixture()
+  const consumer = await fixture.join()
   const reading = consumer.forEach(() => {})
-  await it.time.run(100)
+  await fixture.time.run(100)
   void consumer.leave()
   await settled(
-    it.time,
-    reading.then(() => assert.equal(it.happened().at(-1), 'beat -1')),
+    fixture.time,
+    reading.then(() => assert.equal(fixture.happened().at(-1), 'beat -1')),
     1000,
   )
   await assert.rejects(
@@ -92,36 +92,36 @@ test('forEach() resolves when the consumer leaves the group, and rejects if call
 })
 
 test('a subscribe that is retried after a failure starts at the end of the new topic', async () => {
-  const it = await nextFixture()
+  const fixture = await nextFixture()
   let isReachable = true
-  it.broker.on(Metadata, () => {
+  fixture.broker.on(Metadata, () => {
     if (isReachable) return metadataResponse({ names: ['t'], partitions: 3 })
-    it.broker.hangUp()
+    fixture.broker.hangUp()
     return null
   })
-  it.script.assigned = partitionsOf()
-  const consumer = await it.join({ topics: [], from: 'end' })
+  fixture.script.assigned = partitionsOf()
+  const consumer = await fixture.join({ topics: [], from: 'end' })
   isReachable = false
-  await assert.rejects(settled(it.time, consumer.subscribe(['t']), 40_000), { name: /Unreachable|Closed/ })
+  await assert.rejects(settled(fixture.time, consumer.subscribe(['t']), 40_000), { name: /Unreachable|Closed/ })
   isReachable = true
-  await it.time.run(5000)
-  await settled(it.time, consumer.subscribe(['t']), 1000)
-  it.assignedOnce([0], 2)
-  await settled(it.time, consumer.ready(), 5000)
+  await fixture.time.run(5000)
+  await settled(fixture.time, consumer.subscribe(['t']), 1000)
+  fixture.assignedOnce([0], 2)
+  await settled(fixture.time, consumer.ready(), 5000)
   assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0, offset: END }])
-  await settled(it.time, consumer.leave(), 1000)
+  await settled(fixture.time, consumer.leave(), 1000)
 })
 
 test('delivers a record that is produced after the first of two overlapping subscribe calls', async () => {
-  const it = await unassigned({ endOffset: 2, topics: [] })
-  it.log.delayMs = 100
-  const first = it.consumer.subscribe(['t']).then(() => {
-    it.log.endOffset = END
+  const fixture = await unassigned({ endOffset: 2, topics: [] })
+  fixture.log.delayMs = 100
+  const first = fixture.consumer.subscribe(['t']).then(() => {
+    fixture.log.endOffset = END
   })
-  await it.time.run(50)
-  await settled(it.time, Promise.all([first, it.consumer.subscribe(['t'])]), 1000)
-  it.assign(0)
-  await settled(it.time, it.consumer.ready(), 5000)
-  assert.deepEqual(it.consumer.assignment, [{ topic: 't', partition: 0, offset: 2 }])
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(50)
+  await settled(fixture.time, Promise.all([first, fixture.consumer.subscribe(['t'])]), 1000)
+  fixture.assign(0)
+  await settled(fixture.time, fixture.consumer.ready(), 5000)
+  assert.deepEqual(fixture.consumer.assignment, [{ topic: 't', partition: 0, offset: 2 }])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })

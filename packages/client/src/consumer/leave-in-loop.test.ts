@@ -12,21 +12,21 @@ for (const loop of ['records', 'batches'] as const) {
   for (const caller of CALLERS) {
     for (const last of caller === 'a timer of the previous iteration' ? [1] : [0, 1]) {
       test(`committed offsets match the transaction output if ${caller} calls leave() in iteration ${last} of a loop over ${loop}`, async () => {
-        const it = await classicFixture()
-        const { time } = it
-        const { id } = serveTransactions(it, 2)
+        const fixture = await classicFixture()
+        const { time } = fixture
+        const { id } = serveTransactions(fixture, 2)
         // A connection discovers the broker's API versions when it opens.
-        it.broker.hangUp()
+        fixture.broker.hangUp()
         await time.run(1000)
-        it.script.assigned = partitionsOf(0, 1)
-        const producer = new Producer(it.client, { transactionalId: 'copy' })
+        fixture.script.assigned = partitionsOf(0, 1)
+        const producer = new Producer(fixture.client, { transactionalId: 'copy' })
         const collected: string[] = []
         const onRevoked = (): Promise<void> =>
           producer.transaction(async (transaction) => {
             for (const value of collected) void transaction.send('t', { partition: 2, value })
             await transaction.sendOffsets(consumer)
           })
-        const consumer = await it.join({ autoCommit: false, onRevoked })
+        const consumer = await fixture.join({ autoCommit: false, onRevoked })
         const leaveLater = () => time.sleep(2000).then(() => consumer.leave())
         const reading = (async () => {
           let iteration = 0

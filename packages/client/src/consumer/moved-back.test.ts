@@ -24,11 +24,11 @@ function records(offset: number, count: number): Buffer {
 
 /** Serves one batch with the offsets 0 to 5. A fetch beyond the end is rejected. */
 async function truncatedFixture() {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
-  it.committed.set(0, 99)
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
+  fixture.committed.set(0, 99)
   const log = records(0, END)
-  it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+  fixture.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const responseAt = (at: number) => ({
       highWatermark: END,
       abortedTransactions: null,
@@ -36,7 +36,7 @@ async function truncatedFixture() {
       records: at < END ? log : Buffer.alloc(0),
     })
     const rows = topics.flatMap(({ partitions }) => partitions)
-    if (rows.every(({ fetchOffset }) => fetchOffset === END)) await it.time.sleep(maxWaitMs)
+    if (rows.every(({ fetchOffset }) => fetchOffset === END)) await fixture.time.sleep(maxWaitMs)
     const responses = topics.map(({ topicId, partitions }) => ({
       topicId,
       partitions: partitions.map(({ partition, fetchOffset }) => ({
@@ -46,26 +46,26 @@ async function truncatedFixture() {
     }))
     return { responses }
   })
-  return it
+  return fixture
 }
 
 test('redelivers a failed batch even if the log end offset is below the committed offset', async () => {
-  const it = await truncatedFixture()
-  const consumer = await it.join({ from: 'beginning' })
+  const fixture = await truncatedFixture()
+  const consumer = await fixture.join({ from: 'beginning' })
   const failing = consumer.forEachBatch(() => {
     throw new Error('no')
   })
-  await assert.rejects(settled(it.time, failing, 2000), /no/)
+  await assert.rejects(settled(fixture.time, failing, 2000), /no/)
   const seen: number[] = []
   const end = new AbortController()
   const reading = consumer.forEach(({ offset }) => void seen.push(offset), { signal: end.signal })
   reading.catch(() => {})
-  await it.time.run(2000)
+  await fixture.time.run(2000)
   end.abort(new Error('enough'))
-  await assert.rejects(settled(it.time, reading, 1000), /enough/)
+  await assert.rejects(settled(fixture.time, reading, 1000), /enough/)
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5])
-  await settled(it.time, consumer.leave(), 1000)
-  assert.equal(it.committed.get(0), END)
+  await settled(fixture.time, consumer.leave(), 1000)
+  assert.equal(fixture.committed.get(0), END)
 })
 
 test('records are not skipped if the log is truncated twice before any record is read', async () => {

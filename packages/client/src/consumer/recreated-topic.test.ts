@@ -22,7 +22,7 @@ const REFRESH_MS = 5000
 /**
  * `reportedIds` holds the topic id that each broker reports. The last listed broker is the leader, and has ten records.
  */
-async function fixture(listed: readonly number[] = [1, 2, 3], offset = 0) {
+async function openFixture(listed: readonly number[] = [1, 2, 3], offset = 0) {
   const { time, network, broker, open } = await fakeCluster()
   const others = [await FakeBroker.start(network.join('b2'), 9092), await FakeBroker.start(network.join('b3'), 9092)]
   const reportedIds = [TOPIC_ID, TOPIC_ID, TOPIC_ID]
@@ -76,7 +76,7 @@ function record(offset: number): Buffer {
 }
 
 test('a reader keeps its position if only one broker reports a different topic id', async () => {
-  const { reportedIds, refresh, next } = await fixture()
+  const { reportedIds, refresh, next } = await openFixture()
   assert.equal(await next(), 0)
   for (const [offset, topicId] of [OTHER_ID, TOPIC_ID, OTHER_ID].entries()) {
     reportedIds[0] = topicId
@@ -86,7 +86,7 @@ test('a reader keeps its position if only one broker reports a different topic i
 })
 
 test('a reader resets its position when a majority of brokers report a different topic id', async () => {
-  const { reportedIds, refresh, next } = await fixture()
+  const { reportedIds, refresh, next } = await openFixture()
   assert.deepEqual([await next(), await next()], [0, 1])
   Object.assign(reportedIds, [OTHER_ID, TOPIC_ID, OTHER_ID])
   await refresh()
@@ -96,7 +96,7 @@ test('a reader resets its position when a majority of brokers report a different
 })
 
 test('a reader resets its position if the only remaining broker reports a different topic id', async () => {
-  const { reportedIds, refresh, next } = await fixture([1])
+  const { reportedIds, refresh, next } = await openFixture([1])
   assert.deepEqual([await next(), await next()], [0, 1])
   reportedIds[0] = OTHER_ID
   await refresh()
@@ -105,40 +105,40 @@ test('a reader resets its position if the only remaining broker reports a differ
 })
 
 test('a new reader starts at its offset, even if the client has cached a deleted topic of the same name', async () => {
-  const { reportedIds, next } = await fixture([1, 2, 3], 5)
+  const { reportedIds, next } = await openFixture([1, 2, 3], 5)
   reportedIds.fill(OTHER_ID)
   assert.deepEqual([await next(), await next()], [5, 6])
 })
 
 test('an offset of a deleted topic is not committed for the recreated topic', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
   // The coordinator sees the new topic before the consumer does.
   const stored: number[] = []
-  it.broker.on(OffsetCommit, ({ topics }) => {
+  fixture.broker.on(OffsetCommit, ({ topics }) => {
     const { name, topicId, partitions } = topics[0]!
     const { partitionIndex, committedOffset } = partitions[0]!
     if (topicId !== TOPIC_ID) stored.push(committedOffset)
     const code = errorCode(topicId === TOPIC_ID ? 'UNKNOWN_TOPIC_ID' : 'NONE')
     return { topics: [{ name, topicId, partitions: [{ partitionIndex, errorCode: code }] }] }
   })
-  const consumer = await it.join({ autoCommit: false })
+  const consumer = await fixture.join({ autoCommit: false })
   const records = consumer.records()
-  assert.equal(await take(it, records), '0:0')
-  await assert.rejects(settled(it.time, consumer.commit(), 1000), { error: 'UNKNOWN_TOPIC_OR_PARTITION' })
+  assert.equal(await take(fixture, records), '0:0')
+  await assert.rejects(settled(fixture.time, consumer.commit(), 1000), { error: 'UNKNOWN_TOPIC_OR_PARTITION' })
   await records.return()
-  await settled(it.time, consumer.leave(), 10_000)
+  await settled(fixture.time, consumer.leave(), 10_000)
   assert.deepEqual(stored, [])
 })
 
 test('ignores an offset committed for a deleted topic of the same name', async () => {
-  const it = await classicFixture()
+  const fixture = await classicFixture()
   let current = TOPIC_ID
-  it.broker.on(Metadata, () => {
+  fixture.broker.on(Metadata, () => {
     const response = metadataResponse({ names: ['t'], partitions: 3 })
     return { ...response, topics: response.topics.map((topic) => ({ ...topic, topicId: current })) }
   })
-  it.broker.on(OffsetFetch, ({ groups }) => {
+  fixture.broker.on(OffsetFetch, ({ groups }) => {
     const { topicId, partitionIndexes } = groups[0]!.topics![0]!
     const isOld = topicId === TOPIC_ID
     // The topic is recreated before the member fetches.
@@ -148,7 +148,7 @@ test('ignores an offset committed for a deleted topic of the same name', async (
     })
     return { groups: [{ groupId: 'g', topics: [{ name: 't', topicId, partitions }] }] }
   })
-  it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+  fixture.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const { topicId, partitions } = topics[0]!
     const isKnown = topicId === current
     const rows = partitions.map(({ partition: partitionIndex, fetchOffset }) => {
@@ -156,35 +156,35 @@ test('ignores an offset committed for a deleted topic of the same name', async (
       const error = errorCode(isKnown ? 'NONE' : 'UNKNOWN_TOPIC_ID')
       return { partitionIndex, highWatermark: END, abortedTransactions: null, records, errorCode: error }
     })
-    if (isKnown && rows.every(({ records }) => records === null)) await it.time.sleep(maxWaitMs)
+    if (isKnown && rows.every(({ records }) => records === null)) await fixture.time.sleep(maxWaitMs)
     return { responses: [{ topicId, partitions: rows }] }
   })
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join()
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join()
   const records = consumer.records()
-  const { value } = await settled(it.time, records.next(), 10 * REFRESH_MS)
+  const { value } = await settled(fixture.time, records.next(), 10 * REFRESH_MS)
   assert.equal(value?.offset, 0)
   await records.return()
-  await settled(it.time, consumer.leave(), 10_000)
+  await settled(fixture.time, consumer.leave(), 10_000)
 })
 
 test('offsets are committed with their topic id even if another offset in the same commit has no topic id', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0, 1)
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0, 1)
   const sent: string[] = []
-  it.broker.on(OffsetCommit, ({ topics }) => {
+  fixture.broker.on(OffsetCommit, ({ topics }) => {
     const { name, topicId, partitions } = topics[0]!
     sent.push(...partitions.map(({ partitionIndex }) => `${partitionIndex} ${name || topicId}`))
     const rows = partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: 0 }))
     return { topics: [{ name, topicId, partitions: rows }] }
   })
-  const consumer = await it.join({ autoCommit: false })
-  await it.time.run(1000)
+  const consumer = await fixture.join({ autoCommit: false })
+  await fixture.time.run(1000)
   const offsets = [
     { topic: 't', partition: 0, offset: 1, topicId: TOPIC_ID },
     { topic: 't', partition: 1, offset: 2 },
   ]
-  await settled(it.time, consumer.commit(offsets), 1000)
-  await settled(it.time, consumer.leave(), 10_000)
+  await settled(fixture.time, consumer.commit(offsets), 1000)
+  await settled(fixture.time, consumer.leave(), 10_000)
   assert.deepEqual(sent, [`0 ${TOPIC_ID}`, '1 t'])
 })

@@ -24,92 +24,92 @@ for (const [name, open] of [
   ['consumer protocol', nextFixture],
 ] as const) {
   test(`${name}: after a processing timeout, the next forEach rejoins the group and redelivers the interrupted record`, async () => {
-    const it = await open()
-    it.script.assigned = partitionsOf(0)
-    const consumer = await it.join({ processingTimeoutMs: 8000 })
+    const fixture = await open()
+    fixture.script.assigned = partitionsOf(0)
+    const consumer = await fixture.join({ processingTimeoutMs: 8000 })
     const { memberId } = consumer
-    await slowOnce(it as Fixture, consumer)
-    assert.equal(it.committed.get(0), 1)
-    it.happened()
+    await slowOnce(fixture as Fixture, consumer)
+    assert.equal(fixture.committed.get(0), 1)
+    fixture.happened()
     const seen: number[] = []
     const reading = consumer.forEach(({ offset }) => void seen.push(offset))
-    await it.time.run(5000)
+    await fixture.time.run(5000)
     assert.deepEqual(seen, ALL.slice(1))
-    assert.ok(it.happened().includes('assigned 0'))
+    assert.ok(fixture.happened().includes('assigned 0'))
     assert.ok(name === 'classic' || consumer.memberId !== memberId)
-    await settled(it.time, consumer.leave(), 1000)
+    await settled(fixture.time, consumer.leave(), 1000)
     await reading
-    assert.equal(it.committed.get(0), END)
+    assert.equal(fixture.committed.get(0), END)
   })
 }
 
 test('a fatal member error is reported once, and the next forEach rejoins the group', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join()
-  it.script.heartbeat = 'GROUP_AUTHORIZATION_FAILED'
-  await it.time.run(10_000)
-  assert.deepEqual(it.happened().slice(-2), ['lost 0', 'leave m'])
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join()
+  fixture.script.heartbeat = 'GROUP_AUTHORIZATION_FAILED'
+  await fixture.time.run(10_000)
+  assert.deepEqual(fixture.happened().slice(-2), ['lost 0', 'leave m'])
   const readNothing = consumer.forEach(() => void assert.fail())
-  await assert.rejects(settled(it.time, readNothing, 1000), { error: 'GROUP_AUTHORIZATION_FAILED' })
+  await assert.rejects(settled(fixture.time, readNothing, 1000), { error: 'GROUP_AUTHORIZATION_FAILED' })
   const seen: number[] = []
   const reading = consumer.forEach(({ offset }) => void seen.push(offset))
-  await it.time.run(5000)
+  await fixture.time.run(5000)
   assert.deepEqual(seen, ALL)
-  await settled(it.time, consumer.leave(), 1000)
+  await settled(fixture.time, consumer.leave(), 1000)
   await reading
 })
 
 test('a static member does not rejoin after another member takes over its instance id', async () => {
-  const it = await classicFixture()
-  const consumer = await it.join({ groupInstanceId: 'one' })
-  it.script.heartbeat = 'FENCED_INSTANCE_ID'
-  await it.time.run(10_000)
-  it.happened()
+  const fixture = await classicFixture()
+  const consumer = await fixture.join({ groupInstanceId: 'one' })
+  fixture.script.heartbeat = 'FENCED_INSTANCE_ID'
+  await fixture.time.run(10_000)
+  fixture.happened()
   for (let call = 0; call < 2; call++) {
     const reading = consumer.forEach(() => void assert.fail())
-    await assert.rejects(settled(it.time, reading, 1000), { error: 'FENCED_INSTANCE_ID' })
+    await assert.rejects(settled(fixture.time, reading, 1000), { error: 'FENCED_INSTANCE_ID' })
   }
-  assert.deepEqual(it.happened(), [])
+  assert.deepEqual(fixture.happened(), [])
 })
 
 test('an application can resume consuming after exceeding the processing timeout, even in a manual loop', async () => {
-  const it = await classicFixture()
-  it.script.assigned = partitionsOf(0)
-  const consumer = await it.join({ processingTimeoutMs: 8000 })
-  await it.time.run(20_000)
-  assert.deepEqual(it.happened().slice(-2), ['lost 0', 'leave m'])
+  const fixture = await classicFixture()
+  fixture.script.assigned = partitionsOf(0)
+  const consumer = await fixture.join({ processingTimeoutMs: 8000 })
+  await fixture.time.run(20_000)
+  assert.deepEqual(fixture.happened().slice(-2), ['lost 0', 'leave m'])
   const records = consumer.records()
-  assert.equal(await take(it, records), '0:0')
+  assert.equal(await take(fixture, records), '0:0')
   await records.return()
-  await settled(it.time, consumer.leave(), 1000)
+  await settled(fixture.time, consumer.leave(), 1000)
 })
 
 test('a consumer does not rejoin after it has left the group', async () => {
-  const it = await classicFixture()
-  const consumer = await it.join({ processingTimeoutMs: 8000 })
-  await slowOnce(it, consumer)
-  await settled(it.time, consumer.leave(), 1000)
-  it.happened()
+  const fixture = await classicFixture()
+  const consumer = await fixture.join({ processingTimeoutMs: 8000 })
+  await slowOnce(fixture, consumer)
+  await settled(fixture.time, consumer.leave(), 1000)
+  fixture.happened()
   await assert.rejects(
     settled(
-      it.time,
+      fixture.time,
       consumer.forEach(() => void assert.fail()),
       1000,
     ),
   )
-  assert.deepEqual(it.happened(), [])
+  assert.deepEqual(fixture.happened(), [])
 })
 
 test('a paused consumer stays paused when it rejoins', async () => {
-  const it = await classicFixture()
-  const consumer = await it.join({ processingTimeoutMs: 8000 })
-  await slowOnce(it, consumer)
+  const fixture = await classicFixture()
+  const consumer = await fixture.join({ processingTimeoutMs: 8000 })
+  await slowOnce(fixture, consumer)
   consumer.pause()
   const reading = consumer.forEach(() => void assert.fail())
-  await it.time.run(5000)
-  assert.ok(it.happened().includes('assigned 0,1,2'))
-  await settled(it.time, consumer.leave(), 1000)
+  await fixture.time.run(5000)
+  assert.ok(fixture.happened().includes('assigned 0,1,2'))
+  await settled(fixture.time, consumer.leave(), 1000)
   await reading
 })
 
@@ -123,40 +123,40 @@ function serveTwoTopics({ broker }: Fixture): void {
 }
 
 test('classic: subscribe sends the new topics, and the member keeps its partitions', async () => {
-  const it = await classicFixture()
-  serveTwoTopics(it)
-  const consumer = await it.join()
-  it.happened()
-  await settled(it.time, consumer.subscribe(['t', 'u']), 1000)
-  await it.time.run(1000)
-  const { protocols } = it.broker.requests.findLast(({ name }) => name === JoinGroup.name)!.value as RequestOf<
+  const fixture = await classicFixture()
+  serveTwoTopics(fixture)
+  const consumer = await fixture.join()
+  fixture.happened()
+  await settled(fixture.time, consumer.subscribe(['t', 'u']), 1000)
+  await fixture.time.run(1000)
+  const { protocols } = fixture.broker.requests.findLast(({ name }) => name === JoinGroup.name)!.value as RequestOf<
     typeof JoinGroup
   >
   assert.deepEqual(decodeSubscription(protocols[0]!.metadata, '').topics, ['t', 'u'])
-  assert.deepEqual(it.happened(), ['join m with 0,1,2', 'sync 1'])
-  await settled(it.time, consumer.leave(), 1000)
+  assert.deepEqual(fixture.happened(), ['join m with 0,1,2', 'sync 1'])
+  await settled(fixture.time, consumer.leave(), 1000)
 })
 
 test('consumer protocol: subscribe sends the new topics in an immediate heartbeat', async () => {
-  const it = await nextFixture()
-  serveTwoTopics(it as Fixture)
-  const consumer = await it.join()
-  it.happened()
-  await settled(it.time, consumer.subscribe(['u']), 100)
-  const { subscribedTopicNames, memberEpoch } = it.broker.requests.findLast(
+  const fixture = await nextFixture()
+  serveTwoTopics(fixture as Fixture)
+  const consumer = await fixture.join()
+  fixture.happened()
+  await settled(fixture.time, consumer.subscribe(['u']), 100)
+  const { subscribedTopicNames, memberEpoch } = fixture.broker.requests.findLast(
     ({ name }) => name === ConsumerGroupHeartbeat.name,
   )!.value as RequestOf<typeof ConsumerGroupHeartbeat>
   assert.deepEqual([subscribedTopicNames, memberEpoch], [['u'], 1])
-  assert.deepEqual(it.happened(), ['beat 1 with [0,1,2] full'])
-  await settled(it.time, consumer.leave(), 1000)
+  assert.deepEqual(fixture.happened(), ['beat 1 with [0,1,2] full'])
+  await settled(fixture.time, consumer.leave(), 1000)
 })
 
 test('subscribe() fails if the consumer has a pattern subscription, or if it is passed a string instead of an array', async () => {
-  const it = await classicFixture()
-  const joining = GroupConsumer.join(it.client, { group: 'g', pattern: 't', protocol: 'classic' })
-  const byPattern = await settled(it.time, joining, 1000)
+  const fixture = await classicFixture()
+  const joining = GroupConsumer.join(fixture.client, { group: 'g', pattern: 't', protocol: 'classic' })
+  const byPattern = await settled(fixture.time, joining, 1000)
   await assert.rejects(byPattern.subscribe(['u']), /joined with a pattern/)
-  const consumer = await it.join()
+  const consumer = await fixture.join()
   await assert.rejects(consumer.subscribe('u' as unknown as string[]), /\['NAME', …\]/)
-  await settled(it.time, Promise.all([consumer.leave(), byPattern.leave()]), 5000)
+  await settled(fixture.time, Promise.all([consumer.leave(), byPattern.leave()]), 5000)
 })

@@ -71,25 +71,25 @@ test('responses of similar size reuse the same buffer, even if each is slightly 
 })
 
 test('records retained by the application stay intact with every consumption API', async () => {
-  const it = await classicFixture()
-  it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+  const fixture = await classicFixture()
+  fixture.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {
       const records = fetchOffset < 4 ? Buffer.concat([batchAt(0), batchAt(2)]) : Buffer.alloc(0)
       return { partitionIndex: partition, errorCode: 0, highWatermark: 4, abortedTransactions: null, records }
     })
-    if (partitions.every(({ records }) => records.length === 0)) await it.time.sleep(maxWaitMs)
+    if (partitions.every(({ records }) => records.length === 0)) await fixture.time.sleep(maxWaitMs)
     return { responses: [{ topicId: topics[0]!.topicId, partitions }] }
   })
-  const consumer = await it.join({})
+  const consumer = await fixture.join({})
   const retained: { readonly offset: number; readonly value: Buffer | null }[] = []
   const failing = consumer.forEachBatch((batch) => {
     retained.push(...batch.records())
     throw new Error('not now')
   })
-  await settled(it.time, assert.rejects(failing, /not now/), 1000)
+  await settled(fixture.time, assert.rejects(failing, /not now/), 1000)
   const reading = consumer.forEach((record) => void retained.push(record))
-  await it.time.run(3000)
-  await settled(it.time, consumer.leave(), 1000)
+  await fixture.time.run(3000)
+  await settled(fixture.time, consumer.leave(), 1000)
   await reading
   assert.ok(retained.length > 12)
   for (const { offset, value } of retained)

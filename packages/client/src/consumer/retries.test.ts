@@ -15,148 +15,148 @@ const ALL = [0, 1, 2, 3, 4, 5]
 const BACKOFF = { firstMs: 1000, maxMs: 4000 }
 
 async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(
-  fixture: () => Promise<Fixture>,
+  openFixture: () => Promise<Fixture>,
   options: Partial<GroupConsumerOptions> = {},
 ) {
-  const it = await fixture()
-  const consumer = await it.join({ autoCommit: { everyMs: 100 }, ...options })
-  it.happened()
+  const fixture = await openFixture()
+  const consumer = await fixture.join({ autoCommit: { everyMs: 100 }, ...options })
+  fixture.happened()
   const seen: [number[], number[], number[]] = [[], [], []]
   const letters: string[] = []
   /** A producer whose send resolves after a second, or rejects with the error. */
   const producer = {
     error: null as Error | null,
     async send(topic: string, { value }: ProducerRecord): Promise<void> {
-      await it.time.sleep(1000)
+      await fixture.time.sleep(1000)
       if (producer.error !== null) throw producer.error
       letters.push(`${topic} ${value}`)
     },
   }
   const end = async (reading: Promise<void>): Promise<void> => {
-    await settled(it.time, consumer.leave(), 5000)
+    await settled(fixture.time, consumer.leave(), 5000)
     await reading
   }
-  return { ...it, consumer, seen, letters, producer, end }
+  return { ...fixture, consumer, seen, letters, producer, end }
 }
 
 test('a failed record is retried after a backoff, while other partitions continue', async () => {
-  const it = await member(classicFixture, { processingTimeoutMs: 4000 })
+  const fixture = await member(classicFixture, { processingTimeoutMs: 4000 })
   const times: number[] = []
-  const reading = it.consumer.forEach(
+  const reading = fixture.consumer.forEach(
     ({ partition, offset }) => {
-      it.seen[partition]!.push(offset)
+      fixture.seen[partition]!.push(offset)
       if (partition !== 0 || offset !== 2) return
-      times.push(it.time.monotonicMs())
+      times.push(fixture.time.monotonicMs())
       if (times.length < 6) throw FAILURE
     },
     { attempts: 6, backoff: BACKOFF },
   )
-  await it.time.run(500)
-  assert.deepEqual(it.seen, [[0, 1, 2], ALL, ALL])
-  assert.deepEqual([...it.committed].sort(), [
+  await fixture.time.run(500)
+  assert.deepEqual(fixture.seen, [[0, 1, 2], ALL, ALL])
+  assert.deepEqual([...fixture.committed].sort(), [
     [0, 2],
     [1, END],
     [2, END],
   ])
-  await it.time.run(20_000)
-  assert.deepEqual(it.seen[0], [0, 1, 2, 2, 2, 2, 2, 2, 3, 4, 5])
+  await fixture.time.run(20_000)
+  assert.deepEqual(fixture.seen[0], [0, 1, 2, 2, 2, 2, 2, 2, 3, 4, 5])
   const pauses = times.slice(1).map((atMs, index) => atMs - times[index]!)
   for (const [index, usualMs] of [1000, 2000, 4000, 4000, 4000].entries())
     assert.ok(Math.abs(pauses[index]! - usualMs) <= 0.2 * usualMs + 1, `${pauses}`)
-  assert.equal(it.committed.get(0), END)
-  await it.end(reading)
+  assert.equal(fixture.committed.get(0), END)
+  await fixture.end(reading)
 })
 
 test('rejects with the handler error once all attempts are exhausted, and redelivers the record', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   let count = 0
   const fail = (): never => {
     count++
     throw FAILURE
   }
-  const failing = it.consumer.forEach(fail, { attempts: 3, backoff: { firstMs: 10, maxMs: 10 } })
-  await assert.rejects(settled(it.time, failing, 1000), (error) => error === FAILURE)
+  const failing = fixture.consumer.forEach(fail, { attempts: 3, backoff: { firstMs: 10, maxMs: 10 } })
+  await assert.rejects(settled(fixture.time, failing, 1000), (error) => error === FAILURE)
   assert.ok(count >= 3 && count <= 9)
-  const reading = it.consumer.forEach(({ partition, offset }) => void it.seen[partition]!.push(offset))
-  await it.time.run(2000)
-  assert.deepEqual(it.seen, [ALL, ALL, ALL])
-  await it.end(reading)
+  const reading = fixture.consumer.forEach(({ partition, offset }) => void fixture.seen[partition]!.push(offset))
+  await fixture.time.run(2000)
+  assert.deepEqual(fixture.seen, [ALL, ALL, ALL])
+  await fixture.end(reading)
 })
 
 for (const way of ['forEach', 'forEachBatch'] as const) {
   test(`${way}: a permanently failed record is committed once it is stored in the dead-letter topic`, async () => {
-    const it = await member(classicFixture)
-    const reading = it.consumer[way](
+    const fixture = await member(classicFixture)
+    const reading = fixture.consumer[way](
       (item) => {
         const offset = 'offset' in item ? item.offset : item.records()[0]!.offset
-        it.seen[item.partition]!.push(offset)
+        fixture.seen[item.partition]!.push(offset)
         if (item.partition === 1 && offset === 0) throw FAILURE
       },
-      { deadLetters: { producer: it.producer, topic: ({ topic }) => `${topic}-dlt` } },
+      { deadLetters: { producer: fixture.producer, topic: ({ topic }) => `${topic}-dlt` } },
     )
-    await it.time.run(900)
-    assert.equal(it.committed.get(1) ?? 0, 0)
-    assert.deepEqual(it.letters, [])
-    await it.time.run(1100)
-    assert.deepEqual(it.letters, ['t-dlt 0'])
-    assert.deepEqual(it.seen[1], way === 'forEach' ? ALL : [0, 0, 0, 1, 3])
-    assert.equal(it.committed.get(1), END)
-    await it.end(reading)
+    await fixture.time.run(900)
+    assert.equal(fixture.committed.get(1) ?? 0, 0)
+    assert.deepEqual(fixture.letters, [])
+    await fixture.time.run(1100)
+    assert.deepEqual(fixture.letters, ['t-dlt 0'])
+    assert.deepEqual(fixture.seen[1], way === 'forEach' ? ALL : [0, 0, 0, 1, 3])
+    assert.equal(fixture.committed.get(1), END)
+    await fixture.end(reading)
   })
 }
 
 test('a record that cannot be stored in the dead-letter topic is not committed', async () => {
-  const it = await member(classicFixture)
-  it.producer.error = new Error('no such topic')
-  const deadLetters = { producer: it.producer, topic: 'dead' }
+  const fixture = await member(classicFixture)
+  fixture.producer.error = new Error('no such topic')
+  const deadLetters = { producer: fixture.producer, topic: 'dead' }
   const fail = (): never => {
     throw FAILURE
   }
-  const reading = it.consumer.forEach(fail, { deadLetters })
-  await assert.rejects(settled(it.time, reading, 2000), /no such topic/)
-  await settled(it.time, it.consumer.leave(), 1000)
-  assert.deepEqual([...it.committed.values()], [0, 0, 0])
+  const reading = fixture.consumer.forEach(fail, { deadLetters })
+  await assert.rejects(settled(fixture.time, reading, 2000), /no such topic/)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
+  assert.deepEqual([...fixture.committed.values()], [0, 0, 0])
 })
 
 test('a record is redelivered rather than dead-lettered while its schema registry is unavailable', async () => {
-  const it = await member(classicFixture)
-  const deadLetters = { producer: it.producer, topic: 'dead' }
+  const fixture = await member(classicFixture)
+  const deadLetters = { producer: fixture.producer, topic: 'dead' }
   const fail = (): never => {
     throw new SchemaRegistryError('It is away', 'away')
   }
-  const reading = it.consumer.forEach(fail, { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters })
-  await assert.rejects(settled(it.time, reading, 2000), /It is away/)
-  assert.deepEqual(it.letters, [])
-  await settled(it.time, it.consumer.leave(), 1000)
-  assert.deepEqual([...it.committed.values()], [0, 0, 0])
+  const reading = fixture.consumer.forEach(fail, { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters })
+  await assert.rejects(settled(fixture.time, reading, 2000), /It is away/)
+  assert.deepEqual(fixture.letters, [])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
+  assert.deepEqual([...fixture.committed.values()], [0, 0, 0])
 })
 
 test('revokes a partition immediately while one of its records is in retry backoff', async () => {
-  const it = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
-  const reading = it.consumer.forEach(
+  const fixture = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
+  const reading = fixture.consumer.forEach(
     ({ partition, offset }) => {
       if (partition === 0 && offset === 1) throw FAILURE
     },
     { attempts: Number.POSITIVE_INFINITY, backoff: { firstMs: 1e6, maxMs: 1e6 } },
   )
-  await it.time.run(100)
-  it.assignedOnce([1, 2], 1)
-  await it.time.run(1500)
-  assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
-  await it.end(reading)
-  await it.client[Symbol.asyncDispose]()
-  await it.time.run(60_000)
-  assert.equal(it.time.pendingTimers, 0)
+  await fixture.time.run(100)
+  fixture.assignedOnce([1, 2], 1)
+  await fixture.time.run(1500)
+  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
+  await fixture.end(reading)
+  await fixture.client[Symbol.asyncDispose]()
+  await fixture.time.run(60_000)
+  assert.equal(fixture.time.pendingTimers, 0)
 })
 
 test('an invalid number of attempts is rejected', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   for (const attempts of [0, 1.5, Number.NaN])
     await assert.rejects(
-      it.consumer.forEach(() => void assert.fail(), { attempts }),
+      fixture.consumer.forEach(() => void assert.fail(), { attempts }),
       RangeError,
     )
-  await settled(it.time, it.consumer.leave(), 1000)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 const RECORD: ConsumerRecord = {
@@ -210,31 +210,31 @@ test('a dead-letter record includes the message of a thrown non-Error object', (
 })
 
 test('a rebalance error does not count as a delivery attempt, and a fenced producer fails forEach without dead-lettering the record', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   const attempts: number[] = []
-  const reading = it.consumer.forEach(
+  const reading = fixture.consumer.forEach(
     ({ partition }, { attempt }) => {
       if (partition !== 0) return
       throw attempts.push(attempt) < 5 ? new ProtocolError('ILLEGAL_GENERATION') : new ProducerFencedError('fenced')
     },
-    { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters: { producer: it.producer, topic: 'dead' } },
+    { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters: { producer: fixture.producer, topic: 'dead' } },
   )
-  await assert.rejects(settled(it.time, reading, 2000), ProducerFencedError)
-  assert.deepEqual([attempts, it.letters], [[1, 1, 1, 1, 1], []])
-  await settled(it.time, it.consumer.leave(), 1000)
+  await assert.rejects(settled(fixture.time, reading, 2000), ProducerFencedError)
+  assert.deepEqual([attempts, fixture.letters], [[1, 1, 1, 1, 1], []])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('a seek cancels the backoff before the next attempt', async () => {
-  const it = await member(classicFixture)
-  const reading = it.consumer.forEach(
+  const fixture = await member(classicFixture)
+  const reading = fixture.consumer.forEach(
     ({ partition, offset }) => {
       if (partition === 0 && offset === 1) throw FAILURE
     },
     { attempts: 2, backoff: { firstMs: 1e6, maxMs: 1e6 } },
   )
-  await it.time.run(100)
-  await it.consumer.seek(2, [{ topic: 't', partition: 0 }])
-  await it.time.run(1000)
-  assert.equal(it.committed.get(0), END)
-  await it.end(reading)
+  await fixture.time.run(100)
+  await fixture.consumer.seek(2, [{ topic: 't', partition: 0 }])
+  await fixture.time.run(1000)
+  assert.equal(fixture.committed.get(0), END)
+  await fixture.end(reading)
 })

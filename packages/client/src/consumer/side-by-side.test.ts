@@ -11,12 +11,12 @@ const FAILURE = new Error('the database is unavailable')
 
 /** A member with three partitions of six records, and a handler that can be blocked at given records. */
 async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(
-  fixture: () => Promise<Fixture>,
+  openFixture: () => Promise<Fixture>,
   options: Partial<GroupConsumerOptions> = {},
 ) {
-  const it = await fixture()
-  const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
-  it.happened()
+  const fixture = await openFixture()
+  const consumer = await fixture.join({ autoCommit: { everyMs: 1000 }, ...options })
+  fixture.happened()
   const seen: string[] = []
   const gates = new Map<string, Deferred<void>>()
   const handle = async ({ partition, offset }: ConsumerRecord): Promise<void> => {
@@ -32,27 +32,27 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
   }
   const offsetsOf = (partition: number) =>
     seen.filter((name) => name.startsWith(`${partition}:`)).map((name) => Number(name.slice(2)))
-  return { ...it, consumer, seen, handle, keepAt, offsetsOf }
+  return { ...fixture, consumer, seen, handle, keepAt, offsetsOf }
 }
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
 test('a slow record blocks processing and commits only for its own partition', async () => {
-  const it = await member(classicFixture)
-  const gate = it.keepAt('1:2')
-  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
-  await it.time.run(3000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [ALL, [0, 1, 2], ALL])
-  assert.deepEqual([...it.committed].sort(), [
+  const fixture = await member(classicFixture)
+  const gate = fixture.keepAt('1:2')
+  const reading = fixture.consumer.forEach(fixture.handle, { concurrency: 3 })
+  await fixture.time.run(3000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [ALL, [0, 1, 2], ALL])
+  assert.deepEqual([...fixture.committed].sort(), [
     [0, END],
     [1, 2],
     [2, END],
   ])
   gate.resolve()
-  await it.time.run(3000)
-  assert.deepEqual(it.offsetsOf(1), ALL)
-  assert.equal(it.committed.get(1), END)
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(3000)
+  assert.deepEqual(fixture.offsetsOf(1), ALL)
+  assert.equal(fixture.committed.get(1), END)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })
 
@@ -63,7 +63,7 @@ for (const [way, concurrency, most] of [
   ['forEachBatch', 2, 2],
 ] as const) {
   test(`${way}: with concurrency ${concurrency}, ${most} of 3 partitions are processed at a time`, async () => {
-    const it = await member(classicFixture)
+    const fixture = await member(classicFixture)
     const running = new Set<number>()
     let runningMax = 0
     let count = 0
@@ -71,144 +71,144 @@ for (const [way, concurrency, most] of [
       assert.ok(!running.has(partition), 'only one handler runs per partition')
       running.add(partition)
       runningMax = Math.max(runningMax, running.size)
-      await it.time.sleep(10)
+      await fixture.time.sleep(10)
       running.delete(partition)
       count++
     }
-    const reading = it.consumer[way](handle, { concurrency })
-    await it.time.run(2000)
+    const reading = fixture.consumer[way](handle, { concurrency })
+    await fixture.time.run(2000)
     assert.equal(runningMax, most)
     assert.ok(count >= (way === 'forEach' ? 3 * END : 3))
-    assert.deepEqual([...it.committed.values()], [END, END, END])
-    await settled(it.time, it.consumer.leave(), 1000)
+    assert.deepEqual([...fixture.committed.values()], [END, END, END])
+    await settled(fixture.time, fixture.consumer.leave(), 1000)
     await reading
   })
 }
 
 test('a concurrency that is not a positive integer is rejected', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   for (const concurrency of [0, -1, 1.5, Number.POSITIVE_INFINITY, Number.NaN])
     for (const requested of [concurrency, { keys: concurrency }, { keys: 1, partitions: concurrency }])
-      await assert.rejects(it.consumer.forEach(it.handle, { concurrency: requested }), RangeError)
-  await settled(it.time, it.consumer.leave(), 1000)
+      await assert.rejects(fixture.consumer.forEach(fixture.handle, { concurrency: requested }), RangeError)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('with concurrency by key, later records can finish before a slow record, but offsets are committed in order', async () => {
-  const it = await member(classicFixture)
-  const gate = it.keepAt('1:2')
-  const reading = it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } })
-  await it.time.run(3000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [ALL, ALL, ALL])
-  assert.equal(it.committed.get(1), 2)
+  const fixture = await member(classicFixture)
+  const gate = fixture.keepAt('1:2')
+  const reading = fixture.consumer.forEach(fixture.handle, { concurrency: { keys: 4, partitions: 3 } })
+  await fixture.time.run(3000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [ALL, ALL, ALL])
+  assert.equal(fixture.committed.get(1), 2)
   gate.resolve()
-  await it.time.run(3000)
-  assert.equal(it.committed.get(1), END)
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(3000)
+  assert.equal(fixture.committed.get(1), END)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })
 
 test('with concurrency by key, only the failed record is redelivered', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   const fail = async (record: ConsumerRecord): Promise<void> => {
-    await it.handle(record)
-    if (record.partition === 0 && record.offset === 1 && it.offsetsOf(0).filter((one) => one === 1).length < 3)
+    await fixture.handle(record)
+    if (record.partition === 0 && record.offset === 1 && fixture.offsetsOf(0).filter((one) => one === 1).length < 3)
       throw FAILURE
   }
   const options = { concurrency: { keys: 10 }, attempts: 3, backoff: { firstMs: 10, maxMs: 10 } }
-  const reading = it.consumer.forEach(fail, options)
-  await it.time.run(3000)
-  assert.deepEqual(it.offsetsOf(0).toSorted(), [0, 1, 1, 1, 2, 3, 4, 5])
-  assert.equal(it.committed.get(0), END)
-  await settled(it.time, it.consumer.leave(), 1000)
+  const reading = fixture.consumer.forEach(fail, options)
+  await fixture.time.run(3000)
+  assert.deepEqual(fixture.offsetsOf(0).toSorted(), [0, 1, 1, 1, 2, 3, 4, 5])
+  assert.equal(fixture.committed.get(0), END)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })
 
 test('forEachBatch does not support concurrency by key', async () => {
-  const it = await member(classicFixture)
+  const fixture = await member(classicFixture)
   await assert.rejects(
-    it.consumer.forEachBatch(() => {}, { concurrency: { keys: 2 } }),
+    fixture.consumer.forEachBatch(() => {}, { concurrency: { keys: 2 } }),
     RangeError,
   )
-  await settled(it.time, it.consumer.leave(), 1000)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
 test('revoking a partition waits only for the handler of that partition', async () => {
-  const it = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
-  const [own, other] = [it.keepAt('0:1'), it.keepAt('1:1')]
-  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
-  await it.time.run(100)
-  it.assignedOnce([1, 2], 1)
-  await it.time.run(5000)
-  assert.deepEqual(it.happened(), [])
+  const fixture = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
+  const [own, other] = [fixture.keepAt('0:1'), fixture.keepAt('1:1')]
+  const reading = fixture.consumer.forEach(fixture.handle, { concurrency: 3 })
+  await fixture.time.run(100)
+  fixture.assignedOnce([1, 2], 1)
+  await fixture.time.run(5000)
+  assert.deepEqual(fixture.happened(), [])
   own.resolve()
-  await it.time.run(1000)
-  assert.deepEqual(it.happened(), ['commit 0@2 as 1', 'revoked 0', 'beat 1 with [1,2]'])
+  await fixture.time.run(1000)
+  assert.deepEqual(fixture.happened(), ['commit 0@2 as 1', 'revoked 0', 'beat 1 with [1,2]'])
   other.resolve()
-  await it.time.run(1000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [[0, 1], ALL, ALL])
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(1000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [[0, 1], ALL, ALL])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })
 
 test('the processing timeout detects a hung handler even while other partitions make progress', async () => {
-  const it = await member(classicFixture, { processingTimeoutMs: 8000 })
-  const reading = it.consumer.forEach(
-    async ({ partition, offset }) => await it.time.sleep(partition === 0 && offset === 1 ? 60_000 : 3000),
+  const fixture = await member(classicFixture, { processingTimeoutMs: 8000 })
+  const reading = fixture.consumer.forEach(
+    async ({ partition, offset }) => await fixture.time.sleep(partition === 0 && offset === 1 ? 60_000 : 3000),
     { concurrency: 3 },
   )
   const ended = assert.rejects(reading, { name: 'ProcessingTimeoutError' })
-  await it.time.run(7000)
-  assert.ok(!it.happened().includes('leave m'), 'three records of 3 s each do not count as one record of 9 s')
-  await it.time.run(11_000)
-  assert.ok(it.happened().includes('leave m'))
-  assert.equal(it.committed.get(0), 1)
-  assert.ok(it.committed.get(1)! >= 3)
-  await settled(it.time, ended, 60_000)
+  await fixture.time.run(7000)
+  assert.ok(!fixture.happened().includes('leave m'), 'three records of 3 s each do not count as one record of 9 s')
+  await fixture.time.run(11_000)
+  assert.ok(fixture.happened().includes('leave m'))
+  assert.equal(fixture.committed.get(0), 1)
+  assert.ok(fixture.committed.get(1)! >= 3)
+  await settled(fixture.time, ended, 60_000)
 })
 
 test('a handler failure rejects forEach once the other handlers finish, and only the failed record is redelivered', async () => {
-  const it = await member(classicFixture)
-  const gate = it.keepAt('1:2')
-  const reading = it.consumer.forEach(
+  const fixture = await member(classicFixture)
+  const gate = fixture.keepAt('1:2')
+  const reading = fixture.consumer.forEach(
     async (record) => {
-      await it.handle(record)
-      if (record.partition === 0 && record.offset === 3 && it.offsetsOf(0).length === 4) throw FAILURE
-      await it.time.sleep(10)
+      await fixture.handle(record)
+      if (record.partition === 0 && record.offset === 3 && fixture.offsetsOf(0).length === 4) throw FAILURE
+      await fixture.time.sleep(10)
     },
     { concurrency: 3 },
   )
   const failed = assert.rejects(reading, (error) => error === FAILURE)
-  await it.time.run(1000)
-  const before = it.seen.length
-  await it.time.run(1000)
-  assert.equal(it.seen.length, before, 'no further record is handled')
+  await fixture.time.run(1000)
+  const before = fixture.seen.length
+  await fixture.time.run(1000)
+  assert.equal(fixture.seen.length, before, 'no further record is handled')
   gate.resolve()
-  await settled(it.time, failed, 100)
-  const again = it.consumer.forEach(it.handle, { concurrency: 3 })
-  await it.time.run(3000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [[0, 1, 2, 3, 3, 4, 5], ALL, ALL])
-  await settled(it.time, it.consumer.leave(), 1000)
+  await settled(fixture.time, failed, 100)
+  const again = fixture.consumer.forEach(fixture.handle, { concurrency: 3 })
+  await fixture.time.run(3000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [[0, 1, 2, 3, 3, 4, 5], ALL, ALL])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await again
-  assert.deepEqual([...it.committed.values()], [END, END, END])
+  assert.deepEqual([...fixture.committed.values()], [END, END, END])
 })
 
 test('a commit in a handler includes that handler’s record, but not the records of other handlers', async () => {
-  const it = await member(classicFixture, { autoCommit: false })
-  it.keepAt('1:2')
-  const reading = it.consumer.forEach(
+  const fixture = await member(classicFixture, { autoCommit: false })
+  fixture.keepAt('1:2')
+  const reading = fixture.consumer.forEach(
     async (record) => {
-      await it.handle(record)
+      await fixture.handle(record)
       if (record.partition === 0 && record.offset === 4) {
-        await it.time.sleep(100)
-        await it.consumer.commit()
+        await fixture.time.sleep(100)
+        await fixture.consumer.commit()
         throw FAILURE
       }
     },
     { concurrency: 3 },
   )
   reading.catch(() => {})
-  await it.time.run(1000)
-  assert.deepEqual([...it.committed].sort(), [
+  await fixture.time.run(1000)
+  assert.deepEqual([...fixture.committed].sort(), [
     [0, 5],
     [1, 2],
     [2, END],
@@ -217,53 +217,53 @@ test('a commit in a handler includes that handler’s record, but not the record
 
 test('leave() called from a handler waits for all other handlers', async () => {
   for (const isInside of [false, true]) {
-    const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 } })
-    const gates = [0, 1, 2].map((partition) => it.keepAt(`${partition}:1`))
+    const fixture = await member(classicFixture, { autoCommit: { everyMs: 1e6 } })
+    const gates = [0, 1, 2].map((partition) => fixture.keepAt(`${partition}:1`))
     let leaving: Promise<void> = Promise.resolve()
-    const reading = it.consumer.forEach(
+    const reading = fixture.consumer.forEach(
       async (record) => {
-        if (!isInside || record.partition !== 0 || record.offset !== 1) return await it.handle(record)
-        await it.time.sleep(50)
-        await it.consumer.leave()
+        if (!isInside || record.partition !== 0 || record.offset !== 1) return await fixture.handle(record)
+        await fixture.time.sleep(50)
+        await fixture.consumer.leave()
       },
       { concurrency: 3 },
     )
     const ended = reading
-    await it.time.run(100)
-    if (!isInside) leaving = it.consumer.leave()
-    await it.time.run(3000)
-    assert.ok(!it.happened().includes('leave m'))
+    await fixture.time.run(100)
+    if (!isInside) leaving = fixture.consumer.leave()
+    await fixture.time.run(3000)
+    assert.ok(!fixture.happened().includes('leave m'))
     for (const gate of gates) gate.resolve()
-    await settled(it.time, Promise.all([ended, leaving]), 100)
-    assert.deepEqual([...it.committed.values()], isInside ? [1, 2, 2] : [2, 2, 2])
-    assert.deepEqual(it.happened().slice(-2), ['revoked 0,1,2', 'leave m'])
+    await settled(fixture.time, Promise.all([ended, leaving]), 100)
+    assert.deepEqual([...fixture.committed.values()], isInside ? [1, 2, 2] : [2, 2, 2])
+    assert.deepEqual(fixture.happened().slice(-2), ['revoked 0,1,2', 'leave m'])
   }
 })
 
 test('batches queued for a slow handler do not starve other partitions when the buffer is full', async () => {
-  const it = await member(classicFixture, { bufferBytesMax: 1 })
-  const gate = it.keepAt('0:0')
-  const reading = it.consumer.forEach(it.handle, { concurrency: 2 })
-  await it.time.run(5000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [[0], ALL, ALL])
+  const fixture = await member(classicFixture, { bufferBytesMax: 1 })
+  const gate = fixture.keepAt('0:0')
+  const reading = fixture.consumer.forEach(fixture.handle, { concurrency: 2 })
+  await fixture.time.run(5000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [[0], ALL, ALL])
   gate.resolve()
-  await it.time.run(5000)
-  assert.deepEqual(it.offsetsOf(0), ALL)
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(5000)
+  assert.deepEqual(fixture.offsetsOf(0), ALL)
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })
 
 test('a rebalance revokes each partition only after its running handler has finished', async () => {
-  const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
-  const gate = it.keepAt('2:3')
-  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
-  await it.time.run(100)
-  it.script.assigned = partitionsOf(2)
-  it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
-  await it.time.run(5000)
+  const fixture = await member(classicFixture, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
+  const gate = fixture.keepAt('2:3')
+  const reading = fixture.consumer.forEach(fixture.handle, { concurrency: 3 })
+  await fixture.time.run(100)
+  fixture.script.assigned = partitionsOf(2)
+  fixture.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await fixture.time.run(5000)
   gate.resolve()
-  await it.time.run(5000)
-  assert.deepEqual([0, 1, 2].map(it.offsetsOf), [ALL, ALL, ALL])
-  await settled(it.time, it.consumer.leave(), 1000)
+  await fixture.time.run(5000)
+  assert.deepEqual([0, 1, 2].map(fixture.offsetsOf), [ALL, ALL, ALL])
+  await settled(fixture.time, fixture.consumer.leave(), 1000)
   await reading
 })

@@ -14,26 +14,26 @@ import type { HandlerContext } from './group/handler-call.ts'
 
 /** Simulates an application that buffers records and writes them in one transaction. */
 async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), onLost = () => {}) {
-  const it = await classicFixture()
-  const served = serveTransactions(it, 2)
+  const fixture = await classicFixture()
+  const served = serveTransactions(fixture, 2)
   // A connection discovers the broker's API versions when it opens.
-  it.broker.hangUp()
-  await it.time.run(1000)
-  it.script.assigned = partitionsOf(0, 1)
-  const producer = new Producer(it.client, { transactionalId: 'copy' })
+  fixture.broker.hangUp()
+  await fixture.time.run(1000)
+  fixture.script.assigned = partitionsOf(0, 1)
+  const producer = new Producer(fixture.client, { transactionalId: 'copy' })
   const collected: string[] = []
   const flush = async (): Promise<void> =>
     await producer.transaction(async (transaction) => {
       for (const value of collected.splice(0)) void transaction.send('t', { partition: 2, value })
       await transaction.sendOffsets(consumer)
     })
-  const consumer = await it.join({
+  const consumer = await fixture.join({
     autoCommit: false,
     processingTimeoutMs: 20_000,
     onRevoked: () => onRevoked(flush),
     onLost,
   })
-  return { ...it, served, id: served.id, consumer, producer, collected, flush }
+  return { ...fixture, served, id: served.id, consumer, producer, collected, flush }
 }
 
 for (const isBusy of [false, true]) {
@@ -339,8 +339,8 @@ for (const way of ['a handler', 'a loop'] as const) {
 for (const way of ['a transaction', 'consumer.commit()'] as const) {
   for (const first of ['a handler', 'other code'] as const) {
     test(`${way} in onRevoked commits the records of all handlers that are awaiting leave() (first caller: ${first})`, async () => {
-      const it = await collecting((flush) => (way === 'a transaction' ? flush() : it.consumer.commit()))
-      const { time, consumer, collected } = it
+      const fixture = await collecting((flush) => (way === 'a transaction' ? flush() : fixture.consumer.commit()))
+      const { time, consumer, collected } = fixture
       const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
         if (offset === 2) await time.sleep(2000 + 1000 * partition)
         collected.push(`${partition}:${offset}`)
@@ -350,8 +350,9 @@ for (const way of ['a transaction', 'consumer.commit()'] as const) {
       await time.run(1000)
       if (first === 'other code') void consumer.leave()
       await settled(time, reading, 20_000)
-      if (way === 'a transaction') assert.deepEqual([it.id.committed.length, ...it.id.offsets.values()], [6, 3, 3])
-      else assert.deepEqual([...it.committed.values()], [3, 3])
+      if (way === 'a transaction')
+        assert.deepEqual([fixture.id.committed.length, ...fixture.id.offsets.values()], [6, 3, 3])
+      else assert.deepEqual([...fixture.committed.values()], [3, 3])
     })
   }
 }

@@ -11,20 +11,20 @@ import { settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { classicFixture, nextFixture, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
-async function fixture(protocol: 'classic' | 'consumer') {
-  const it = protocol === 'classic' ? await classicFixture() : await nextFixture()
-  const served = serveTransactions(it, 2)
+async function openFixture(protocol: 'classic' | 'consumer') {
+  const fixture = protocol === 'classic' ? await classicFixture() : await nextFixture()
+  const served = serveTransactions(fixture, 2)
   // A connection discovers the broker's API versions when it opens.
-  it.broker.hangUp()
-  await it.time.run(1000)
-  it.script.assigned = partitionsOf(0)
-  const producer = new Producer(it.client, { transactionalId: 'copy' })
-  return { ...it, served, producer, id: served.id }
+  fixture.broker.hangUp()
+  await fixture.time.run(1000)
+  fixture.script.assigned = partitionsOf(0)
+  const producer = new Producer(fixture.client, { transactionalId: 'copy' })
+  return { ...fixture, served, producer, id: served.id }
 }
 
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: each batch is processed exactly once, even if transactions fail`, async () => {
-    const { time, join, producer, id, happened } = await fixture(protocol)
+    const { time, join, producer, id, happened } = await openFixture(protocol)
     const consumer = await join({ autoCommit: false })
     let attempts = 0
     const copy = async (signal: AbortSignal): Promise<void> => {
@@ -60,7 +60,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 }
 
 test("a handler's transaction does not commit a record that another handler is still processing", async () => {
-  const { time, join, producer, id, served, script } = await fixture('classic')
+  const { time, join, producer, id, served, script } = await openFixture('classic')
   script.assigned = partitionsOf(0, 1, 2)
   const consumer = await join({ autoCommit: false })
   const early: string[] = []
@@ -103,7 +103,7 @@ for (const [outcome, hangUpAt] of [
   ['was never received', 'before'],
 ] as const) {
   test(`a batch is copied exactly once if its commit request ${outcome} and the delivery timeout expires without a response`, async () => {
-    const { time, join, client, id, served, broker } = await fixture('consumer')
+    const { time, join, client, id, served, broker } = await openFixture('consumer')
     broker.on(OffsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId, topics }) => {
         const partitions = [{ partitionIndex: 0, committedOffset: id.offsets.get(`${groupId} 0`) ?? -1 }]
@@ -140,7 +140,7 @@ for (const [outcome, hangUpAt] of [
 }
 
 test('consumer protocol: a transaction commits even if the new member epoch arrives late', async () => {
-  const { time, join, producer, id, served, script, broker } = await fixture('consumer')
+  const { time, join, producer, id, served, script, broker } = await openFixture('consumer')
   const consumer = await join({ autoCommit: false })
   let rejections = 0
   script.next = ({ memberEpoch }) => ({ memberEpoch: rejections > 0 ? 9 : memberEpoch })
@@ -173,7 +173,7 @@ test('consumer protocol: a transaction commits even if the new member epoch arri
  * Partition 0 has a record. Partition 1 has only a transaction marker, so it has an offset to commit although none of
  * its records was processed.
  */
-function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>, 'broker' | 'time'>): void {
+function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof openFixture>>, 'broker' | 'time'>): void {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0, baseOffset: 0 }
   const builder = new BatchBuilder()
   builder.append({ timestampMs: 1, key: null, value: 'a' })
@@ -193,7 +193,7 @@ function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>,
 }
 
 test('a retried commit omits a partition that another member now owns', async () => {
-  const { time, join, producer, id, served, broker, script } = await fixture('consumer')
+  const { time, join, producer, id, served, broker, script } = await openFixture('consumer')
   script.assigned = partitionsOf(0, 1)
   serveMarker({ broker, time })
   let rejections = 0
@@ -226,7 +226,7 @@ test('a retried commit omits a partition that another member now owns', async ()
 })
 
 test('a deleted topic does not block transactions that commit offsets for other topics', async () => {
-  const { time, join, producer, id, served, broker, script } = await fixture('consumer')
+  const { time, join, producer, id, served, broker, script } = await openFixture('consumer')
   script.assigned = partitionsOf(0, 1)
   serveMarker({ broker, time })
   served.script.before = (api) => {
@@ -251,7 +251,7 @@ test('a deleted topic does not block transactions that commit offsets for other 
 })
 
 test('sendOffsets rejects a consumer with autoCommit, and the transaction is aborted', async () => {
-  const { time, join, producer, id } = await fixture('classic')
+  const { time, join, producer, id } = await openFixture('classic')
   const consumer = await join({})
   const sending = producer.transaction(async (tx) => {
     await tx.send('t', { partition: 1, value: 'x' })
@@ -263,7 +263,7 @@ test('sendOffsets rejects a consumer with autoCommit, and the transaction is abo
 })
 
 test('records of a partition that another member now owns are not committed', async () => {
-  const { time, join, producer, id, script } = await fixture('classic')
+  const { time, join, producer, id, script } = await openFixture('classic')
   const consumer = await join({ autoCommit: false })
   const copying = consumer.forEachBatch(async (batch) => {
     await producer.transaction(async (tx) => {
@@ -279,7 +279,7 @@ test('records of a partition that another member now owns are not committed', as
 })
 
 test('does not commit records that were consumed before their partition was reassigned to another member', async () => {
-  const { time, join, producer, id, script } = await fixture('classic')
+  const { time, join, producer, id, script } = await openFixture('classic')
   script.assigned = partitionsOf(0, 1)
   const consumer = await join({ autoCommit: false })
   const read = consumer.batches()

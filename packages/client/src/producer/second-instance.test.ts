@@ -45,23 +45,23 @@ function work({ time, client }: Fixture, producer: Producer, random: Random): { 
 test('a second instance fences the first instance, even if the first runs transactions back to back', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(seed)
-    const it = await transactionFixture(2)
+    const fixture = await transactionFixture(2)
     let busyUntilMs = 0
-    it.script.before = (api) => {
-      const isBusy = api === 'InitProducerId' && it.time.monotonicMs() < busyUntilMs
+    fixture.script.before = (api) => {
+      const isBusy = api === 'InitProducerId' && fixture.time.monotonicMs() < busyUntilMs
       return isBusy ? 'CONCURRENT_TRANSACTIONS' : null
     }
-    it.script.after = (api) => {
-      if (api === 'EndTxn') busyUntilMs = it.time.monotonicMs() + MARKERS_MS
+    fixture.script.after = (api) => {
+      if (api === 'EndTxn') busyUntilMs = fixture.time.monotonicMs() + MARKERS_MS
       return null
     }
-    const first = work(it, it.producer, random)
-    await it.time.run(100 + random.below(100))
+    const first = work(fixture, fixture.producer, random)
+    await fixture.time.run(100 + random.below(100))
     assert.ok(first.committed > 0)
-    const second = work(it, it.newProducer(), random)
+    const second = work(fixture, fixture.newProducer(), random)
     const isOver = (): boolean => first.isFenced && second.committed > 0
-    for (let ranMs = 0; ranMs < FENCED_MS_MAX && !isOver(); ranMs += STEP_MS) await it.time.run(STEP_MS)
+    for (let ranMs = 0; ranMs < FENCED_MS_MAX && !isOver(); ranMs += STEP_MS) await fixture.time.run(STEP_MS)
     assert.deepEqual([first.isFenced, second.committed > 0], [true, true])
-    await it.client[Symbol.asyncDispose]()
+    await fixture.client[Symbol.asyncDispose]()
   })
 })

@@ -18,63 +18,69 @@ async function valuesIn({ client, time }: TwoBrokers, topic: string): Promise<st
 const failAfterCommit = ({ faults }: TwoBrokers) =>
   faults.reject(DeleteRecords, ({ topics }) => topics[0]!.partitions[0]!.offset > 0)
 
-const CASES: [event: string, act: (it: TwoBrokers) => unknown, result: RegExp, jobs: string, dead: string][] = [
-  ['a letter has no value', (it) => addDeadLetter(it.client, { value: null }), /^4 1 done/, 'abcd', '-'],
-  ['a letter is of another topic', (it) => addDeadLetter(it.client, { topic: 'other' }), /^4 1 done/, 'abcd', 'e'],
+const CASES: [event: string, act: (fixture: TwoBrokers) => unknown, result: RegExp, jobs: string, dead: string][] = [
+  ['a letter has no value', (fixture) => addDeadLetter(fixture.client, { value: null }), /^4 1 done/, 'abcd', '-'],
+  [
+    'a letter is of another topic',
+    (fixture) => addDeadLetter(fixture.client, { topic: 'other' }),
+    /^4 1 done/,
+    'abcd',
+    'e',
+  ],
   [
     'a letter is of another group',
-    (it) => addDeadLetter(it.client, { group: 'other' }),
+    (fixture) => addDeadLetter(fixture.client, { group: 'other' }),
     /^2 0 .*group "other"/,
     'ab',
     'cde',
   ],
   [
     'a letter arrives meanwhile',
-    (it) => it.faults.before(DeleteRecords, () => addDeadLetter(it.client, {})),
+    (fixture) => fixture.faults.before(DeleteRecords, () => addDeadLetter(fixture.client, {})),
     /^4 0 done/,
     'abcd',
     'e',
   ],
   ['a deletion fails', failAfterCommit, /^2 0 planted/, 'ab', 'abcd'],
-  ['deleting is denied', (it) => it.deny('delete topic q.dead'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
-  ['writing is denied', (it) => it.deny('write topic q'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
+  ['deleting is denied', (fixture) => fixture.deny('delete topic q.dead'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
+  ['writing is denied', (fixture) => fixture.deny('write topic q'), /^TOPIC_AUTHORIZATION_FAILED/, '', 'abcd'],
   [
     'a letter that must stay cannot be appended again',
-    (it) => addDeadLetter(it.client, { value: null }).then(() => it.deny('write topic q.dead')),
+    (fixture) => addDeadLetter(fixture.client, { value: null }).then(() => fixture.deny('write topic q.dead')),
     /^2 0 TOPIC_AUTHORIZATION_FAILED/,
     'ab',
     '-cd',
   ],
-  ['a leader fails', (it) => it.faults.reject(ListOffsets, (_, at) => at === SECOND), /^planted/, '', 'abcd'],
+  ['a leader fails', (fixture) => fixture.faults.reject(ListOffsets, (_, at) => at === SECOND), /^planted/, '', 'abcd'],
 ]
 
 for (const [event, act, result, jobs, dead] of CASES) {
   test(
     `retrying dead jobs loses none, and reports what it has done, if ${event}`,
-    onTwoBrokers(async (it) => {
-      await addDeadJobs(it.client)
-      await act(it)
-      const moving = moveDeadJobs(it.client, 'q', {})
+    onTwoBrokers(async (fixture) => {
+      await addDeadJobs(fixture.client)
+      await act(fixture)
+      const moving = moveDeadJobs(fixture.client, 'q', {})
       assert.match(
         await moving.then(({ retried, kept, error }) => `${retried} ${kept} ${reasonOf(error)}`, reasonOf),
         result,
       )
-      it.faults.clear()
-      assert.deepEqual([await valuesIn(it, 'q'), await valuesIn(it, 'q.dead')], [jobs, dead])
+      fixture.faults.clear()
+      assert.deepEqual([await valuesIn(fixture, 'q'), await valuesIn(fixture, 'q.dead')], [jobs, dead])
     }),
   )
 }
 
 test(
   'a later call completes a failed one, repeats no job, and counts its limit across partitions',
-  onTwoBrokers(async (it) => {
-    await addDeadJobs(it.client)
-    failAfterCommit(it)
-    await assert.rejects(retryDeadJobs(it.client, 'q', { countMax: 1 }), /planted/)
-    it.faults.clear()
-    assert.deepEqual(await retryDeadJobs(it.client, 'q', { countMax: 2 }), { retried: 2, kept: 0 })
-    assert.deepEqual([await valuesIn(it, 'q'), await valuesIn(it, 'q.dead')], ['abc', 'd'])
-    await assert.rejects(retryDeadJobs(it.client, 'q', { countMax: 0 }), /positive integer/)
-    await assert.rejects(retryDeadJobs(it.client, 'other'), /needs the settings/)
+  onTwoBrokers(async (fixture) => {
+    await addDeadJobs(fixture.client)
+    failAfterCommit(fixture)
+    await assert.rejects(retryDeadJobs(fixture.client, 'q', { countMax: 1 }), /planted/)
+    fixture.faults.clear()
+    assert.deepEqual(await retryDeadJobs(fixture.client, 'q', { countMax: 2 }), { retried: 2, kept: 0 })
+    assert.deepEqual([await valuesIn(fixture, 'q'), await valuesIn(fixture, 'q.dead')], ['abc', 'd'])
+    await assert.rejects(retryDeadJobs(fixture.client, 'q', { countMax: 0 }), /positive integer/)
+    await assert.rejects(retryDeadJobs(fixture.client, 'other'), /needs the settings/)
   }),
 )

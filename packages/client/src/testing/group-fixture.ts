@@ -91,7 +91,7 @@ function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, numb
 }
 
 /** A broker that leads t-0 to t-2 and coordinates the group. The test sets the coordinator's responses. */
-export async function fixture() {
+export async function openFixture() {
   const cluster = await fakeCluster({ partitions: PARTITIONS })
   const { broker, time } = cluster
   // A connection discovers the supported versions when it opens. The tests set the responses later.
@@ -151,8 +151,8 @@ export async function fixture() {
 }
 
 export async function classicFixture() {
-  const it = await fixture()
-  const { broker, events, script } = it
+  const fixture = await openFixture()
+  const { broker, events, script } = fixture
   broker.on(JoinGroup, ({ memberId, protocols }) => {
     const { owned } = decodeSubscription(protocols[0]!.metadata, 'sticky')
     events.push(`join ${memberId === '' ? 'new' : memberId} with ${owned.map(({ partition }) => partition).join(',')}`)
@@ -172,13 +172,13 @@ export async function classicFixture() {
     return { errorCode: 0, members: members.map((row) => ({ ...row, errorCode: 0 })) }
   })
   const join = async (options: Partial<GroupConsumerOptions> = {}): Promise<GroupConsumer> =>
-    await it.join({ protocol: 'classic', ...options })
-  return { ...it, join }
+    await fixture.join({ protocol: 'classic', ...options })
+  return { ...fixture, join }
 }
 
 export async function nextFixture() {
-  const it = await fixture()
-  const { broker, events, script } = it
+  const fixture = await openFixture()
+  const { broker, events, script } = fixture
   let epoch = 0
   broker.on(ConsumerGroupHeartbeat, (request) => {
     const { memberEpoch, topicPartitions, subscribedTopicNames, memberId } = request
@@ -200,21 +200,21 @@ export async function nextFixture() {
     return { ...response, ...script.next(request) }
   })
   const join = async (options: Partial<GroupConsumerOptions> = {}): Promise<GroupConsumer> =>
-    await it.join({ protocol: 'consumer', ...options })
+    await fixture.join({ protocol: 'consumer', ...options })
   const assignedOnce = (partitions: number[], memberEpoch: number): void => {
     script.next = () => {
       script.next = () => ({ memberEpoch })
       return { memberEpoch, assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } }
     }
   }
-  return { ...it, join, assignedOnce }
+  return { ...fixture, join, assignedOnce }
 }
 
 export async function take(
-  it: { time: Parameters<typeof settled>[0] },
+  fixture: { time: Parameters<typeof settled>[0] },
   records: AsyncGenerator<{ partition: number; offset: number }>,
 ) {
-  const { value } = await settled(it.time, records.next(), 2000)
+  const { value } = await settled(fixture.time, records.next(), 2000)
   assert.ok(value)
   return `${value.partition}:${value.offset}`
 }

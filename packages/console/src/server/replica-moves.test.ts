@@ -21,9 +21,9 @@ function callerOf({ client }: TwoBrokers, { waiting = 0, errors = [] as Error[] 
 
 test(
   'no move starts unless all of them fit the cluster, and a rejected move fails the request',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    await it.stopSecond()
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    await fixture.stopSecond()
     const fitting = { topic: 'a', partition: 0, from: [1], to: [1], bytes: 0 }
     for (const [second, state, error, calls] of [
       [{ partition: 2 }, {}, /b-2 no longer exists/, []],
@@ -33,7 +33,7 @@ test(
       [{}, { waiting: 1 }, /being reassigned/, []],
       [{}, { errors: [new Error('planted')] as Error[] }, /1 of 2 moves were rejected/, ['start']],
     ] as const) {
-      const caller = callerOf(it, state)
+      const caller = callerOf(fixture, state)
       const moves = [fitting, { ...fitting, topic: 'b', ...second }]
       await assert.rejects(
         startMoves(caller, { moves, bytesPerSecond: null, drain: [], isGradual: false, weakenedMax: 2 }),
@@ -42,30 +42,30 @@ test(
       assert.deepEqual(caller.calls, calls)
     }
     await alterPartitionReassignments(
-      it.client,
+      fixture.client,
       ['a', 'b'].map((topic) => ({ topic, partition: 0, replicas: [2] })),
     )
-    await assert.rejects(finishMoves(callerOf(it)), { status: 409 })
-    it.faults.once(AlterPartitionReassignments, async (_, send) => {
+    await assert.rejects(finishMoves(callerOf(fixture)), { status: 409 })
+    fixture.faults.once(AlterPartitionReassignments, async (_, send) => {
       const response = await send()
       setError(response.responses[1]!.partitions[0], 'POLICY_VIOLATION')
       return response
     })
-    await assert.rejects(cancelAll(callerOf(it)), /1 of 2 moves were not cancelled/)
+    await assert.rejects(cancelAll(callerOf(fixture)), /1 of 2 moves were not cancelled/)
   }),
 )
 
 test(
   'waiting moves are dropped only by a user whose permission the brokers confirm',
-  onTwoBrokers(async (it) => {
-    const caller = callerOf(it, { waiting: 1 })
+  onTwoBrokers(async (fixture) => {
+    const caller = callerOf(fixture, { waiting: 1 })
     await assert.rejects(finishMoves(caller), { status: 409 })
     await cancelAll(caller)
-    it.faults.reject(ExplainAccess)
+    fixture.faults.reject(ExplainAccess)
     await assert.rejects(cancelAll(caller), /have not confirmed/)
-    await cancelAll(callerOf(it))
-    it.faults.clear()
-    await it.deny('alter cluster')
+    await cancelAll(callerOf(fixture))
+    fixture.faults.clear()
+    await fixture.deny('alter cluster')
     await assert.rejects(cancelAll(caller), /Not authorized/)
     assert.deepEqual(caller.calls, ['stop'])
   }),

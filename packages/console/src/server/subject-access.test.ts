@@ -68,13 +68,13 @@ async function call(
 
 test(
   'an external registry is used only with a permission that the brokers confirm, and each change is audited',
-  onTwoBrokers(async (it) => {
+  onTwoBrokers(async (fixture) => {
     await createTopics(
-      it.client,
+      fixture.client,
       ['a', 'hidden', 'delete', 'write', 'alterConfigs'].map((name) => ({ name })),
     )
-    for (const operation of ['delete', 'write', 'alterConfigs']) await it.deny(`${operation} topic ${operation}`)
-    for (const what of ['all topic hidden', 'alterConfigs cluster', 'delete cluster']) await it.deny(what)
+    for (const operation of ['delete', 'write', 'alterConfigs']) await fixture.deny(`${operation} topic ${operation}`)
+    for (const what of ['all topic hidden', 'alterConfigs cluster', 'delete cluster']) await fixture.deny(what)
     const body = { compatibility: 'NONE', type: 'AVRO', schema: '"int"' }
     const failure = (code: SchemaRegistryError['code']) => ({ failure: new SchemaRegistryError(code, code) })
     const deletion = 'DELETE /subjects/a-value?permanent=false'
@@ -111,11 +111,11 @@ test(
       ['POST /subjects/write-value/versions', '403'],
       ['POST /subjects/a-value/check', '403', { body: { ...body, references: REFERENCES } }],
     ] as const)
-      assert.equal(await call(it, line, { body, ...options }), steps, line)
-    it.faults.reject(ExplainAccess)
-    assert.equal(await call(it, deletion), '403')
+      assert.equal(await call(fixture, line, { body, ...options }), steps, line)
+    fixture.faults.reject(ExplainAccess)
+    assert.equal(await call(fixture, deletion), '403')
     assert.equal(
-      await call(it, deletion, { isShared: false }),
+      await call(fixture, deletion, { isShared: false }),
       deletion,
       'The built-in registry authorizes and audits by itself',
     )

@@ -31,34 +31,39 @@ function failHalfway({ faults }: TwoBrokers, afterwards = () => {}): void {
 }
 
 const CASES: [event: string, act: (cluster: TwoBrokers) => unknown, result: string[], left: string[]][] = [
-  ['the response is lost', (it) => it.faults.loseResponse(DeleteAcls), [A, B], []],
-  ['one is removed', (it) => deleteAcls(it.client, [aclOf(A)]), [B], []],
+  ['the response is lost', (fixture) => fixture.faults.loseResponse(DeleteAcls), [A, B], []],
+  ['one is removed', (fixture) => deleteAcls(fixture.client, [aclOf(A)]), [B], []],
   [
     'another is added',
-    (it) => it.faults.before(DeleteAcls, () => createAcls(it.client, [aclOf(LATER)])),
+    (fixture) => fixture.faults.before(DeleteAcls, () => createAcls(fixture.client, [aclOf(LATER)])),
     [A, B, LATER],
     [],
   ],
-  ['one fails', (it) => failHalfway(it), [A, `${B}: planted`], [B]],
+  ['one fails', (fixture) => failHalfway(fixture), [A, `${B}: planted`], [B]],
   [
     'the outcome cannot be read',
-    (it) => failHalfway(it, () => it.faults.reject(DescribeAcls)),
+    (fixture) => failHalfway(fixture, () => fixture.faults.reject(DescribeAcls)),
     [`${A}: planted`, `${B}: planted`],
     [B],
   ],
-  ['the permission is revoked', (it) => it.deny('alter cluster'), [`${A}: ${DENIED}`, `${B}: ${DENIED}`], [A, B]],
+  [
+    'the permission is revoked',
+    (fixture) => fixture.deny('alter cluster'),
+    [`${A}: ${DENIED}`, `${B}: ${DENIED}`],
+    [A, B],
+  ],
 ]
 
 for (const [event, act, result, left] of CASES) {
   test(
     `a removal reports each ACL if ${event} after the plan`,
-    onTwoBrokers(async (it) => {
-      await addAcls(it.client, [A, B, OTHER].map(aclOf))
-      assert.deepEqual((await planAclRemoval(it.client, QUERIES)).map(aclText), [A, B])
-      await act(it)
-      assert.deepEqual(linesOf(await removeAcls(it.client, QUERIES)), result)
-      it.faults.clear()
-      assert.deepEqual(await it.acls(), [...left, OTHER])
+    onTwoBrokers(async (fixture) => {
+      await addAcls(fixture.client, [A, B, OTHER].map(aclOf))
+      assert.deepEqual((await planAclRemoval(fixture.client, QUERIES)).map(aclText), [A, B])
+      await act(fixture)
+      assert.deepEqual(linesOf(await removeAcls(fixture.client, QUERIES)), result)
+      fixture.faults.clear()
+      assert.deepEqual(await fixture.acls(), [...left, OTHER])
     }),
   )
 }

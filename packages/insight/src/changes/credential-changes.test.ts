@@ -22,7 +22,7 @@ const CASES: [event: string, act: (cluster: TwoBrokers) => unknown, result: stri
   ['the first fails', failFirst, '512, 256 planted', 'ann:256 anna:256'],
   [
     'the permission is revoked',
-    (it) => it.deny('alter cluster'),
+    (fixture) => fixture.deny('alter cluster'),
     `256 ${DENIED}, 512 ${DENIED}`,
     'ann:256 ann:512 anna:256',
     true,
@@ -32,18 +32,18 @@ const CASES: [event: string, act: (cluster: TwoBrokers) => unknown, result: stri
 for (const [event, act, result, left, ifExists] of CASES) {
   test(
     `a removal reports each credential if ${event} after the plan`,
-    onTwoBrokers(async (it) => {
-      timeOut(it)
-      for (const user of ['ann', 'anna']) await setPassword(it.client, { user, password: 'x' })
-      await setPassword(it.client, { user: 'ann', password: 'x', mechanism: 'SCRAM-SHA-512' })
-      const plan = (await credentialsOf(it.client, 'ann')).sort((a, b) => a.mechanism.localeCompare(b.mechanism))
-      await act(it)
-      const { done, failed } = await removeCredentials(it.client, plan, ifExists && { ifExists })
+    onTwoBrokers(async (fixture) => {
+      timeOut(fixture)
+      for (const user of ['ann', 'anna']) await setPassword(fixture.client, { user, password: 'x' })
+      await setPassword(fixture.client, { user: 'ann', password: 'x', mechanism: 'SCRAM-SHA-512' })
+      const plan = (await credentialsOf(fixture.client, 'ann')).sort((a, b) => a.mechanism.localeCompare(b.mechanism))
+      await act(fixture)
+      const { done, failed } = await removeCredentials(fixture.client, plan, ifExists && { ifExists })
       const parts = [
         ...done.map((one) => one.mechanism),
         ...failed.map(({ part, error }) => `${part.mechanism} ${reasonOf(error)}`),
       ]
-      assert.deepEqual([parts.join(', ').replaceAll('SCRAM-SHA-', ''), await it.users()], [result, left])
+      assert.deepEqual([parts.join(', ').replaceAll('SCRAM-SHA-', ''), await fixture.users()], [result, left])
     }),
   )
 }

@@ -35,66 +35,74 @@ const TARGETS: [target: ResetTarget, offsets: string, firstWanted: number | null
 
 test(
   'each target gives an offset within its partition, and a plan covers all partitions or none',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    await it.append('b', [4_000])
-    await deleteRecords(it.client, [{ topic: 'a', partition: 1, beforeOffset: 2 }])
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    await fixture.append('b', [4_000])
+    await deleteRecords(fixture.client, [{ topic: 'a', partition: 1, beforeOffset: 2 }])
     for (const [target, ...expected] of TARGETS) {
-      const plan = await planOf(it, target)
+      const plan = await planOf(fixture, target)
       assert.deepEqual([plan.map((row) => row.new).join(' '), plan[0]!.wanted], expected, JSON.stringify(target))
     }
-    await assert.rejects(planOf(it, { kind: 'shift', count: 1 }, true), /no committed offset for "b-1"/)
-    await it.stopSecond()
-    await assert.rejects(planOf(it, { kind: 'end' }), /"a-1" has no leader/)
+    await assert.rejects(planOf(fixture, { kind: 'shift', count: 1 }, true), /no committed offset for "b-1"/)
+    await fixture.stopSecond()
+    await assert.rejects(planOf(fixture, { kind: 'end' }), /"a-1" has no leader/)
   }),
 )
 
 const ALL = 'a0=4 a1=4 b0=4 b1=4'
 
 const CASES: [event: string, act: (cluster: TwoBrokers) => unknown, result: RegExp, committed: string][] = [
-  ['records arrive', (it) => it.append('a', [5_000]), /^a0 a1 b0 b1$/, ALL],
-  ['another group commits', (it) => it.commit('h', 'a0=2'), /^a0 a1 b0 b1$/, ALL],
-  ['the response is lost', (it) => it.faults.loseResponse(OffsetCommit), /^a0 a1 b0 b1$/, ALL],
+  ['records arrive', (fixture) => fixture.append('a', [5_000]), /^a0 a1 b0 b1$/, ALL],
+  ['another group commits', (fixture) => fixture.commit('h', 'a0=2'), /^a0 a1 b0 b1$/, ALL],
+  ['the response is lost', (fixture) => fixture.faults.loseResponse(OffsetCommit), /^a0 a1 b0 b1$/, ALL],
   [
     'a topic is denied',
-    (it) => it.deny('read topic b'),
+    (fixture) => fixture.deny('read topic b'),
     /^a0 a1( b\d:TOPIC_AUTHORIZATION_FAILED){2}$/,
     'a0=4 a1=4 b0=2',
   ],
-  ['a topic is deleted', (it) => deleteTopics(it.client, ['a']), /"a-0" since the preview/, 'b0=2'],
-  ['a member joins', (it) => it.join('g', 'a'), /^(\w+:UNKNOWN_MEMBER_ID ?){4}$/, COMMITTED],
-  ['the group is rewound', (it) => it.commit('g', 'a1=2'), /"a-1" since the preview/, 'a0=1 a1=2 b0=2'],
-  ['a partition gets its first commit', (it) => it.commit('g', 'b1=0'), /"b-1" since the preview/, `${COMMITTED} b1=0`],
+  ['a topic is deleted', (fixture) => deleteTopics(fixture.client, ['a']), /"a-0" since the preview/, 'b0=2'],
+  ['a member joins', (fixture) => fixture.join('g', 'a'), /^(\w+:UNKNOWN_MEMBER_ID ?){4}$/, COMMITTED],
+  ['the group is rewound', (fixture) => fixture.commit('g', 'a1=2'), /"a-1" since the preview/, 'a0=1 a1=2 b0=2'],
+  [
+    'a partition gets its first commit',
+    (fixture) => fixture.commit('g', 'b1=0'),
+    /"b-1" since the preview/,
+    `${COMMITTED} b1=0`,
+  ],
 ]
 
 for (const [event, act, result, committed] of CASES) {
   test(
     `a reset reports each partition if ${event} after the preview`,
-    onTwoBrokers(async (it) => {
-      await it.fill('a', 'b')
-      await it.commit('g', COMMITTED)
-      const plan = await planOf(it, { kind: 'end' }, true)
-      await act(it)
+    onTwoBrokers(async (fixture) => {
+      await fixture.fill('a', 'b')
+      await fixture.commit('g', COMMITTED)
+      const plan = await planOf(fixture, { kind: 'end' }, true)
+      await act(fixture)
       const nameOf = ({ topic, partition }: (typeof plan)[number]) => topic + partition
-      const text = await executeOffsetReset(it.client, 'g', { plan, isPreviewed: true }).then(
+      const text = await executeOffsetReset(fixture.client, 'g', { plan, isPreviewed: true }).then(
         ({ done, failed }) =>
           [...done.map(nameOf), ...failed.map(({ part, error }) => `${nameOf(part)}:${reasonOf(error)}`)].join(' '),
         reasonOf,
       )
       assert.match(text, result)
-      assert.equal(await it.committed('g'), committed)
+      assert.equal(await fixture.committed('g'), committed)
     }),
   )
 }
 
 test(
   'a plan without a preview ignores the current offsets, and creates the requested type of group',
-  onTwoBrokers(async (it) => {
-    await it.fill('a', 'b')
-    const plan = await planOf(it, { kind: 'end' }, true)
-    await executeOffsetReset(it.client, 'g', { plan })
-    await executeOffsetReset(it.client, 'h', { plan, share: true })
-    const types = (await describeGroups(it.client, ['g', 'h'])).map(({ type }) => type)
-    assert.deepEqual([...types, await it.committed('g'), await it.committed('h')], ['classic', 'share', ALL, ALL])
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a', 'b')
+    const plan = await planOf(fixture, { kind: 'end' }, true)
+    await executeOffsetReset(fixture.client, 'g', { plan })
+    await executeOffsetReset(fixture.client, 'h', { plan, share: true })
+    const types = (await describeGroups(fixture.client, ['g', 'h'])).map(({ type }) => type)
+    assert.deepEqual(
+      [...types, await fixture.committed('g'), await fixture.committed('h')],
+      ['classic', 'share', ALL, ALL],
+    )
   }),
 )

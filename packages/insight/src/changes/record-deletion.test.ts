@@ -76,55 +76,60 @@ test(
 
 test(
   'a leader election delays a plan, and does not make it stale',
-  onTwoBrokers(async (it) => {
-    await it.fill('a')
-    it.faults.on(Metadata, async (_, send) => {
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a')
+    fixture.faults.on(Metadata, async (_, send) => {
       const response = await send()
       for (const { partitions } of response.topics) Object.assign(partitions[1]!, { leaderId: -1 })
       return response
     })
-    await it.client.metadata.refresh()
-    it.time.after(3_000, () => it.faults.clear())
-    await executeRecordDeletion(it.client, await planRecordDeletion(it.client, 'a', { before: END }))
-    assert.equal(await it.starts('a'), '4 4')
+    await fixture.client.metadata.refresh()
+    fixture.time.after(3_000, () => fixture.faults.clear())
+    await executeRecordDeletion(fixture.client, await planRecordDeletion(fixture.client, 'a', { before: END }))
+    assert.equal(await fixture.starts('a'), '4 4')
   }),
 )
 
 const RECREATED = 'Cannot delete records of "a": the topic has been recreated in the meantime'
 
 const CASES: [event: string, act: (cluster: TwoBrokers) => unknown, result: string, starts: string][] = [
-  ['older records arrive', (it) => it.append('a', [1]), '0<2, 1<2', '2 2'],
+  ['older records arrive', (fixture) => fixture.append('a', [1]), '0<2, 1<2', '2 2'],
   [
     'more is deleted',
-    (it) => deleteRecords(it.client, [{ topic: 'a', partition: 1, beforeOffset: 3 }]),
+    (fixture) => deleteRecords(fixture.client, [{ topic: 'a', partition: 1, beforeOffset: 3 }]),
     '0<2, 1<3',
     '2 3',
   ],
-  ['a response is lost', (it) => it.faults.loseResponse(DeleteRecords), '0<2, 1<2', '2 2'],
-  ['the first leader fails', (it) => it.faults.reject(DeleteRecords, (_, at) => at === FIRST), '1<2, 0 planted', '0 2'],
-  ['a partition loses its leader', (it) => it.stopSecond(), '0<2, 1 LEADER_NOT_AVAILABLE', '2'],
+  ['a response is lost', (fixture) => fixture.faults.loseResponse(DeleteRecords), '0<2, 1<2', '2 2'],
+  [
+    'the first leader fails',
+    (fixture) => fixture.faults.reject(DeleteRecords, (_, at) => at === FIRST),
+    '1<2, 0 planted',
+    '0 2',
+  ],
+  ['a partition loses its leader', (fixture) => fixture.stopSecond(), '0<2, 1 LEADER_NOT_AVAILABLE', '2'],
   [
     'the permission is revoked',
-    (it) => it.deny('delete topic a'),
+    (fixture) => fixture.deny('delete topic a'),
     '0 TOPIC_AUTHORIZATION_FAILED, 1 TOPIC_AUTHORIZATION_FAILED',
     '0 0',
   ],
-  ['the topic is recreated', (it) => it.recreate('a'), `0 ${RECREATED}, 1 ${RECREATED}`, '0 0'],
+  ['the topic is recreated', (fixture) => fixture.recreate('a'), `0 ${RECREATED}, 1 ${RECREATED}`, '0 0'],
 ]
 
 for (const [event, act, result, starts] of CASES) {
   test(
     `a deletion reports each partition if ${event} after the plan`,
-    onTwoBrokers(async (it) => {
-      await it.fill('a')
-      const plan = await planRecordDeletion(it.client, 'a', { before: time(3_000) })
-      await act(it)
-      const { done, failed } = await executeRecordDeletion(it.client, {
+    onTwoBrokers(async (fixture) => {
+      await fixture.fill('a')
+      const plan = await planRecordDeletion(fixture.client, 'a', { before: time(3_000) })
+      await act(fixture)
+      const { done, failed } = await executeRecordDeletion(fixture.client, {
         ...plan,
         deletions: plan.deletions.toReversed(),
       })
       assert.equal(textOf({ deletions: done, failed }), result)
-      assert.equal(await it.starts('a', [...starts.split(' ').keys()]), starts)
+      assert.equal(await fixture.starts('a', [...starts.split(' ').keys()]), starts)
     }),
   )
 }

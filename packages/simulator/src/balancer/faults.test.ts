@@ -50,15 +50,15 @@ function faultsOf({ cluster }: BalancerFixture): ((id: number) => () => unknown)
 async function live(seed: number): Promise<void> {
   const random = seededRandom(seed)
   const layout = { seed, brokers: 7, used: 4, partitions: PARTITIONS, records: RECORDS }
-  await using it = await BalancerFixture.start({ ...layout, settings: { bytesPerSecond: 10_000 } })
-  const { cluster, client } = it
+  await using fixture = await BalancerFixture.start({ ...layout, settings: { bytesPerSecond: 10_000 } })
+  const { cluster, client } = fixture
   const { time } = cluster
   for (const id of [5, 6, 7]) await cluster.startBroker(id)
-  await it.run(1_000)
+  await fixture.run(1_000)
   await time.until(client.metadata.refresh({}))
   const changes = [{ name: 'cordoned.log.dirs', operation: 'set', value: '*' }] as const
   await time.until(incrementalAlterConfigs(client, [{ resource: { type: 'broker', name: `${CORDONED}` }, changes }]))
-  it.checker.cordoned.add(CORDONED)
+  fixture.checker.cordoned.add(CORDONED)
 
   const producer = new Producer(client)
   const ends = Array.from({ length: PARTITIONS }, () => RECORDS)
@@ -76,25 +76,25 @@ async function live(seed: number): Promise<void> {
   }
   const writing = write()
 
-  const kills = [it.startBalancer()]
-  const faults = faultsOf(it)
+  const kills = [fixture.startBalancer()]
+  const faults = faultsOf(fixture)
   for (let count = 0; count < FAULTS; count++) {
     if (count === FAULTS / 2) cluster.crashBroker(LOST, { power: true })
-    await it.run(10_000 + random.below(25_000))
+    await fixture.run(10_000 + random.below(25_000))
     // A balancer is killed at any moment, or a second one runs for a while.
-    if (random.below(4) === 0) kills.push(it.startBalancer())
+    if (random.below(4) === 0) kills.push(fixture.startBalancer())
     const end = faults[random.below(faults.length)]!(2 + (count % 6))
-    await it.run(random.below(FAULT_MS_MAX))
+    await fixture.run(random.below(FAULT_MS_MAX))
     if (kills.length > 1 && random.below(2) === 0) kills.shift()!()
     await end()
   }
   isOver = true
   await time.until(writing)
-  await it.until('the replacement', () => it.counts[LOST - 1] === 0)
-  assert.deepEqual(await it.finish(), [], `seed ${seed}`)
-  const open = it.counts.slice(1, -1)
-  assert.ok(Math.max(...open) - Math.min(...open) <= 3, `seed ${seed}: ${it.counts}`)
-  assert.ok(it.partitions.every(({ isr }) => isr.length === 3))
+  await fixture.until('the replacement', () => fixture.counts[LOST - 1] === 0)
+  assert.deepEqual(await fixture.finish(), [], `seed ${seed}`)
+  const open = fixture.counts.slice(1, -1)
+  assert.ok(Math.max(...open) - Math.min(...open) <= 3, `seed ${seed}: ${fixture.counts}`)
+  assert.ok(fixture.partitions.every(({ isr }) => isr.length === 3))
   const queries = ends.map((_, partition) => ({ topic: TOPIC, partition, at: 'end' as const }))
   for (const { partition, offset } of await time.until(listOffsets(client, queries)))
     assert.ok(offset >= ends[partition]!, `seed ${seed}: partition ${partition} has lost records`)

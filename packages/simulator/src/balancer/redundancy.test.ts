@@ -22,23 +22,23 @@ const LAYOUTS = [
 async function grow(seed: number): Promise<void> {
   const random = seededRandom(seed)
   const layout = LAYOUTS[seed % LAYOUTS.length]!
-  await using it = await BalancerFixture.start({
+  await using fixture = await BalancerFixture.start({
     seed,
     brokers: layout.racks.length,
     partitions: 6,
     ...layout,
     ...SLOW,
   })
-  const { cluster } = it
+  const { cluster } = fixture
   for (const id of cluster.ids.slice(layout.used)) await cluster.startBroker(id)
-  it.startBalancer()
-  await it.until('the first moves', () => it.copies.length > 0)
-  await it.run(random.below(20_000))
+  fixture.startBalancer()
+  await fixture.until('the first moves', () => fixture.copies.length > 0)
+  await fixture.run(random.below(20_000))
   const lost = 1 + random.below(cluster.ids.length)
   cluster.crashBroker(lost, { power: true })
-  await it.until('the replacement', () => it.counts[lost - 1] === 0)
-  assert.deepEqual(await it.finish(), [], `seed ${seed}`)
-  assert.ok(it.partitions.every(({ isr }) => isr.length === layout.factor))
+  await fixture.until('the replacement', () => fixture.counts[lost - 1] === 0)
+  assert.deepEqual(await fixture.finish(), [], `seed ${seed}`)
+  assert.ok(fixture.partitions.every(({ isr }) => isr.length === layout.factor))
 }
 
 test('a cluster with unequal racks grows, and loses a broker meanwhile', async () => {
@@ -47,18 +47,25 @@ test('a cluster with unequal racks grows, and loses a broker meanwhile', async (
 
 for (const factor of [2, 3]) {
   test(`a move of one of ${factor} replicas keeps its new copy when a broker fails that was to stay`, async () => {
-    await using it = await BalancerFixture.start({ seed: factor, brokers: 4, used: 3, factor, partitions: 6, ...SLOW })
-    await it.cluster.startBroker(4)
-    it.startBalancer()
-    await it.until('the first moves', () => it.copies.length > 0)
-    const { partition, from, to } = it.copies[0]!
+    await using fixture = await BalancerFixture.start({
+      seed: factor,
+      brokers: 4,
+      used: 3,
+      factor,
+      partitions: 6,
+      ...SLOW,
+    })
+    await fixture.cluster.startBroker(4)
+    fixture.startBalancer()
+    await fixture.until('the first moves', () => fixture.copies.length > 0)
+    const { partition, from, to } = fixture.copies[0]!
     const lost = from.find((id) => to.includes(id))!
-    it.cluster.crashBroker(lost, { power: true })
-    it.settings = { ...it.settings, bytesPerSecond: 1e6 }
-    await it.until('the new copy', () => it.partitions[partition]!.isr.includes(4))
-    await it.until('the replacement', () => it.counts[lost - 1] === 0)
-    assert.deepEqual(await it.finish(), [])
-    const copied = it.copies.filter((move) => move.partition === partition && move.reason.startsWith('replaces'))
+    fixture.cluster.crashBroker(lost, { power: true })
+    fixture.settings = { ...fixture.settings, bytesPerSecond: 1e6 }
+    await fixture.until('the new copy', () => fixture.partitions[partition]!.isr.includes(4))
+    await fixture.until('the replacement', () => fixture.counts[lost - 1] === 0)
+    assert.deepEqual(await fixture.finish(), [])
+    const copied = fixture.copies.filter((move) => move.partition === partition && move.reason.startsWith('replaces'))
     assert.deepEqual(
       copied.map((move) => move.replaces),
       [to],
@@ -67,32 +74,38 @@ for (const factor of [2, 3]) {
 }
 
 test('a broker that returns during its replacement keeps its replicas', async () => {
-  await using it = await BalancerFixture.start({ seed: 'return', brokers: 4, partitions: 4, ...SLOW, records: 100 })
-  it.startBalancer()
-  it.cluster.crashBroker(4, { power: true })
-  await it.until('the first moves', () => it.copies.length > 0)
-  await it.cluster.startBroker(4)
-  await it.until('their end', () => !it.partitions.some(isReassigned))
-  assert.deepEqual([it.counts, await it.finish(), it.copies.length], [[3, 3, 3, 3], [], 3])
+  await using fixture = await BalancerFixture.start({
+    seed: 'return',
+    brokers: 4,
+    partitions: 4,
+    ...SLOW,
+    records: 100,
+  })
+  fixture.startBalancer()
+  fixture.cluster.crashBroker(4, { power: true })
+  await fixture.until('the first moves', () => fixture.copies.length > 0)
+  await fixture.cluster.startBroker(4)
+  await fixture.until('their end', () => !fixture.partitions.some(isReassigned))
+  assert.deepEqual([fixture.counts, await fixture.finish(), fixture.copies.length], [[3, 3, 3, 3], [], 3])
 })
 
 test('the replicas on a failed disk are recreated after the failure time, and only if that is set', async () => {
-  await using it = await BalancerFixture.start({ seed: 'disk', brokers: 4, partitions: 4 })
-  const { cluster } = it
-  it.startBalancer()
+  await using fixture = await BalancerFixture.start({ seed: 'disk', brokers: 4, partitions: 4 })
+  const { cluster } = fixture
+  fixture.startBalancer()
   cluster.disk(4).readOnly = true
-  const producer = new Producer(it.client)
+  const producer = new Producer(fixture.client)
   await cluster.time.until(
-    Promise.all(it.partitions.map(({ index: partition }) => producer.send(TOPIC, { partition, value: 'x' }))),
+    Promise.all(fixture.partitions.map(({ index: partition }) => producer.send(TOPIC, { partition, value: 'x' }))),
   )
   await cluster.time.until(producer[Symbol.asyncDispose]())
-  await it.run(60_000)
-  assert.equal(it.copies.length, 0)
-  it.settings = { ...it.settings, diskFailureMs: 150_000 }
-  await it.run(40_000)
-  assert.match(it.status!.message, /^Replicas on broker 4 are offline\. .* in \d+ s$/)
-  assert.equal(it.copies.length, 0)
-  await it.until('the replacement', () => it.counts[3] === 0)
-  assert.deepEqual([await it.finish(), it.counts], [[], [4, 4, 4, 0]])
-  assert.equal(it.copies[0]!.reason, 'replaces an unusable disk of broker 4')
+  await fixture.run(60_000)
+  assert.equal(fixture.copies.length, 0)
+  fixture.settings = { ...fixture.settings, diskFailureMs: 150_000 }
+  await fixture.run(40_000)
+  assert.match(fixture.status!.message, /^Replicas on broker 4 are offline\. .* in \d+ s$/)
+  assert.equal(fixture.copies.length, 0)
+  await fixture.until('the replacement', () => fixture.counts[3] === 0)
+  assert.deepEqual([await fixture.finish(), fixture.counts], [[], [4, 4, 4, 0]])
+  assert.equal(fixture.copies[0]!.reason, 'replaces an unusable disk of broker 4')
 })

@@ -13,7 +13,7 @@ import { committedLog } from '../final-checks.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { RECOVERY_TIMEOUT_MS, SafeguardRun, TOPIC_PARTITION, TRANSACTION_TIMEOUT_MS } from './safeguard-run.ts'
 
-const STORIES = [raiseLimitDuringPartition, damageSoleCandidate, corruptHeader, interruptTransaction]
+const FAULTS = [raiseLimitDuringPartition, damageSoleCandidate, corruptHeader, interruptTransaction]
 
 /** Each limit deletes records once the topic has been idle for a few seconds, and `change` lifts it. */
 const LIMITS = [
@@ -35,9 +35,9 @@ export const SAFEGUARDS_SCENARIO: Scenario = {
   knownFaults: [],
   run: async (trial) => {
     await using run = await SafeguardRun.start(trial)
-    const story = STORIES[trial.seed % STORIES.length]!
-    trial.log(story.name)
-    return [...(await story(run)), ...run.mistakes]
+    const fault = FAULTS[trial.seed % FAULTS.length]!
+    trial.log(fault.name)
+    return [...(await fault(run)), ...run.mistakes]
   },
 }
 

@@ -27,7 +27,7 @@ const ORDERS = { type: 'topic', name: 'orders' } as const
  * A follower gets one batch with each fetch, so a throttle of one byte per second holds a move of `orders` for many
  * minutes.
  */
-async function fixture() {
+async function openFixture() {
   await using stack = new AsyncDisposableStack()
   const settings = { 'replica.fetch.max.bytes': '1024' }
   const cluster = stack.use(await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0, settings }))
@@ -57,21 +57,21 @@ async function fixture() {
 }
 
 test('a plan names the cordoned brokers, and the cancellation of an unfinished copy weakens nothing', async () => {
-  await using it = await fixture()
-  await it.set(BROKERS[1]!, ['cordoned.log.dirs'], '*')
-  assert.deepEqual((await it.console.get<MovePlan>('/moves/plan')).cordoned, [2])
-  const { moves, weakened, cordoned } = await it.drain()
+  await using fixture = await openFixture()
+  await fixture.set(BROKERS[1]!, ['cordoned.log.dirs'], '*')
+  assert.deepEqual((await fixture.console.get<MovePlan>('/moves/plan')).cordoned, [2])
+  const { moves, weakened, cordoned } = await fixture.drain()
   assert.deepEqual([weakened, cordoned], [0, []])
-  await it.start({ moves, bytesPerSecond: 1 })
-  assert.deepEqual(await it.console.get('/moves/cancellation'), { weakened: 0 })
+  await fixture.start({ moves, bytesPerSecond: 1 })
+  assert.deepEqual(await fixture.console.get('/moves/cancellation'), { weakened: 0 })
 })
 
 test('a plan names the brokers that would receive replicas if their disks had room', async (t) => {
-  await using it = await fixture()
-  await createTopics(it.client, [{ name: 'more', assignments: [[2], [2], [2]] }])
-  assert.equal((await it.console.get<MovePlan>('/moves/plan')).lackingRoom, undefined)
+  await using fixture = await openFixture()
+  await createTopics(fixture.client, [{ name: 'more', assignments: [[2], [2], [2]] }])
+  assert.equal((await fixture.console.get<MovePlan>('/moves/plan')).lackingRoom, undefined)
   t.mock.method(MemoryDisk.prototype, 'space', () => ({ totalBytes: 100e9, usableBytes: 8e9 }))
-  const { moves, lackingRoom } = await it.console.get<MovePlan>('/moves/plan')
+  const { moves, lackingRoom } = await fixture.console.get<MovePlan>('/moves/plan')
   assert.deepEqual([moves, lackingRoom], [[], [1]])
 })
 
@@ -96,13 +96,13 @@ test('moves start only if they weaken no more partitions than the request accept
 })
 
 test('a throttled drain shows its progress in any console, and removes its throttle at the end', async () => {
-  await using it = await fixture()
-  const { moves, before, after } = await it.drain()
+  await using fixture = await openFixture()
+  const { moves, before, after } = await fixture.drain()
   assert.deepEqual(moves, [{ topic: 'orders', partition: 0, from: [2], to: [1], bytes: before[1]!.bytes }])
   assert.deepEqual([after[0]!.bytes, after[1]!.bytes], [before[1]!.bytes, 0])
-  assert.equal((await it.start({ moves, bytesPerSecond: 1 })).status, 204)
+  assert.equal((await fixture.start({ moves, bytesPerSecond: 1 })).status, 204)
 
-  await using other = new TestConsole(it.cluster.brokers[1]!.bootstrap)
+  await using other = new TestConsole(fixture.cluster.brokers[1]!.bootstrap)
   const { moves: running, throttle } = await other.get<RunningMoves>('/moves')
   const { copiedBytes, ...move } = running[0]!
   assert.deepEqual(
@@ -113,17 +113,17 @@ test('a throttled drain shows its progress in any console, and removes its throt
     ],
   )
   assert.ok(copiedBytes !== null && copiedBytes < move.bytes!)
-  assert.equal((await it.console.request('/api/v1/moves/finish', { method: 'POST' })).status, 409)
-  assert.match((await it.start({ moves })).text, /stale.*being reassigned/)
+  assert.equal((await fixture.console.request('/api/v1/moves/finish', { method: 'POST' })).status, 409)
+  assert.match((await fixture.start({ moves })).text, /stale.*being reassigned/)
 
-  for (const broker of BROKERS) await it.set(broker, RATES, '1000000000')
-  await it.until('the move to end', ({ moves }) => moves.length === 0)
-  await waitUntil('the throttle to be removed', async () => (await it.throttles()).length === 0)
-  assert.equal(await it.replicas(), '1')
+  for (const broker of BROKERS) await fixture.set(broker, RATES, '1000000000')
+  await fixture.until('the move to end', ({ moves }) => moves.length === 0)
+  await waitUntil('the throttle to be removed', async () => (await fixture.throttles()).length === 0)
+  assert.equal(await fixture.replicas(), '1')
 })
 
 /** Returns the 46 moves that drain broker 2. */
-async function widePlan({ client, drain }: Awaited<ReturnType<typeof fixture>>): Promise<MovePlan['moves']> {
+async function widePlan({ client, drain }: Awaited<ReturnType<typeof openFixture>>): Promise<MovePlan['moves']> {
   await createTopics(client, [{ name: 'wide', assignments: Array.from({ length: 45 }, () => [2]) }])
   const { moves } = await drain()
   await using producer = new Producer(client)
@@ -132,56 +132,62 @@ async function widePlan({ client, drain }: Awaited<ReturnType<typeof fixture>>):
 }
 
 test('a plan is completed although its console stops', async () => {
-  await using it = await fixture()
-  const moves = await widePlan(it)
+  await using fixture = await openFixture()
+  const moves = await widePlan(fixture)
   {
-    await using other = new TestConsole(it.cluster.bootstrap)
+    await using other = new TestConsole(fixture.cluster.bootstrap)
     assert.equal((await other.request('/api/v1/moves', { body: { moves, bytesPerSecond: 1 } })).status, 204)
-    assert.equal((await listPartitionReassignments(it.client)).length, 46)
+    assert.equal((await listPartitionReassignments(fixture.client)).length, 46)
   }
-  for (const broker of BROKERS) await it.set(broker, RATES, '1000000000')
+  for (const broker of BROKERS) await fixture.set(broker, RATES, '1000000000')
   await waitUntil('the drain', async () =>
-    (await describeTopics(it.client, ['wide']))[0]!.partitions.every(({ replicas }) => `${replicas}` === '1'),
+    (await describeTopics(fixture.client, ['wide']))[0]!.partitions.every(({ replicas }) => `${replicas}` === '1'),
   )
 })
 
 test('a gradual plan moves 20 partitions at a time, lists the rest, and can be cancelled or completed', async () => {
-  await using it = await fixture()
-  const moves = await widePlan(it)
-  const running = async () => (await listPartitionReassignments(it.client)).length
-  assert.equal((await it.start({ moves, bytesPerSecond: 1, gradual: true })).status, 204)
-  assert.deepEqual([await running(), (await it.console.get<RunningMoves>('/moves')).moves.length], [20, 46])
-  await it.console.get('/moves', { method: 'DELETE' })
-  await it.until('the cancellation', ({ moves, failure }) => moves.length === 0 && failure === undefined)
-  await waitUntil('the old replicas', async () => (await it.drain()).moves.every(({ from }) => `${from}` === '2'))
-  assert.equal((await it.start({ moves, bytesPerSecond: 1e9, gradual: true })).status, 204)
-  await it.until('the moves to end', ({ moves }) => moves.length === 0)
-  await waitUntil('the throttle to be removed', async () => (await it.throttles()).length === 0)
-  assert.deepEqual((await it.drain()).moves, [])
+  await using fixture = await openFixture()
+  const moves = await widePlan(fixture)
+  const running = async () => (await listPartitionReassignments(fixture.client)).length
+  assert.equal((await fixture.start({ moves, bytesPerSecond: 1, gradual: true })).status, 204)
+  assert.deepEqual([await running(), (await fixture.console.get<RunningMoves>('/moves')).moves.length], [20, 46])
+  await fixture.console.get('/moves', { method: 'DELETE' })
+  await fixture.until('the cancellation', ({ moves, failure }) => moves.length === 0 && failure === undefined)
+  await waitUntil('the old replicas', async () => (await fixture.drain()).moves.every(({ from }) => `${from}` === '2'))
+  assert.equal((await fixture.start({ moves, bytesPerSecond: 1e9, gradual: true })).status, 204)
+  await fixture.until('the moves to end', ({ moves }) => moves.length === 0)
+  await waitUntil('the throttle to be removed', async () => (await fixture.throttles()).length === 0)
+  assert.deepEqual((await fixture.drain()).moves, [])
 })
 
 test('cancelling restores the replicas and removes the throttle, and a blocked move names its broker', async () => {
-  await using it = await fixture()
-  await it.start({ moves: (await it.drain()).moves, bytesPerSecond: 1 })
-  await it.console.get('/moves', { method: 'DELETE' })
-  await waitUntil('the cancellation', async () => (await it.replicas()) === '2' && (await it.throttles()).length === 0)
+  await using fixture = await openFixture()
+  await fixture.start({ moves: (await fixture.drain()).moves, bytesPerSecond: 1 })
+  await fixture.console.get('/moves', { method: 'DELETE' })
+  await waitUntil(
+    'the cancellation',
+    async () => (await fixture.replicas()) === '2' && (await fixture.throttles()).length === 0,
+  )
 
-  await createTopics(it.client, [{ name: 'blocked', assignments: [[1]] }])
-  await it.cluster.brokers[1]![Symbol.asyncDispose]()
+  await createTopics(fixture.client, [{ name: 'blocked', assignments: [[1]] }])
+  await fixture.cluster.brokers[1]![Symbol.asyncDispose]()
   const move = { topic: 'blocked', partition: 0, from: [1], to: [2] }
-  await waitUntil('the broker to leave', async () => (await it.console.get<MovePlan>('/moves/plan')).offline.length > 0)
-  assert.match((await it.start({ moves: [move] })).text, /stale.*broker 2 is not running/)
-  await alterPartitionReassignments(it.client, [{ topic: 'blocked', partition: 0, replicas: [2] }])
-  const { moves } = await it.console.get<RunningMoves>('/moves')
+  await waitUntil(
+    'the broker to leave',
+    async () => (await fixture.console.get<MovePlan>('/moves/plan')).offline.length > 0,
+  )
+  assert.match((await fixture.start({ moves: [move] })).text, /stale.*broker 2 is not running/)
+  await alterPartitionReassignments(fixture.client, [{ topic: 'blocked', partition: 0, replicas: [2] }])
+  const { moves } = await fixture.console.get<RunningMoves>('/moves')
   assert.deepEqual(moves, [{ ...move, bytes: 0, copiedBytes: null, waitingFor: [2] }])
 })
 
 test('a stale or malformed plan starts nothing and leaves no throttle', async () => {
-  await using it = await fixture()
-  await createTopics(it.client, [{ name: 'gone', assignments: [[2]] }])
-  const { moves } = await it.drain()
-  await deleteTopics(it.client, ['gone'])
-  await waitUntil('the deletion', async () => (await it.drain()).moves.length === 1)
+  await using fixture = await openFixture()
+  await createTopics(fixture.client, [{ name: 'gone', assignments: [[2]] }])
+  const { moves } = await fixture.drain()
+  await deleteTopics(fixture.client, ['gone'])
+  await waitUntil('the deletion', async () => (await fixture.drain()).moves.length === 1)
   const move = { topic: 'orders', partition: 0, from: [2], to: [1] }
   const cases: readonly (readonly [unknown, number, RegExp])[] = [
     [moves, 409, /gone-0 no longer exists.*STALE_PLAN/],
@@ -193,32 +199,32 @@ test('a stale or malformed plan starts nothing and leaves no throttle', async ()
     [Array.from({ length: 10_001 }, () => move), 413, /at most 10000 moves/],
   ]
   for (const [given, status, message] of cases) {
-    const reply = await it.start({ moves: given, bytesPerSecond: 1 })
+    const reply = await fixture.start({ moves: given, bytesPerSecond: 1 })
     assert.equal(reply.status, status, reply.text)
     assert.match(reply.text, message)
   }
-  assert.deepEqual([await it.replicas(), await it.throttles()], ['2', []])
-  assert.equal((await it.console.request('/api/v1/moves/plan?drain=9')).status, 404)
-  assert.match((await it.console.request('/api/v1/moves/plan?drain=1&drain=2')).text, /no other broker is running/)
+  assert.deepEqual([await fixture.replicas(), await fixture.throttles()], ['2', []])
+  assert.equal((await fixture.console.request('/api/v1/moves/plan?drain=9')).status, 404)
+  assert.match((await fixture.console.request('/api/v1/moves/plan?drain=1&drain=2')).text, /no other broker is running/)
 })
 
 test('a permanent throttle is neither overwritten, nor reported as left over, nor removed', async () => {
-  await using it = await fixture()
-  await it.set(ORDERS, ['leader.replication.throttled.replicas'], '*')
-  await it.set(BROKERS[0]!, RATES, '5000')
-  await it.until('the throttle', ({ throttle }) => throttle?.bytesPerSecond === 5000 && !throttle.removable)
-  const { status, text } = await it.start({ moves: (await it.drain()).moves, bytesPerSecond: 1 })
+  await using fixture = await openFixture()
+  await fixture.set(ORDERS, ['leader.replication.throttled.replicas'], '*')
+  await fixture.set(BROKERS[0]!, RATES, '5000')
+  await fixture.until('the throttle', ({ throttle }) => throttle?.bytesPerSecond === 5000 && !throttle.removable)
+  const { status, text } = await fixture.start({ moves: (await fixture.drain()).moves, bytesPerSecond: 1 })
   assert.deepEqual([status, /permanent/.test(text)], [409, true])
-  await it.console.get('/moves/finish', { method: 'POST' })
-  assert.deepEqual(await it.throttles(), ['5000', '5000', '*'])
+  await fixture.console.get('/moves/finish', { method: 'POST' })
+  assert.deepEqual(await fixture.throttles(), ['5000', '5000', '*'])
 })
 
 test('removing the leftovers of a move keeps the rates of a permanent throttle', async () => {
-  await using it = await fixture()
-  await it.set(ORDERS, ['leader.replication.throttled.replicas'], '*')
-  await it.set(ORDERS, ['follower.replication.throttled.replicas'], '0:1')
-  await it.set(BROKERS[0]!, RATES, '5000')
-  await it.until('the leftovers', ({ throttle }) => throttle?.bytesPerSecond === 5000 && throttle.removable)
-  await it.console.get('/moves/finish', { method: 'POST' })
-  await waitUntil('only the permanent throttle', async () => (await it.throttles()).join() === '5000,5000,*')
+  await using fixture = await openFixture()
+  await fixture.set(ORDERS, ['leader.replication.throttled.replicas'], '*')
+  await fixture.set(ORDERS, ['follower.replication.throttled.replicas'], '0:1')
+  await fixture.set(BROKERS[0]!, RATES, '5000')
+  await fixture.until('the leftovers', ({ throttle }) => throttle?.bytesPerSecond === 5000 && throttle.removable)
+  await fixture.console.get('/moves/finish', { method: 'POST' })
+  await waitUntil('only the permanent throttle', async () => (await fixture.throttles()).join() === '5000,5000,*')
 })

@@ -28,7 +28,7 @@ export interface Outcome {
   text: string
 }
 
-export class Story implements Disposable {
+export class Walkthrough implements Disposable {
   readonly cluster: SimulatedCluster
   readonly #lines: string[] = []
 
@@ -37,9 +37,11 @@ export class Story implements Disposable {
   }
 
   /** The seed decides the latencies of the network and the disks, and what a power failure leaves of unsynced data. */
-  static async start({ seed, brokers }: { seed: number; brokers: number }): Promise<Story> {
+  static async start({ seed, brokers }: { seed: number; brokers: number }): Promise<Walkthrough> {
     const pace = paceOf(seed, null)
-    return new Story(await SimulatedCluster.start({ seed, brokers, pace, settings: SETTINGS, hasJournal: () => true }))
+    return new Walkthrough(
+      await SimulatedCluster.start({ seed, brokers, pace, settings: SETTINGS, hasJournal: () => true }),
+    )
   }
 
   get transcript(): string {
