@@ -304,7 +304,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'hosts',
     path: 'chaos/hosts/run.ts',
-    usage: '[--verbose] [SCENARIO…]',
+    usage: '[SCENARIO…]',
     summary: 'Injects host and network failures into a cluster in network namespaces',
     needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
     duration: '30 to 60 s per scenario',

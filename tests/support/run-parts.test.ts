@@ -1,8 +1,29 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { chosenParts, isSkip, SkipError, verdictOf } from './run-parts.ts'
+import { chosenParts } from './run-parts.ts'
+import { TempDirectory } from './temp-directory.ts'
 
 const all = [{ name: 'kafka-topics: create' }, { name: 'kafka-topics: alter' }, { name: 'kafka-configs' }]
+
+/** Runs a program with the named parts. */
+function runProgram(names: readonly string[], { env = {}, path = '' } = {}) {
+  const program = `
+    import { runParts, SkipError } from '${import.meta.resolve('./run-parts.ts')}'
+    const parts = {
+      passes: async (steps) => steps.push({ command: 'kcat -L', code: 0, output: '' }) && '3 records',
+      fails: () => Promise.reject(new Error('wrong record')),
+      lacks: () => Promise.reject(new SkipError('needs cargo')),
+      strays: () => new Promise(() => setImmediate(() => { throw new Error('uncaught') })),
+    }
+    const transcript = { title: 'Parts', facts: [], path: process.argv[1] || undefined }
+    const named = ${JSON.stringify(names)}.map((name) => ({ name, run: parts[name] }))
+    console.log('returns', await runParts(named, { transcript }))`
+  const args = ['--input-type=module', '--eval', program, path]
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
+  return { status, output: stdout + stderr }
+}
 
 test('filters checks by name substring, and selects all checks if no filter is given', () => {
   assert.deepEqual(chosenParts(all, []), all)
@@ -15,16 +36,29 @@ test('throws if a name filter matches no check', () => {
 })
 
 test('a program passes only if a part has passed, and none has failed', () => {
-  assert.deepEqual(verdictOf(['passed', 'skipped']), { text: '1 passed, 1 skipped, 0 failed', exitCode: 0 })
-  assert.equal(verdictOf(['passed', 'failed']).exitCode, 1)
-  assert.deepEqual(verdictOf(['skipped']), { text: 'Nothing was tested: 0 passed, 1 skipped, 0 failed', exitCode: 1 })
-  assert.equal(verdictOf([]).exitCode, 1)
+  for (const [names, exitCode, ...expected] of [
+    [['passes', 'lacks'], 0, /returns true/, /3 records/, /lacks .*# needs cargo/, /skipped 1/],
+    [['fails', 'passes'], 1, /returns false/, /wrong record/, /pass 1/],
+    [['strays', 'passes'], 1, /returns false/, /uncaught/, /pass 1/],
+    [['lacks'], 1, /Nothing was tested/],
+    [[], 1, /Nothing was tested/],
+  ] as const) {
+    const { status, output } = runProgram(names)
+    assert.equal(status, exitCode, output)
+    for (const pattern of expected) assert.match(output, pattern)
+  }
 })
 
-test('a missing tool is a failure if nothing may be skipped', (t) => {
-  const missing = new SkipError('needs cargo')
-  const env = t.mock.property(process, 'env', { OTTLA_TEST_SKIP: 'true' })
-  assert.deepEqual([isSkip(missing), isSkip(new Error('wrong record'))], [true, false])
-  env.mock.mockImplementation({ CI: 'true' })
-  assert.equal(isSkip(missing), false)
+test('a missing tool is a failure if nothing may be skipped', () => {
+  assert.equal(runProgram(['passes', 'lacks'], { env: { CI: 'true' } }).status, 1)
+})
+
+test('the transcript has the outcome and the commands of each part', () => {
+  using directory = new TempDirectory('run-parts')
+  const path = directory.of('transcript.md')
+  runProgram(['passes', 'fails'], { path })
+  assert.match(
+    readFileSync(path, 'utf8'),
+    /passes: passed\n\n3 records\n\n```\n\$ kcat -L\n.*fails: failed\n\nwrong record/s,
+  )
 })

@@ -1,64 +1,41 @@
-/**
- * Runs named parts one after another, prints a line for each, and writes the transcript. A part fails if it throws.
- * The remaining parts still run.
- */
+/** Runs the parts of a program as tests of Node's runner, which reports them and sets the exit code. */
+import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
+import { type TestContext, test } from 'node:test'
+import { errorMessageOf } from '@ottla/base'
 import { maySkip } from './least-work.ts'
-import { type Outcome, type Part, type Step, transcriptText } from './transcript.ts'
+import { type Part, type Step, type Transcript, transcriptText } from './transcript.ts'
 
 /** Thrown if a part cannot run on this machine, because a tool or a package is missing. */
 export class SkipError extends Error {
   override readonly name = 'SkipError'
 }
 
-/** Whether the error skips its part. Otherwise the part has failed. */
-export function isSkip(error: unknown): boolean {
-  return error instanceof SkipError && maySkip()
-}
-
 export interface Named {
   readonly name: string
   /**
-   * Runs the part, and appends its commands to the steps. Returns its findings, or an empty string if there are none.
-   * Throws SkipError if the part cannot run.
+   * Runs the part, and appends its commands to the steps. A string that it returns is shown as its findings. Throws
+   * SkipError if the part cannot run.
    */
-  readonly run: (steps: Step[]) => Promise<string>
+  readonly run: (steps: Step[]) => Promise<unknown>
 }
 
 export interface RunPartsOptions {
-  readonly title: string
-  readonly facts: readonly string[]
-  /** Only parts whose names contain one of these words run. If the list is empty, all parts run. */
-  readonly wanted: readonly string[]
-  readonly transcriptPath?: string
+  /** Only parts whose names contain one of these words run. By default, all parts run. */
+  readonly wanted?: readonly string[]
+  /** Written if it has a path. */
+  readonly transcript?: Omit<Transcript, 'parts'> & { readonly path: string | undefined }
 }
 
-/** Returns the exit code: 0 if a part has passed, and none has failed. */
-export async function runParts(all: readonly Named[], options: RunPartsOptions): Promise<number> {
-  const { wanted, transcriptPath } = options
-  const chosen = chosenParts(all, wanted)
+/** Runs the parts one after another, also after a failure. Returns whether a part has passed, and none has failed. */
+export async function runParts(all: readonly Named[], options: RunPartsOptions = {}): Promise<boolean> {
+  const { wanted = [], transcript } = options
   const parts: Part[] = []
-  for (const named of chosen) {
-    const startMs = performance.now()
-    const part = await runPart(named)
-    parts.push(part)
-    const { name, outcome, note = '' } = part
-    const seconds = ((performance.now() - startMs) / 1000).toFixed(1)
-    process.stdout.write(`${outcome.padEnd(8)} ${name} (${seconds} s)${note === '' ? '' : `: ${note}`}\n`)
-  }
-  if (transcriptPath !== undefined) writeFileSync(transcriptPath, transcriptText({ ...options, parts }))
-  const { text, exitCode } = verdictOf(parts.map(({ outcome }) => outcome))
-  process.stdout.write(`${text}\n`)
-  return exitCode
-}
-
-/** Returns the last line and the exit code of a program whose parts had these outcomes. */
-export function verdictOf(outcomes: readonly Outcome[]): { text: string; exitCode: number } {
-  const count = (wanted: Outcome): number => outcomes.filter((outcome) => outcome === wanted).length
-  const [passed, failed] = [count('passed'), count('failed')]
-  const text = `${passed} passed, ${count('skipped')} skipped, ${failed} failed`
-  if (passed + failed === 0) return { text: `Nothing was tested: ${text}`, exitCode: 1 }
-  return { text, exitCode: failed === 0 ? 0 : 1 }
+  for (const named of chosenParts(all, wanted)) await test(named.name, (t) => runPart(named, t, parts))
+  if (transcript?.path !== undefined) writeFileSync(transcript.path, transcriptText({ ...transcript, parts }))
+  const outcomes = parts.map(({ outcome }) => outcome).filter((outcome) => outcome !== 'skipped')
+  assert.ok(outcomes.length > 0, 'Nothing was tested')
+  return !outcomes.includes('failed')
 }
 
 /** Filters the parts by name. Throws if a filter matches nothing, because an empty run would look like a success. */
@@ -70,14 +47,23 @@ export function chosenParts<T extends { readonly name: string }>(all: readonly T
   return all.filter(({ name }) => wanted.length === 0 || wanted.some((word) => name.includes(word)))
 }
 
-async function runPart(named: Named): Promise<Part> {
-  const { name } = named
+async function runPart({ name, run }: Named, t: TestContext, parts: Part[]): Promise<void> {
   const steps: Step[] = []
+  let [note, isSkipped] = ['', false]
+  // An uncaught exception ends the test too.
+  t.after(() => {
+    if (!t.passed) note = errorMessageOf(t.error)
+    parts.push({ name, outcome: isSkipped ? 'skipped' : t.passed ? 'passed' : 'failed', note, steps })
+    // The runner prints its errors only at the end, which may be half an hour later.
+    if (!isSkipped && note !== '') t.diagnostic(note)
+  })
   try {
-    const note = await named.run(steps)
-    return { name, outcome: 'passed', steps, note }
+    const findings = await run(steps)
+    if (typeof findings === 'string') note = findings
   } catch (error) {
-    const note = error instanceof Error ? error.message : String(error)
-    return { name, outcome: isSkip(error) ? 'skipped' : 'failed', note, steps }
+    if (!(error instanceof SkipError && maySkip())) throw error
+    note = error.message
+    isSkipped = true
+    t.skip(note)
   }
 }

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
+import { chosenParts, runParts } from '../../support/run-parts.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { type AlertEvent, EVENTS } from './events.ts'
 import { liveOrdinarily, startApplications } from './ordinary-life.ts'
@@ -49,19 +50,17 @@ async function untilCalm(cluster: WatchedCluster): Promise<void> {
   await waitUntil('all alerts and problems to end', isCalm, { intervalMs: 1000, timeoutMs: 400_000 })
 }
 
-const words = process.argv.slice(2)
-const isWanted = (name: string): boolean => words.length === 0 || words.some((word) => name.includes(word))
-const fail = (error: unknown): void => {
-  console.error(error)
-  process.exitCode = 1
-}
-
-const names = ['ordinary life', ...EVENTS.map(({ name }) => name)]
-for (const word of words)
-  assert.ok(
-    names.some((name) => name.includes(word)),
-    `No part has "${word}" in its name: ${names.join('; ')}`,
-  )
+const ORDINARY = 'ordinary life'
+const parts = chosenParts(
+  [
+    { name: ORDINARY, run: () => liveOrdinarily(cluster, client) },
+    ...EVENTS.map((event) => ({
+      name: event.name,
+      run: () => observe(event, cluster, client).finally(() => untilCalm(cluster)),
+    })),
+  ],
+  process.argv.slice(2),
+)
 
 // Each process and each disk is cleaned up at an exit.
 process.setMaxListeners(100)
@@ -73,9 +72,5 @@ const client = stack.use(await openClient({ bootstrap: cluster.bootstrap }))
 await startApplications(cluster, client, stack)
 await cluster.start(4)
 await cluster.startPrometheus()
-if (isWanted('ordinary life')) await liveOrdinarily(cluster, client).catch(fail)
-else await cluster.ottla('cluster', 'balance', '--execute')
-for (const event of EVENTS.filter(({ name }) => isWanted(name))) {
-  await observe(event, cluster, client).catch(fail)
-  await untilCalm(cluster)
-}
+if (parts[0]!.name !== ORDINARY) await cluster.ottla('cluster', 'balance', '--execute')
+await runParts(parts)

@@ -240,4 +240,4 @@ const PARTS = [
   { name: 'ottla', run: () => trialOn(ottlaIn) },
   { name: 'kafka', run: () => trialOn(kafkaIn) },
 ]
-process.exitCode = await runParts(PARTS, { title: 'Bulk consumers', facts: [], wanted: process.argv.slice(2) })
+await runParts(PARTS, { wanted: process.argv.slice(2) })

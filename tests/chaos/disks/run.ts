@@ -29,7 +29,8 @@ const FILES_WHILE_SHORT = 16
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
 
-process.exitCode = (await needsMountNamespace()) ? runUnshared() : await runHere()
+if (await needsMountNamespace()) process.exitCode = runUnshared()
+else await runHere()
 
 async function needsMountNamespace(): Promise<boolean> {
   if (process.env[OWN_MOUNTS] !== undefined || process.platform !== 'linux') return false
@@ -46,20 +47,16 @@ function runUnshared(): number {
   return status ?? 1
 }
 
-async function runHere(): Promise<number> {
-  return await runParts(
+async function runHere(): Promise<void> {
+  const facts = ['acks=all, one batch in flight for each partition that is written to, 100 KB in a batch']
+  await runParts(
     [
       { name: 'a directory that is read-only for a while', run: readOnlyDirectory },
       { name: 'too many open files for a while', run: tooManyOpenFiles },
       { name: 'a disk that is slow for a while', run: slowDisk },
       { name: 'one of two directories is slow', run: slowDirectory },
     ],
-    {
-      title: 'Ottla under disk faults',
-      wanted: positionals,
-      facts: ['acks=all, one batch in flight for each partition that is written to, 100 KB in a batch'],
-      ...(values.transcript === undefined ? {} : { transcriptPath: values.transcript }),
-    },
+    { wanted: positionals, transcript: { path: values.transcript, title: 'Ottla under disk faults', facts } },
   )
 }
 

@@ -3,6 +3,7 @@
  * tests/README.md.
  */
 import { existsSync } from 'node:fs'
+import { endProcess } from '@ottla/base/process'
 import { BUILT_OTTLA } from '../../support/processes.ts'
 import { runParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -37,13 +38,13 @@ async function main([crds, ...wanted]: readonly string[]): Promise<number> {
     name,
     run: () => Promise.race([cluster.failed, part(cluster)]),
   }))
-  const code = await runParts(parts, { title: 'Helm chart', facts: [], wanted })
+  const hasPassed = await runParts(parts, { wanted })
   await stack.disposeAsync()
-  if (code === 0) directory[Symbol.dispose]()
-  return code
+  if (hasPassed) directory[Symbol.dispose]()
+  return hasPassed ? 0 : 1
 }
 
 // The handlers of process exit remove the hosts and end the child processes.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
-process.exit(await main(process.argv.slice(2)))
+endProcess(await main(process.argv.slice(2)))

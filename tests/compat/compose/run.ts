@@ -32,9 +32,9 @@ const engine: Engine = {
 }
 const parts = [
   ...readdirSync(PATTERNS).map((name) => ({ name, run: () => runPattern(engine, join(PATTERNS, name)) })),
-  ...Object.entries(IMAGE_CHECKS).map(([name, check]) => ({ name, run: () => check(engine).then(() => '') })),
+  ...Object.entries(IMAGE_CHECKS).map(([name, check]) => ({ name, run: () => check(engine) })),
 ]
-process.exitCode = await runParts(parts, { title: 'The image in Docker', facts: [image], wanted })
+await runParts(parts, { wanted })
 
 /**
  * Writes a self-signed certificate for the host `kafka`, as PEM and as a key store, which the container's user can

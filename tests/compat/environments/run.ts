@@ -143,7 +143,7 @@ function parts(stage: Stage): Named[] {
   ]
 }
 
-async function main(): Promise<number> {
+async function main(): Promise<void> {
   const { values, positionals: wanted } = parseArgs({
     options: { tools: { type: 'string', default: join(tmpdir(), 'ottla-environments') }, packed: { type: 'string' } },
     allowPositionals: true,
@@ -159,7 +159,7 @@ async function main(): Promise<number> {
       await succeed('npm', [...command.split(' '), packed], { cwd: REPOSITORY, timeoutMs: SLOW_MS_MAX })
   }
   await using broker = await startBroker()
-  return await runParts(parts({ broker, tools, work: work.path, packed }), { title: 'Environments', facts: [], wanted })
+  await runParts(parts({ broker, tools, work: work.path, packed }), { wanted })
 }
 
-process.exitCode = await main()
+await main()

@@ -52,11 +52,13 @@ const all = FOREIGN_CLIENTS.map((client) => ({
   run: (steps: Step[]) => roundTrip(client, steps),
 }))
 const facts = [`${RECORDS} records with each of ${CODECS.join(', ')}`, 'one Ottla, its data on a real disk']
-process.exitCode = await runParts(all, {
-  title: 'Third-party clients against Ottla',
-  facts,
+await runParts(all, {
   wanted: positionals,
-  ...(values.transcript === undefined ? {} : { transcriptPath: values.transcript }),
+  transcript: {
+    path: values.transcript,
+    title: 'Third-party clients against Ottla',
+    facts,
+  },
 })
 
 async function roundTrip(client: ForeignClient, steps: Step[]): Promise<string> {

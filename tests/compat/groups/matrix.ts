@@ -2,11 +2,12 @@
  * Tests every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Runs only the rows whose
  * names contain a NAME. In each row, twenty members share a hundred partitions, a group runs its lifecycle under load
  * (lifecycle.ts), and a group with a pattern subscription tracks topics that are created and deleted
- * (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table, and exits with 1 if anything failed.
+ * (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table.
  * Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need them are
- * skipped with a notice, except in CI.
+ * skipped, except in CI.
  */
 import assert from 'node:assert/strict'
+import { test } from 'node:test'
 import { systemTimers } from '@ottla/base/time'
 import { needs } from '../../support/debian.ts'
 import { maySkip } from '../../support/least-work.ts'
@@ -46,7 +47,7 @@ interface Row {
   readonly failures: readonly string[]
 }
 
-async function main(wanted: readonly string[]): Promise<number> {
+async function main(wanted: readonly string[]): Promise<void> {
   const { skip } = await needs('kcat', 'python3-confluent-kafka')
   if (skip !== undefined) throw new Error(`Cannot run: ${skip}`)
   const kinds = chosenParts(kindsOf([...INSTALLED_CLIENTS, ...(await newerIfAny())]), wanted)
@@ -54,18 +55,15 @@ async function main(wanted: readonly string[]): Promise<number> {
   await using broker = await startBrokerOfGroups({ dataDir: directory.of('data') })
   await using observer = new GroupObserver(await connect(broker))
   const rows = new Map<Kind, Row>()
-  const waiting = [...kinds]
-  const work = async (): Promise<void> => {
-    for (let kind = waiting.shift(); kind !== undefined; kind = waiting.shift()) {
-      const row = await runKind(kind, { observer, bootstrap: broker.bootstrap })
-      rows.set(kind, row)
-      console.error(`${kind.name}: ${row.failures.length === 0 ? 'passed' : row.failures.join('\n')}`)
-    }
+  const check = async (kind: Kind): Promise<void> => {
+    const row = await runKind(kind, { observer, bootstrap: broker.bootstrap })
+    rows.set(kind, row)
+    assert.ok(row.failures.length === 0, row.failures.join('\n'))
   }
-  await Promise.all(Array.from({ length: ROWS_AT_ONCE }, work))
-  const inOrder = kinds.map((kind) => rows.get(kind)!)
-  console.log(tableOf(inOrder))
-  return inOrder.filter(({ failures }) => failures.length > 0).length
+  await test('groups', { concurrency: ROWS_AT_ONCE }, async (t) => {
+    await Promise.all(kinds.map((kind) => t.test(kind.name, () => check(kind))))
+  })
+  console.log(tableOf(kinds.flatMap((kind) => rows.get(kind) ?? [])))
 }
 
 async function newerIfAny(): Promise<GroupClient[]> {
@@ -73,7 +71,7 @@ async function newerIfAny(): Promise<GroupClient[]> {
     return await fetchNewerClients()
   } catch (error) {
     if (!maySkip()) throw error
-    console.error(`Skipping the Java client and librdkafka 2.12: ${error instanceof Error ? error.message : error}`)
+    await test('the Java client and librdkafka 2.12', { skip: String(error) })
     return []
   }
 }
@@ -143,4 +141,4 @@ function tableOf(rows: readonly Row[]): string {
   return [heads, heads.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
 }
 
-process.exitCode = (await main(process.argv.slice(2))) === 0 ? 0 : 1
+await main(process.argv.slice(2))

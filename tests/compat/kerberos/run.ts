@@ -10,6 +10,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
 import { reservePort } from '../../support/ports.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
+import { runParts } from '../../support/run-parts.ts'
 import { HANG_MS, outlast } from '../../support/wait-until.ts'
 import { anHourAhead, Kdc, removeClockFiles } from './kdc.ts'
 
@@ -30,12 +31,8 @@ for (const name of [BROKER, 'admin', 'eve']) await kdc.add(name)
 for (const name of ['writer', 'reader', 'link']) await kdc.add(name, { lifetimeSeconds: LIFETIME_SECONDS })
 
 await using broker = await startOttla('ottla')
-for (const part of [javaClients, rejections, migration]) {
-  await part(broker.address).catch((error: unknown) => {
-    console.error(`${part.name} failed:`, error, broker.logLines.slice(-10))
-    process.exitCode = 1
-  })
-}
+const parts = [javaClients, rejections, migration].map((part) => ({ name: part.name, run: () => part(broker.address) }))
+if (!(await runParts(parts))) console.error(broker.logLines.slice(-20).join('\n'))
 
 async function startOttla(name: string, wrapper: readonly string[] = []) {
   const port = await reservePort()

@@ -1,10 +1,10 @@
 /**
  * Authenticates each client with each mechanism that it supports, with and without TLS:
- * `npm run interop -- logins [NAME…]`. Runs only the trials whose names contain a NAME. Prints a Markdown table. Exits
- * with 1 if a trial failed, or if a client reported its error more than a second after the broker rejected it.
+ * `npm run interop -- logins [NAME…]`. Runs only the trials whose names contain a NAME. A trial also fails if its
+ * client reports the error more than a second after the broker rejected it.
  */
-import { chosenParts, isSkip, verdictOf } from '../../support/run-parts.ts'
-import type { Outcome } from '../../support/transcript.ts'
+import assert from 'node:assert/strict'
+import { runParts } from '../../support/run-parts.ts'
 import { SASL_CLIENTS } from './login-clients.ts'
 import { nameOf, runTrial, type Trial, trialsOf } from './login-trial.ts'
 import { SaslFixture } from './sasl-fixture.ts'
@@ -12,36 +12,16 @@ import { SaslFixture } from './sasl-fixture.ts'
 const REPORT_DELAY_MS_MAX = 1_000
 const ERROR_CHARS_MAX = 90
 
-async function main(wanted: readonly string[]): Promise<number> {
-  const trials = chosenParts(
-    trialsOf(SASL_CLIENTS).map((trial) => ({ name: nameOf(trial), trial })),
-    wanted,
-  )
-  await using broker = await SaslFixture.start()
-  console.log('| client | mechanism | TLS | writes and reads | fails after | after the broker’s rejection | error |')
-  console.log('| --- | --- | --- | --- | --- | --- | --- |')
-  const outcomes: Outcome[] = []
-  for (const { trial } of trials) outcomes.push(await runOne(trial, broker))
-  const { text, exitCode } = verdictOf(outcomes)
-  console.log(`\n${text}`)
-  return exitCode
+async function check(trial: Trial): Promise<string> {
+  await trial.client.ready?.()
+  const { exchangeMs, rejectedMs, reportDelayMs, error, faults } = await runTrial(trial, broker)
+  const [exchange, rejected, delay] = [exchangeMs, rejectedMs, reportDelayMs].map(Math.round)
+  const findings = `writes and reads in ${exchange} ms; fails after ${rejected} ms, ${delay} ms after the rejection: ${error.slice(0, ERROR_CHARS_MAX)}`
+  assert.ok(faults.length === 0, [...faults, findings].join('; '))
+  assert.ok(reportDelayMs <= REPORT_DELAY_MS_MAX || trial.client.isBlindTo === trial.mechanism, findings)
+  return findings
 }
 
-async function runOne(trial: Trial, broker: SaslFixture): Promise<Outcome> {
-  const cells = [trial.client.name, trial.mechanism, trial.hasTls ? 'yes' : 'no']
-  try {
-    await trial.client.ready?.()
-    const { exchangeMs, rejectedMs, reportDelayMs, error, faults } = await runTrial(trial, broker)
-    const isSlow = reportDelayMs > REPORT_DELAY_MS_MAX && trial.client.isBlindTo !== trial.mechanism
-    const times = [exchangeMs, rejectedMs, reportDelayMs].map((ms) => `${Math.round(ms)} ms`)
-    const notes = [error.slice(0, ERROR_CHARS_MAX), ...faults, ...(isSlow ? ['late'] : [])].join('; ')
-    console.log(`| ${[...cells, ...times, notes].join(' | ')} |`)
-    return faults.length === 0 && !isSlow ? 'passed' : 'failed'
-  } catch (error) {
-    const outcome = isSkip(error) ? 'skipped' : 'failed'
-    console.log(`| ${[...cells, outcome, '', '', String(error)].join(' | ')} |`)
-    return outcome
-  }
-}
-
-process.exitCode = await main(process.argv.slice(2))
+await using broker = await SaslFixture.start()
+const parts = trialsOf(SASL_CLIENTS).map((trial) => ({ name: nameOf(trial), run: () => check(trial) }))
+await runParts(parts, { wanted: process.argv.slice(2) })

@@ -109,4 +109,4 @@ async function check(script: 'dev' | 'start'): Promise<string> {
 
 await createProject()
 const parts = (['dev', 'start'] as const).map((name) => ({ name, run: () => check(name) }))
-process.exitCode = await runParts(parts, { title: 'Next.js', facts: [], wanted })
+await runParts(parts, { wanted })

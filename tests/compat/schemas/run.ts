@@ -20,11 +20,11 @@ import { decodedBytes, partOf, type Recording, recordedBytes } from './recording
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { record: { type: 'boolean' } } })
 const recordings: Recording[] = []
 
-process.exitCode = await runParts(
+const hasPassed = await runParts(
   FOREIGN_SERIALIZERS.map((one) => ({ name: one.name, run: (steps: Step[]) => compare(one, steps) })),
-  { title: 'Records with schemas', facts: [], wanted: positionals },
+  { wanted: positionals },
 )
-if (values.record === true && process.exitCode === 0) {
+if (values.record === true && hasPassed) {
   writeFileSync(new URL('./recorded.json', import.meta.url), `${JSON.stringify(recordings, null, 2)}\n`)
 }
 

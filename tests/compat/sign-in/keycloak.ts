@@ -12,6 +12,7 @@ import { CertificateAuthority } from '../../support/certificates.ts'
 import { Child } from '../../support/child.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
+import { runParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { pythonProgram } from '../foreign/toolchains.ts'
@@ -160,11 +161,8 @@ async function main(): Promise<void> {
     'the services accept tokens and sign people in, in front of Apache Kafka': () =>
       beforeKafka(company, standalonePort),
   }
-  for (const [name, part] of Object.entries<(company: Company) => Promise<void>>(parts)) {
-    const failure = await part(company).catch((error: Error) => error)
-    console.log(failure === undefined ? `ok      ${name}` : `FAILED  ${name}\n${failure.stack}`)
-    if (failure !== undefined) process.exitCode = 1
-  }
+  const named = Object.entries<(company: Company) => Promise<void>>(parts)
+  await runParts(named.map(([name, part]) => ({ name, run: () => part(company) })))
 }
 
 await main()

@@ -15,6 +15,7 @@ import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { succeed } from '../../support/processes.ts'
+import { chosenParts, runParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { startDatabase, WAIT } from '../debezium/database.ts'
@@ -24,14 +25,10 @@ import { compiled, Spark, startNessie, startRestCatalog, startS3 } from './serve
 const DAY_MS = 86_400_000
 const FIRST_DAY = 20_500
 const CUSTOMERS = 10
-const PARTS: Readonly<Record<string, () => Promise<void>>> = { rust, rest, nessie, debezium }
+const PARTS = [rust, rest, nessie, debezium].map((run) => ({ name: run.name, run }))
 
 const { values: flags, positionals } = parseArgs({ options: { old: { type: 'string' } }, allowPositionals: true })
-const parts = positionals.length > 0 ? positionals : Object.keys(PARTS)
-assert.ok(
-  parts.every((part) => part in PARTS),
-  `The parts are ${Object.keys(PARTS).join(', ')}`,
-)
+const parts = chosenParts(PARTS, positionals)
 
 useVariables({
   AWS_ACCESS_KEY_ID: 'key',
@@ -50,12 +47,7 @@ const warehouse = directory.of('lake')
 const s3 = stack.use(await startS3(python))
 const spark = stack.use(await Spark.start(directory.path))
 
-for (const part of parts) {
-  await PARTS[part]!().catch((error: unknown) => {
-    console.log(`${part} has failed:`, error)
-    process.exitCode = 1
-  })
-}
+await runParts(parts)
 
 async function runPython(file: string, argument: string): Promise<unknown[]> {
   return JSON.parse(String((await succeed(python, [join(import.meta.dirname, file), argument], WAIT)).output))

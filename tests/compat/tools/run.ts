@@ -31,11 +31,13 @@ let sides: Promise<Side[]> | null = null
 let session: Promise<ToolSession> | null = null
 
 const compared = ACTIONS.flatMap((action) => ('run' in action ? [comparisonPart(action)] : []))
-process.exitCode = await runParts([...compared, ...TOOL_CHECKS.map(checkPart)], {
-  title: "Kafka's tools against Ottla",
-  facts: [`Apache Kafka and its tools ${KAFKA_VERSION}`, 'three brokers of each, with TLS, SCRAM and ACLs'],
+await runParts([...compared, ...TOOL_CHECKS.map(checkPart)], {
   wanted: positionals,
-  ...(values.transcript === undefined ? {} : { transcriptPath: values.transcript }),
+  transcript: {
+    path: values.transcript,
+    title: "Kafka's tools against Ottla",
+    facts: [`Apache Kafka and its tools ${KAFKA_VERSION}`, 'three brokers of each, with TLS, SCRAM and ACLs'],
+  },
 })
 
 async function openSides(): Promise<Side[]> {
@@ -75,7 +77,6 @@ function checkPart({ name, run }: ToolCheck): Named {
     async run(steps: Step[]) {
       session ??= openSession()
       await run(new ToolSession({ ...(await session), steps }))
-      return ''
     },
   }
 }

@@ -2,11 +2,11 @@
  * Copies records in transactions while processes are killed: `npm run interop -- transactions-kills [--rounds
  * N | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose]
  * [CLIENT…]`. killed-copying.ts defines a round. With `--together` the second client copies the first client's output,
- * and so on; otherwise the clients run one at a time. Exit code 1 if a round produces incorrect output.
+ * and so on; otherwise the clients run one at a time.
  */
 import { parseArgs } from 'node:util'
 import { assertAtLeast } from '../../support/least-work.ts'
-import { chosenParts } from '../../support/run-parts.ts'
+import { chosenParts, runParts } from '../../support/run-parts.ts'
 import { COPIERS, type CopierProgram } from './copiers.ts'
 import { copyUnderKills, isInTransaction, type KilledCopying } from './killed-copying.ts'
 import { VICTIMS } from './random-kills.ts'
@@ -27,25 +27,17 @@ const { values, positionals } = parseArgs({
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
 const programs = chosenParts(COPIERS, positionals)
-for (const group of values.together === true ? [programs] : programs.map((program) => [program])) await run(group)
+const groups = values.together === true ? [programs] : programs.map((program) => [program])
+await runParts(groups.map((group) => ({ name: group.map(({ name }) => name).join(', '), run: () => run(group) })))
 
-async function run(group: readonly CopierProgram[]): Promise<void> {
+async function run(group: readonly CopierProgram[]): Promise<string> {
   const [rounds, seed] = [Number(values.rounds), Number(values.seed)]
   const minutes = values.minutes === undefined ? {} : { minutes: Number(values.minutes) }
-  const names = group.map(({ name }) => name).join(', ')
   const onProgress = values.verbose === true ? (line: string) => void process.stdout.write(`${line}\n`) : () => {}
-  const startMs = performance.now()
-  try {
-    const result = await copyUnderKills(group, { rounds, ...minutes, seed, only: values.kill, onProgress })
-    assertAtLeast(1, { kills: result.kills.length, transactions: result.transactions.length })
-    const seconds = ((performance.now() - startMs) / 1000).toFixed()
-    for (const event of result.events) onProgress(event)
-    process.stdout.write(`passed   ${names}: ${result.records} records with seed ${seed} in ${seconds} s\n`)
-    process.stdout.write(`         ${summary(result)}\n`)
-  } catch (error) {
-    process.stdout.write(`failed   ${names}: ${(error as Error).message}\n`)
-    process.exitCode = 1
-  }
+  const result = await copyUnderKills(group, { rounds, ...minutes, seed, only: values.kill, onProgress })
+  assertAtLeast(1, { kills: result.kills.length, transactions: result.transactions.length })
+  for (const event of result.events) onProgress(event)
+  return `${result.records} records with seed ${seed}; ${summary(result)}`
 }
 
 function summary(result: KilledCopying): string {

@@ -85,9 +85,11 @@ const all = TRIALS.flatMap((trial) =>
   })),
 )
 
-process.exitCode = await runParts(all, {
-  title: 'Transactions of third-party clients',
-  facts: ['Records are copied in transactions of which a third is aborted; then older producers are fenced'],
+await runParts(all, {
   wanted: positionals,
-  ...(values.transcript === undefined ? {} : { transcriptPath: values.transcript }),
+  transcript: {
+    path: values.transcript,
+    title: 'Transactions of third-party clients',
+    facts: ['Records are copied in transactions of which a third is aborted; then older producers are fenced'],
+  },
 })
