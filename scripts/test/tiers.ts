@@ -325,13 +325,14 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       cores: 0.6,
     },
     { files: ['tests/compat/kafkajs/types'] },
+    { files: ['tests/compat/queues/traces'], cores: 0.5 },
     { files: ['tests/mutation/trials'] },
     { files: within('tests/compat', 'clients/round-trip', 'manual-languages'), cores: 0.7 },
   ],
   // Long tests take minutes, or need an earlier release.
   long: [
     { files: ['tests/compat/events/events'], cores: 2 },
-    { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
+    { files: ['tests/chaos/upgrade/after-crash', 'tests/chaos/upgrade/metadata-level'], cores: 0.7 },
     { files: ['tests/chaos/upgrade/rolling-restart', 'tests/compat/commands/kafka-rolling-restart'] },
     { files: ['tests/chaos/upgrade/hosts', 'tests/chaos/upgrade/powers'] },
     { files: ['packages/bench/src/drill/drill'], cores: 2 },

@@ -2,9 +2,9 @@
  * Tests that idle groups do not rebalance: `npm run interop -- groups-idle [SECONDS]` (default 600). Members of all
  * clients share groups. They use their client's default intervals, but refresh metadata every second. No group may
  * rebalance. Prints the generation or epoch of each group before and after, and every rebalance in the coordinator's
- * log. The exit code is 1 if a group rebalanced, or if records do not arrive afterwards.
+ * log. It fails if a group rebalanced, or if records do not arrive afterwards.
  */
-import { assert } from '@ottla/base'
+import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
@@ -68,7 +68,7 @@ interface Idle {
   readonly roundBefore: number
 }
 
-async function main(seconds: number): Promise<number> {
+async function main(seconds: number): Promise<void> {
   const { skip } = await needs('kcat', 'python3-confluent-kafka')
   if (skip !== undefined) throw new Error(`Cannot run: ${skip}`)
   const clients = [...INSTALLED_CLIENTS, ...(await fetchNewerClients())]
@@ -92,7 +92,7 @@ async function main(seconds: number): Promise<number> {
   }
   console.log(`Idle from ${new Date().toISOString()} for ${seconds} s`)
   await systemTimers.sleep(seconds * 1000)
-  return await report(observer, idle)
+  assert.deepEqual(await report(observer, idle), [])
 }
 
 function startMembers(
@@ -111,25 +111,26 @@ async function getsRecords({ observer, party, feed }: { observer: GroupObserver;
   await party.hasAll([feed])
 }
 
-/** Resolves with the number of groups that rebalanced. */
-async function report(observer: GroupObserver, idle: readonly Idle[]): Promise<number> {
+/** Resolves with the names of the groups that rebalanced. */
+async function report(observer: GroupObserver, idle: readonly Idle[]): Promise<string[]> {
   await observer.catchUp()
   console.log(`Until ${new Date().toISOString()}\n`)
   console.log('| group | members | round before | round after | rebalances meanwhile |')
   console.log('| --- | --- | --- | --- | --- |')
-  let failures = 0
+  const rebalanced: string[] = []
   for (const { group, testGroup, feed, roundBefore } of idle) {
-    const { round } = await testGroup.assertStable().catch(() => ({ round: testGroup.rounds.at(-1)!.round }))
+    const stable = await testGroup.assertStable().catch(() => null)
+    const { round } = stable ?? testGroup.rounds.at(-1)!
     const written = testGroup.rounds.filter((one) => one.round > roundBefore)
-    if (written.length > 0) failures++
+    if (stable === null || written.length > 0) rebalanced.push(group.name)
     const times = written.map((one) => `${one.round} at ${new Date(one.timestampMs).toISOString()}`)
     const timesText = times.length === 0 ? 'none' : times.join(', ')
     console.log(`| ${group.name} | ${group.clients.join(', ')} | ${roundBefore} | ${round} | ${timesText} |`)
     await getsRecords({ observer, party: testGroup, feed })
   }
   for (const { group, testGroup } of idle) console.log(`${group.name}: all rounds ${JSON.stringify(testGroup.rounds)}`)
-  return failures
+  return rebalanced
 }
 
 const [seconds = SECONDS_DEFAULT] = process.argv.slice(2)
-process.exitCode = (await main(Number(seconds))) === 0 ? 0 : 1
+await main(Number(seconds))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
+import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { DAY_MS } from '@ottla/base/time'
 import { writtenName } from '../format/avro-file.ts'
 import { listedFile } from '../format/manifests.ts'
@@ -204,7 +205,8 @@ test('snapshots expire again after a clock that was ahead is corrected', async (
   assert.ok(expiredSnapshots > 0)
 })
 
-// `npm run interop -- table-week` does the same with a commit each minute.
-test('in a week of commits every 20 minutes, the numbers of files, manifests and snapshots level off', async () => {
-  await simulateWeek(72)
+const COMMITS_PER_DAY = IS_NIGHTLY ? 1440 : 72
+
+test(`in a week with ${COMMITS_PER_DAY} commits a day, the numbers of files, manifests and snapshots level off`, async () => {
+  await simulateWeek(COMMITS_PER_DAY)
 })

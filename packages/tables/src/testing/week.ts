@@ -3,11 +3,8 @@ import assert from 'node:assert/strict'
 import { DAY_MS } from '@ottla/base/time'
 import { Lake, mergeFiles, range } from './lake.ts'
 
-/**
- * Asserts that the counts level off, and returns their peaks on each day, as sampled each hour. `perDay` is a multiple
- * of 24.
- */
-export async function simulateWeek(perDay: number): Promise<Record<string, number>[]> {
+/** Asserts that the daily peaks of the counts, as sampled each hour, level off. `perDay` is a multiple of 24. */
+export async function simulateWeek(perDay: number): Promise<void> {
   const lake = new Lake()
   const table = await lake.open()
   const peaks: Record<string, number>[] = []
@@ -38,5 +35,4 @@ export async function simulateWeek(perDay: number): Promise<Record<string, numbe
     rows.toSorted((a, b) => a - b),
     range(0, 7 * perDay * 3),
   )
-  return peaks
 }
