@@ -1,21 +1,19 @@
 /**
- * Reports how well the scenarios cover the rules in rules.md. `npm run measure -- oracle-coverage` prints the counts
+ * Reports how well the scenarios cover the rules in rules.json. `npm run measure -- oracle-coverage` prints the counts
  * for each API, and the rules without a scenario.
  */
 import { readFileSync } from 'node:fs'
 import { SCENARIOS, versionsOf } from './scenarios/index.ts'
 import { WAITS_FOR } from './waits-for.ts'
 
-/** Matches a rule in rules.md. The id `4.12` means the twelfth rule of section 4. */
-const RULE = /^- `(?<id>\d+\.\d+)` (?<text>.*)$/gm
-
-const rules = new Map<string, string>()
-for (const { groups } of readFileSync(new URL('./rules.md', import.meta.url), 'utf8').matchAll(RULE)) {
-  rules.set(groups!['id']!, groups!['text']!)
-}
+/** How Apache Kafka 4.4 validates and responds to requests, by section. The id `4.12` is the twelfth rule of section 4. */
+const SECTIONS: Record<string, Record<string, string>> = JSON.parse(
+  readFileSync(new URL('./rules.json', import.meta.url), 'utf8'),
+)
+const rules = new Map(Object.values(SECTIONS).flatMap((section) => Object.entries(section)))
 const covered = new Set(SCENARIOS.flatMap(({ covers }) => covers))
 
-/** Returns the rule ids that a scenario refers to but rules.md does not define. */
+/** Returns the rule ids that a scenario refers to but rules.json does not define. */
 export function unknownIds(): string[] {
   return [...covered].filter((id) => !rules.has(id))
 }

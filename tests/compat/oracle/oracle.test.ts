@@ -72,7 +72,7 @@ describe('consistency of the Kafka comparison scenarios', () => {
     assert.equal(new Set(names).size, names.length)
   })
 
-  test('scenarios refer only to rules that exist in rules.md', () => assert.deepEqual(unknownIds(), []))
+  test('scenarios refer only to rules that exist in rules.json', () => assert.deepEqual(unknownIds(), []))
 
   test('the number of protocol rules without a test scenario stays within the limit', () => {
     assert.ok(uncoveredIds().length <= UNCOVERED_MAX, `${uncoveredIds().length} rules are not covered`)

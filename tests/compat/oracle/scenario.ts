@@ -86,7 +86,7 @@ export interface TopicSetup {
 export interface Scenario {
   readonly name: string
   readonly api: AnyApi
-  /** The rules that the scenario covers, by their numbers in rules.md. */
+  /** The rules that the scenario covers, by their numbers in rules.json. */
   readonly covers: readonly string[]
   /** Default: all versions that the broker advertises. */
   readonly versions?: VersionRange

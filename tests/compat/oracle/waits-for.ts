@@ -1,5 +1,5 @@
 /**
- * Rules of rules.md that cannot be tested yet, with the prerequisite that each lacks. They are still counted as rules
+ * Rules of rules.json that cannot be tested yet, with the prerequisite that each lacks. They are still counted as rules
  * without a scenario. A rule that has a scenario must not be listed here.
  */
 const QUOTAS = 'quotas'

@@ -1,5 +1,5 @@
 /**
- * The log as clients see it (section 16 of rules.md): segment rolling, observed through the space that DeleteRecords
+ * The log as clients see it (section 16 of rules.json): segment rolling, observed through the space that DeleteRecords
  * frees; producer expiry; which records are committed; and the stability of the leader epoch while the leader does not
  * change.
  */

@@ -41,7 +41,7 @@ const restored = call(
 
 const nameOf = ([operation, type, name]: Right): string => `${operation} on ${type} ${name.replace('@', '')}`
 
-/** The rules of rules.md that concern only authorization. */
+/** The rules of rules.json that concern only authorization. */
 const COVERS: Readonly<Record<string, readonly string[]>> = { Metadata: ['2.7'], ConsumerGroupHeartbeat: ['9.2'] }
 
 function rowOf([permissions, request, ...before]: Row, index: number): Scenario {
