@@ -1,5 +1,5 @@
 /**
- * The intended differences from Apache Kafka. tests/compat/oracle/differences.md explains each difference under its
+ * The intended differences from Apache Kafka. docs/reference/protocol-differences.md explains each difference under its
  * `reason`. The test fails if it finds a difference that is not listed here, or if a listed difference no longer
  * occurs.
  */
@@ -7,7 +7,7 @@ import { OWN_SETTINGS } from '@ottla/config/testing/own-settings.ts'
 import type { Difference } from './compare.ts'
 
 export interface IntendedDifference {
-  /** The title of a section of tests/compat/oracle/differences.md. */
+  /** The title of a section of docs/reference/protocol-differences.md. */
   readonly reason: string
   /** Default: all APIs. */
   readonly api?: string

@@ -71,7 +71,7 @@ export const CLUSTER_ACTIONS: readonly Action[] = [
     },
     {
       reason:
-        'The controller is the leader, every broker is a voter, and an offset is a [revision of the store](../../tests/compat/oracle/differences.md#the-metadata-quorum)',
+        'The controller is the leader, every broker is a voter, and an offset is a [revision of the store](protocol-differences.md#the-metadata-quorum)',
     },
     wording(),
   ),

@@ -106,7 +106,7 @@ export const CONFIG_ACTIONS: readonly Action[] = [
     },
     {
       reason:
-        'Setting an unknown name is [rejected](../../tests/compat/oracle/differences.md#unknown-settings-are-rejected), because there are no plug-ins',
+        'Setting an unknown name is [rejected](protocol-differences.md#unknown-settings-are-rejected), because there are no plug-ins',
     },
     MIN_ISR,
     wording(),
