@@ -266,10 +266,10 @@ const COMMON: InlineConfig = {
   clean: false,
   logLevel: 'warn',
   report: false,
-  // These warnings are suppressed: the advice to write ES modules, plugin timings, the notice that the TypeScript 7.0
-  // API will change in 7.1, and the use of `import.meta.resolve`, which locates the console's frontend dependencies in
-  // a source checkout.
-  suppressWarnings: /ESM format|PLUGIN_TIMINGS|tsgo|EMPTY_IMPORT_META/,
+  // These warnings are suppressed: the advice to write ES modules, plugin timings, the notice that tsdown's support of
+  // TypeScript 7 is experimental, and the use of `import.meta.resolve`, which locates the console's frontend
+  // dependencies in a source checkout.
+  suppressWarnings: /ESM format|PLUGIN_TIMINGS|TypeScript Go|EMPTY_IMPORT_META/,
   target: TARGET,
   platform: 'node',
   format: 'cjs',
@@ -334,6 +334,8 @@ async function main(): Promise<void> {
     outExtensions: () => ({ dts: '.d.cts' }),
     dts: { dtsOnly: true },
     plugins: [undefinedOptions],
+    // No public type uses these, and their module augmentations cannot be bundled.
+    deps: { neverBundle: [/^@aws-sdk\//] },
     // Add reference directives, because a user's project may not include Node's types, or may target a version without
     // `ErrorOptions`.
     banner: { dts: '/// <reference types="node" />\n/// <reference lib="es2022.error" />' },

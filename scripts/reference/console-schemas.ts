@@ -6,7 +6,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { descendants, readSource } from '../tidy/source.ts'
 
 type Schema = Readonly<Record<string, unknown>>

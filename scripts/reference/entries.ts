@@ -1,5 +1,5 @@
 /** Renders the reference entry for one exported class, function or type, as Markdown. */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { type Finding, finding } from '../tidy/source.ts'
 import type { Declaration, Declarations, Export } from './exports.ts'
 

@@ -1,5 +1,5 @@
 /** Resolves the exports of an entry point to their declarations, following re-exports. */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { importsOf, isErased, ownPath, type SourceUnit } from '../tidy/source.ts'
 
 /**

@@ -2,7 +2,7 @@
  * Writes docs/reference/log-events.md from the source of the log calls: each event with its levels and messages. It
  * reads syntax only, and follows constants within a file. Whatever is known only at run time is shown as an ellipsis.
  */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { descendants, type SourceUnit } from '../tidy/source.ts'
 import { code, page, plain, table } from './markdown.ts'
 

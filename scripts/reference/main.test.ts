@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { API } from 'typescript/unstable/sync'
+import { API } from 'typescript/sync'
 import { parseProject } from '../tidy/source.ts'
 import { logEventsPage } from './log-events.ts'
 import { referenceOf } from './main.ts'

@@ -1,5 +1,5 @@
 /** Checks the calls in product code for which Biome has no rule: `new Promise`, `new Date()`, and log calls. */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './source.ts'
 
 /** These packages wait, and read the time, only through packages/base, so that the simulator controls both. */

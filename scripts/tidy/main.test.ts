@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, describe, test } from 'node:test'
-import { API } from 'typescript/unstable/sync'
+import { API } from 'typescript/sync'
 import { packageTableFindings } from './layers.ts'
 import { tidyFindings } from './main.ts'
 import { parseProject } from './source.ts'

@@ -4,8 +4,8 @@
  */
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type Node, type SourceFile, SyntaxKind } from 'typescript/unstable/ast'
-import { API } from 'typescript/unstable/sync'
+import { type Node, type SourceFile, SyntaxKind } from 'typescript/ast'
+import { API } from 'typescript/sync'
 
 export interface SourceUnit {
   /** The path relative to the repository root, with '/' as the separator. */
@@ -46,10 +46,10 @@ export function readProject(root: string): SourceUnit[] {
 /** Like `readProject`, but uses a compiler that is already running. */
 export function parseProject(compiler: API, root: string, config = 'tsconfig.json'): SourceUnit[] {
   const configPath = join(root, config)
-  using snapshot = compiler.updateSnapshot({ openProjects: [configPath] })
-  const project = snapshot.getProject(configPath)
+  using snapshot = compiler.createSnapshot({ openProjects: [configPath] })
+  const project = snapshot.getConfiguredProject(configPath)
   if (project === undefined) throw new Error(`Cannot read the project at "${root}"`)
-  return project.rootFiles.map((fileName) => {
+  return project.parsedCommandLine.fileNames.map((fileName) => {
     const source = project.program.getSourceFile(fileName)
     if (source === undefined) throw new Error(`Cannot read "${fileName}"`)
     const path = relative(root, fileName).replaceAll('\\', '/')
@@ -62,8 +62,8 @@ export function readSource(root: string, path: string, config: string): SourceFi
   const compiler = new API({ cwd: root })
   try {
     const configPath = join(root, config)
-    using snapshot = compiler.updateSnapshot({ openProjects: [configPath] })
-    const source = snapshot.getProject(configPath)?.program.getSourceFile(join(root, path))
+    using snapshot = compiler.createSnapshot({ openProjects: [configPath] })
+    const source = snapshot.getConfiguredProject(configPath)?.program.getSourceFile(join(root, path))
     if (source === undefined) throw new Error(`Cannot read "${path}"`)
     return source
   } finally {

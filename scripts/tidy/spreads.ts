@@ -2,7 +2,7 @@
  * Reports `...{ a, b }` inside an object. It only saves lines, and it hides a misspelled property from the type
  * checker.
  */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './source.ts'
 
 export function spreadFindings(units: readonly SourceUnit[]): Finding[] {

@@ -2,7 +2,7 @@
  * Checks that no module has mutable state, because many brokers may run in one process. A module may fill a table while
  * it loads. Functions must not modify such a table later.
  */
-import { type Node, SyntaxKind } from 'typescript/unstable/ast'
+import { type Node, SyntaxKind } from 'typescript/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './source.ts'
 
 /** These folders contain programs that run once in their own process, so they may have module state. */

@@ -80,8 +80,8 @@ function carriedOut(state: ClusterState, plan: ReturnType<typeof planBalance>): 
   return { ...state, partitions }
 }
 
-test('after new brokers join, a single plan balances disk usage and leaders with little data movement', () => {
-  fc.assert(
+test('after new brokers join, a single plan balances disk usage and leaders with little data movement', async () => {
+  await fc.assert(
     fc.property(growths, (growth) => {
       const state = grown(growth)
       const plan = planBalance(state)

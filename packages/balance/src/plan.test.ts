@@ -72,8 +72,8 @@ const clusters = fc
     )
   })
 
-test('every plan preserves the replication factor and rack coverage, and uses distinct live brokers', () => {
-  fc.assert(
+test('every plan preserves the replication factor and rack coverage, and uses distinct live brokers', async () => {
+  await fc.assert(
     fc.property(clusters, (state) => {
       const there = new Set(state.brokers.map(({ id }) => id))
       for (const { from, to, bytes, topic, partition } of planBalance(state).moves) {
@@ -89,8 +89,8 @@ test('every plan preserves the replication factor and rack coverage, and uses di
   )
 })
 
-test('the plan for a balanced cluster is empty', () => {
-  fc.assert(
+test('the plan for a balanced cluster is empty', async () => {
+  await fc.assert(
     fc.property(clusters, (state) => {
       assert.deepEqual(planBalance(after(state, planBalance(state))).moves, [])
     }),
@@ -98,8 +98,8 @@ test('the plan for a balanced cluster is empty', () => {
   )
 })
 
-test('a plan never increases the load imbalance of a broker, and predicts the resulting load correctly', () => {
-  fc.assert(
+test('a plan never increases the load imbalance of a broker, and predicts the resulting load correctly', async () => {
+  await fc.assert(
     fc.property(clusters, (state) => {
       const plan = planBalance(state)
       const here = (rows: BalancePlan['before']) => rows.filter(({ broker }) => broker <= state.brokers.length)
@@ -115,8 +115,8 @@ test('a plan never increases the load imbalance of a broker, and predicts the re
   )
 })
 
-test('draining removes all replicas from a broker, and fails if no other broker can host them', () => {
-  fc.assert(
+test('draining removes all replicas from a broker, and fails if no other broker can host them', async () => {
+  await fc.assert(
     fc.property(clusters, (state) => {
       try {
         const plan = planBalance(state, { drain: [1] })
@@ -275,9 +275,9 @@ test('respects the free space of brokers, and rejects an impossible drain before
   )
 })
 
-test('a plan never exceeds the free disk space of a broker', () => {
+test('a plan never exceeds the free disk space of a broker', async () => {
   const rooms = fc.array(fc.nat(2000), { minLength: 7, maxLength: 7 })
-  fc.assert(
+  await fc.assert(
     fc.property(clusters, rooms, (state, freeBytes) => {
       const brokers = state.brokers.map((broker, i) => ({ ...broker, freeBytes: freeBytes[i]! }))
       const { moves } = planBalance({ ...state, brokers })

@@ -89,16 +89,16 @@ function mostInOne({ brokers }: ClusterState, replicas: readonly number[], domai
   )
 }
 
-test('a balance never adds to the fullest rack or host of a partition, however unequal the racks are', () => {
+test('a balance never adds to the fullest rack or host of a partition, however unequal the racks are', async () => {
   const property = fc.property(clusters, (state) => {
     for (const { from, to } of planBalance(state).moves)
       for (const domain of ['rack', 'host'] as const)
         assert.ok(mostInOne(state, to, domain) <= mostInOne(state, from, domain), `${from} to ${to}`)
   })
-  fc.assert(property, { numRuns: 300 })
+  await fc.assert(property, { numRuns: 300 })
 })
 
-test('a drain weakens a partition only if every other broker would', () => {
+test('a drain weakens a partition only if every other broker would', async () => {
   const property = fc.property(clusters, (state) => {
     fc.pre(state.partitions.every(({ replicas }) => replicas.length < state.brokers.length))
     const cluster = { state, running: [] }
@@ -110,7 +110,7 @@ test('a drain weakens a partition only if every other broker would', () => {
       }
     }
   })
-  fc.assert(property, { numRuns: 300 })
+  await fc.assert(property, { numRuns: 300 })
 })
 
 test('three replicas in one of two racks and one in the other become two and two', () => {

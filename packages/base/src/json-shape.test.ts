@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { jsonShape } from './json-shape.ts'
 
 function expectedShape(value: unknown): { depth: number; values: number } {
@@ -13,10 +13,10 @@ function expectedShape(value: unknown): { depth: number; values: number } {
   }
 }
 
-test('reports the depth and the number of values that JSON.parse builds', () => {
+test('reports the depth and the number of values that JSON.parse builds', async () => {
   const check = (text: string) => assert.deepEqual(jsonShape(Buffer.from(text)), expectedShape(JSON.parse(text)))
   check('{"a\\"[":"\\\\","b":["{,:"]}')
-  fc.assert(fc.property(fc.json(), check), { seed: 1, numRuns: 300 })
+  await fc.assert(fc.property(fc.json(), check), { seed: 1, numRuns: 300 })
 })
 
 test('measures a truncated text up to its end', () => {

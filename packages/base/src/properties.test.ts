@@ -46,9 +46,9 @@ test('a key without a separator has an empty value, and the end of the file term
   ])
 })
 
-test('parsing fails only on a malformed \\u escape', () => {
+test('parsing fails only on a malformed \\u escape', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', '=', ':', ' ', '\\', '\n', '\r', '#', '\t') })
-  fc.assert(
+  await fc.assert(
     fc.property(text, (written) => {
       parseProperties(written)
     }),

@@ -118,7 +118,7 @@ test('the names of JSON fields are not case-sensitive', () => {
   })
 })
 
-test('records with arbitrary bytes round-trip through consume --json and produce --json', () => {
+test('records with arbitrary bytes round-trip through consume --json and produce --json', async () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: failOnSkip })
   const text = fc.string({ unit: 'binary' }).map((written) => Buffer.from(written))
   const bytes = fc.option(fc.oneof(text, fc.uint8Array({ maxLength: 20 }).map(Buffer.from)))
@@ -136,7 +136,7 @@ test('records with arbitrary bytes round-trip through consume --json and produce
     { noNullPrototype: true },
   )
   const plain = (value: string | Uint8Array | null | undefined) => (value == null ? null : Buffer.from(value as string))
-  fc.assert(
+  await fc.assert(
     fc.property(records, (record) => {
       const sink = new ByteSink()
       writeJson({ topic: 't', offset: 3, ...record }, sink)

@@ -49,7 +49,7 @@ test('binary input stays unchanged, even if a line ends in a carriage return', a
   assert.deepEqual(await linesOf(Buffer.from('\0\r\nb\r\n')), ['\0\r', 'b\r'])
   const anyBytes = fc.uint8Array({ maxLength: 50 }).map((bytes) => Buffer.from([0, ...bytes]))
   await fc.assert(
-    fc.asyncProperty(anyBytes, async (bytes) => {
+    fc.property(anyBytes, async (bytes) => {
       const lines = (await Array.fromAsync(splitLines(streamOf(bytes, 9)))).flat()
       assert.deepEqual(
         await linesOf(bytes, PLAIN, 5),

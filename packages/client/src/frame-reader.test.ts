@@ -24,9 +24,9 @@ function readIn(chunks: Buffer[], bytesMax = 1000): Buffer[] {
   return frames
 }
 
-test('frames are parsed regardless of chunk boundaries, and stay valid after the input buffer is reused', () => {
+test('frames are parsed regardless of chunk boundaries, and stay valid after the input buffer is reused', async () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(bodies, fc.integer({ min: 1, max: 50 }), (arrays, step) => {
       const expected = arrays.map((array) => Buffer.from(array))
       const stream = framed(...expected)
@@ -38,9 +38,9 @@ test('frames are parsed regardless of chunk boundaries, and stay valid after the
   )
 })
 
-test("bytes read directly into a frame's buffer are not copied, regardless of chunk boundaries", () => {
+test("bytes read directly into a frame's buffer are not copied, regardless of chunk boundaries", async () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(bodies, fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }), (arrays, steps) => {
       const expected = arrays.map((array) => Buffer.from(array))
       const stream = framed(...expected)

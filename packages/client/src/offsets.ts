@@ -18,12 +18,7 @@ import { backoffMs, isRetriable } from './retry.ts'
  * and `last-copied` is the last offset in the object store, or −1 if there is none.
  */
 export type OffsetSpec =
-  | 'beginning'
-  | 'end'
-  | 'max-timestamp'
-  | 'local-beginning'
-  | 'last-copied'
-  | { readonly timestampMs: number }
+  'beginning' | 'end' | 'max-timestamp' | 'local-beginning' | 'last-copied' | { readonly timestampMs: number }
 
 /** The isolation level: whether records of uncommitted transactions are read. */
 export type Isolation = 'read_uncommitted' | 'read_committed'

@@ -17,8 +17,8 @@ test('parses numbers without losing precision', () => {
   }
 })
 
-test('parses valid JSON to the same result as JSON.parse', () => {
-  fc.assert(
+test('parses valid JSON to the same result as JSON.parse', async () => {
+  await fc.assert(
     fc.property(fc.json(), fc.boolean(), (text, isWide) => {
       const given = isWide ? JSON.stringify(JSON.parse(text), null, 2) : text
       assert.deepEqual(JSON.parse(written(readJson(given)!)), JSON.parse(text))

@@ -66,10 +66,14 @@ function attack(codec: Codec<Value, Value>, frame: Buffer, tools: { reader: Read
   return true
 }
 
-function attackVersion(message: AnyMessage, version: number, tools: { reader: Reader; writer: Writer }): number {
+async function attackVersion(
+  message: AnyMessage,
+  version: number,
+  tools: { reader: Reader; writer: Writer },
+): Promise<number> {
   const codec = message.at(version) as Codec<Value, Value>
   const random = seededRandom(`${message.name} v${version}`)
-  const samples = fc.sample(arbitraryOf(message.table, version), { numRuns: seedsPerVersion, seed: version + 1 })
+  const samples = await fc.sample(arbitraryOf(message.table, version), { numRuns: seedsPerVersion, seed: version + 1 })
   const seeds = samples.map((value) => encode(codec, value)).filter((bytes) => bytes.length > 0)
   seeds.push(Buffer.from([0]))
   let taken = 0
@@ -84,7 +88,7 @@ function attackVersion(message: AnyMessage, version: number, tools: { reader: Re
   return taken
 }
 
-test('malformed frames either decode or throw a DecodeError, with allocations bounded by their size', () => {
+test('malformed frames either decode or throw a DecodeError, with allocations bounded by their size', async () => {
   // Disable stack traces, because capturing one takes ten times as long as rejecting a frame.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
@@ -93,7 +97,7 @@ test('malformed frames either decode or throw a DecodeError, with allocations bo
   let taken = 0
   for (const message of everyMessage) {
     for (const version of versionsOf(message)) {
-      taken += attackVersion(message, version, tools)
+      taken += await attackVersion(message, version, tools)
       frames += framesPerVersion
     }
   }

@@ -32,12 +32,12 @@ function interpreted(form: Form, value: Value): Buffer {
   return writer.toBuffer()
 }
 
-function forEachVersion(run: (message: AnyMessage, version: number) => void): void {
-  for (const message of everyMessage) for (const version of versionsOf(message)) run(message, version)
+function everyVersion(): (readonly [AnyMessage, number])[] {
+  return everyMessage.flatMap((message) => versionsOf(message).map((version) => [message, version] as const))
 }
 
-test('every version of every message round-trips through both the compiled and the interpreted codec', () => {
-  forEachVersion((message, version) => {
+test('every version of every message round-trips through both the compiled and the interpreted codec', async () => {
+  for (const [message, version] of everyVersion()) {
     const form = formOf(message, version)
     const codec = codecOf(message, version)
     const holds = fc.property(arbitraryOf(message.table, version), (value) => {
@@ -47,8 +47,8 @@ test('every version of every message round-trips through both the compiled and t
       assert.deepEqual(decode(codec, bytes), expected)
       assert.deepEqual(interpretRead(form, new Reader(bytes)), expected)
     })
-    fc.assert(holds, { numRuns: samplesPerVersion })
-  })
+    await fc.assert(holds, { numRuns: samplesPerVersion })
+  }
 })
 
 function attempt(write: () => Buffer): Buffer | 'rejected' {
@@ -60,13 +60,13 @@ function attempt(write: () => Buffer): Buffer | 'rejected' {
   }
 }
 
-test('compiled and interpreted codecs behave identically when encoding values generated for a different message version', () => {
+test('compiled and interpreted codecs behave identically when encoding values generated for a different message version', async () => {
   let rejected = 0
-  forEachVersion((message, version) => {
+  for (const [message, version] of everyVersion()) {
     const [first, last] = message.versions
     const other = version === last ? first : last
     const codec = codecOf(message, version)
-    for (const value of fc.sample(arbitraryOf(message.table, other), { numRuns: samplesPerVersion, seed })) {
+    for (const value of await fc.sample(arbitraryOf(message.table, other), { numRuns: samplesPerVersion, seed })) {
       const compiled = attempt(() => encode(codec, value))
       assert.deepEqual(
         attempt(() => interpreted(formOf(message, version), value)),
@@ -75,17 +75,17 @@ test('compiled and interpreted codecs behave identically when encoding values ge
       )
       if (compiled === 'rejected') rejected++
     }
-  })
+  }
   assert.ok(rejected > 100 * samplesPerVersion, `${rejected} values were rejected`)
 })
 
-test('decoding fails for a message truncated at any position', () => {
-  forEachVersion((message, version) => {
+test('decoding fails for a message truncated at any position', async () => {
+  for (const [message, version] of everyVersion()) {
     const codec = codecOf(message, version)
-    const [value] = fc.sample(arbitraryOf(message.table, version), { numRuns: 1, seed })
+    const [value] = await fc.sample(arbitraryOf(message.table, version), { numRuns: 1, seed })
     const bytes = encode(codec, value!)
     for (let size = 0; size < Math.min(bytes.length, 300); size++) {
       assert.throws(() => decode(codec, bytes.subarray(0, size)), DecodeError, `${message.name} v${version} at ${size}`)
     }
-  })
+  }
 })

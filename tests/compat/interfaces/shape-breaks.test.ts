@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { API } from 'typescript/unstable/sync'
+import { API } from 'typescript/sync'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { ShapeComparison, type Use } from './shape-breaks.ts'
 import { type Shape, ShapeReader } from './shapes.ts'
@@ -49,7 +49,7 @@ function shapesOf(types: readonly string[]): Shape[] {
   writeFileSync(file, [DECLARATIONS, ...types.map((type, i) => `export declare const v${i}: ${type}`)].join('\n'))
   const compiler = new API({ cwd: directory.path })
   try {
-    const project = compiler.updateSnapshot({ openProjects: [config] }).getProject(config)!
+    const project = compiler.createSnapshot({ openProjects: [config] }).getConfiguredProject(config)!
     const { checker, program } = project
     const module = checker.getSymbolAtLocation(program.getSourceFile(file)!)!
     const reader = new ShapeReader(project)

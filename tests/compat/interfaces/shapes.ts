@@ -1,5 +1,5 @@
 /** Copies the compiler's types into plain data, so that the types of two versions can be compared. */
-import { isPropertyDeclaration, SyntaxKind } from 'typescript/unstable/ast'
+import { isPropertyDeclaration, SyntaxKind } from 'typescript/ast'
 import {
   type Signature as CompilerSignature,
   type Symbol as CompilerSymbol,
@@ -8,7 +8,7 @@ import {
   SignatureKind,
   SymbolFlags,
   type Type,
-} from 'typescript/unstable/sync'
+} from 'typescript/sync'
 
 /** A type, as the members of its union. Any other type has one variant. Shapes can be cyclic. */
 export type Shape = readonly Variant[]

@@ -9,8 +9,9 @@ import {
   isReturnStatement,
   isTypeParameterDeclaration,
   type Node,
-} from 'typescript/unstable/ast'
-import { API, type Project, SymbolFlags } from 'typescript/unstable/sync'
+} from 'typescript/ast'
+import { createFileSystemLayer } from 'typescript/fs'
+import { API, type Project, SymbolFlags } from 'typescript/sync'
 // tidy-ignore layers: this check reads sources, as the scripts do
 import { descendants } from '../../../scripts/tidy/source.ts'
 import { type Checkout, read, runtimeExports } from './checkout.ts'
@@ -45,10 +46,11 @@ export function readTyped(checkout: Checkout): TypedInterfaces {
   const modules = modulesOf(checkout)
   const files = [...modules.map(({ path }) => path), `${COMMANDS}main.ts`]
   const texts = new Map([...edits, [CONFIG, JSON.stringify({ extends: './tsconfig.json', include: [], files })]])
-  const compiler = new API({ cwd: root, fs: { readFile: (path) => texts.get(relative(root, path)) } })
+  const fileSystem = createFileSystemLayer(Array.from(texts, ([path, text]) => [join(root, path), text]))
+  const compiler = new API({ cwd: root })
   try {
-    using snapshot = compiler.updateSnapshot({ openProjects: [join(root, CONFIG)] })
-    const project = snapshot.getProject(join(root, CONFIG))!
+    using snapshot = compiler.createSnapshot({ openProjects: [join(root, CONFIG)], fileSystem })
+    const project = snapshot.getConfiguredProject(join(root, CONFIG))!
     const reading = { checkout, project, shapes: new ShapeReader(project) }
     return { exports: new Map(modules.flatMap((one) => [...exportsOf(one, reading)])), outputs: outputsOf(reading) }
   } finally {

@@ -27,7 +27,7 @@ const PROBES = {
   'a response of the TypeScript compiler to its API, on a named pipe'() {
     const config = join(directory, 'tsconfig.json')
     writeFileSync(config, '{}')
-    const program = `const { API } = await import('typescript/unstable/sync')
+    const program = `const { API } = await import('typescript/sync')
       new API({}).updateSnapshot({ openProjects: [process.argv[1]] })`
     const args = ['--input-type=module', '--eval', program, config]
     execFileSync(process.execPath, args, { stdio: 'ignore', timeout: COMPILER_MS_MAX })

@@ -15,7 +15,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
 import { withId } from '@ottla/schemas'
 import { SqlSession } from '@ottla/sql'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { AVRO, PROTOBUF } from './sql-typed-values.ts'
 
@@ -147,7 +147,7 @@ test('a query on messy JSON gives the answer of DuckDB on the same lines, or fai
   const counts = { equal: 0, failed: 0, failedInDuckDb: 0 }
   const lines = fc.array(line, { minLength: 2, maxLength: 12 })
   const queries = fc.array(jsonQuery, { minLength: 3, maxLength: 3 })
-  const property = fc.asyncProperty(lines, queries, async (lines, queries) => {
+  const property = fc.property(lines, queries, async (lines, queries) => {
     const topic = await topicOf(lines)
     const file = directory.of('lines.jsonl')
     // DuckDB cannot infer a struct whose names differ only in case, so it gets another name.
@@ -275,7 +275,7 @@ const TYPED_QUERIES = [
 for (const [index, { name: format, columns, messageIndexes, encode }] of FORMATS.entries()) {
   test(`each ${format} type gives the answers of its SQL type, in several time zones`, async () => {
     const rows = fc.array(fc.tuple(...columns.map(({ samples }) => samples)), { minLength: 8, maxLength: 8 })
-    const property = fc.asyncProperty(rows, async (rows) => {
+    const property = fc.property(rows, async (rows) => {
       const topic = await topicOf(rows.map((row) => withId(index + 1, messageIndexes, encode(row))))
       const literals = rows.map((row) => `(${row.map(({ sql }, i) => `(${sql})::${columns[i]!.type}`)})`)
       await duckdb.run(`create or replace table typed(${columns.map(({ name }) => name)}) as values ${literals};

@@ -10,7 +10,7 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { SqlSession } from '@ottla/sql'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? (IS_NIGHTLY ? 50 : 10))
 const SEED = Number(process.env['SQL_SEED'] ?? 1)
@@ -172,7 +172,7 @@ const EXAMPLES = [
 
 test('a query returns the same result with predicate pushdown as with a full scan', async () => {
   using full = await openSession('full')
-  const property = fc.asyncProperty(script, async (statements) => {
+  const property = fc.property(script, async (statements) => {
     // Open a new session each time, because an existing session would reuse a cached full scan.
     using narrow = await openSession('default')
     using partial = await openSession('partial')

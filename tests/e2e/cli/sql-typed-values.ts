@@ -2,7 +2,7 @@
  * Random values of every Avro and Protobuf type: each as the input of another library's encoder, and as a SQL literal.
  */
 import avro from 'avsc'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import protobuf from 'protobufjs'
 
 interface Sample {

@@ -29,8 +29,7 @@ export interface CallMessage {
 }
 
 export type ResultMessage =
-  | { readonly output: unknown }
-  | { readonly failure: GssapiFailure & { readonly message: string } }
+  { readonly output: unknown } | { readonly failure: GssapiFailure & { readonly message: string } }
 
 export class NodeGssapi implements Gssapi {
   readonly #kdc: LibraryProcess

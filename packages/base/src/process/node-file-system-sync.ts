@@ -22,8 +22,7 @@ export interface SyncfsTarget {
 }
 
 export type SyncfsRequest =
-  | { readonly type: 'sync'; readonly fileCount: number }
-  | { readonly type: 'check'; readonly paths: readonly string[] }
+  { readonly type: 'sync'; readonly fileCount: number } | { readonly type: 'check'; readonly paths: readonly string[] }
 
 export type SyncfsOutcome = 'synced' | 'declined' | 'failed'
 

@@ -73,5 +73,4 @@ export interface FileSender {
 
 /** The outcome of the self-test at startup. */
 export type OpenedFileSender =
-  | { readonly sender: FileSender; readonly reason?: undefined }
-  | { readonly sender: null; readonly reason: string }
+  { readonly sender: FileSender; readonly reason?: undefined } | { readonly sender: null; readonly reason: string }

@@ -46,24 +46,24 @@ test('a failure message includes the seed and the command to replay it', async (
   assert.deepEqual(ran, [1, 2])
 })
 
-test('a property test is deterministic, includes the regression seeds, and reports the failing seed', () => {
-  const values = (): number[] => {
+test('a property test is deterministic, includes the regression seeds, and reports the failing seed', async () => {
+  const values = async (): Promise<number[]> => {
     const seen: number[] = []
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), (value) => void seen.push(value)),
       { numRuns: 50 },
     )
     return seen
   }
-  assert.equal(values().length, 2 * 50)
-  assert.deepEqual(values(), values())
+  assert.equal((await values()).length, 2 * 50)
+  assert.deepEqual(await values(), await values())
   const fails = fc.property(fc.nat(), (value) => value < 10)
   const replay =
     /^Seed 1: Property failed.*Counterexample: \[10\].*replay: TEST_SEED=1 scripts\/node26 --test packages\/base\/src\/testing\/seeds.test.ts$/s
-  assert.throws(() => fc.assert(fails), { message: replay })
+  await assert.rejects(fc.assert(fails), { message: replay })
 })
 
 test('a failing asynchronous property rejects its promise', async () => {
-  const fails = fc.asyncProperty(fc.nat(), async (value) => value < 10)
+  const fails = fc.property(fc.nat(), async (value) => value < 10)
   await assert.rejects(fc.assert(fails), /Seed .*Counterexample: \[10\]/s)
 })

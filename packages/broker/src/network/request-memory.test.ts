@@ -48,9 +48,9 @@ test('a request that is larger than the whole pool still leaves some memory for 
   assert.deepEqual(got, ['large', 'small'])
 })
 
-test('under random load, every memory request is eventually granted and no memory leaks', () => {
+test('under random load, every memory request is eventually granted and no memory leaks', async () => {
   const step = fc.record({ client: fc.constantFrom('a', 'b', 'c'), bytes: fc.integer({ min: 1, max: 1200 }) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.nat(5), (steps, nextMax) => {
       const all = new ByteBudget('requests', 800)
       const memory = new RequestMemory(all)

@@ -330,8 +330,8 @@ function checkExplanation(
   )
 }
 
-test('the ACL index makes the same decisions as a full scan that applies Kafka’s rules', () => {
-  fc.assert(
+test('the ACL index makes the same decisions as a full scan that applies Kafka’s rules', async () => {
+  await fc.assert(
     fc.property(fc.array(anAcl, { maxLength: 12 }), aClient, (acls, client) => {
       const rules = new AclRules(acls, STRICT)
       for (const name of [...NAMES, 'abcd', 'other']) {
@@ -349,11 +349,11 @@ test('the ACL index makes the same decisions as a full scan that applies Kafka�
   )
 })
 
-test('incrementally updated rules match rules built from scratch', () => {
+test('incrementally updated rules match rules built from scratch', async () => {
   const changes = fc.array(fc.record({ add: fc.array(anAcl, { maxLength: 3 }), removeAt: fc.nat(20) }), {
     maxLength: 8,
   })
-  fc.assert(
+  await fc.assert(
     fc.property(changes, aClient, (steps, client) => {
       let [acls, rules]: [Acl[], AclRules] = [[], new AclRules([], STRICT)]
       for (const { add, removeAt } of steps) {

@@ -138,7 +138,7 @@ test('detects MessagePack only if the whole payload is a single map', async () =
 test('decodes any MessagePack value to its JSON equivalent', async () => {
   const names = fc.string({ unit: 'grapheme-ascii', minLength: 1 })
   const value = fc.dictionary(names, fc.jsonValue(), { minKeys: 1, noNullPrototype: true })
-  fc.assert(
+  await fc.assert(
     fc.property(value, (one) => {
       const json = messagePackJson(Buffer.from(encode(one)))
       // Skip values that the decoder rejects with null, such as those with an unprintable string.
@@ -168,7 +168,7 @@ test('arbitrary bytes are either decoded or rejected, and never crash a decoder'
   const avro = await avroDecoder(JSON.stringify(schema), [])
   const proto = await protobufDecoder('syntax="proto3"; message A { repeated A a = 1; map<string, int64> m = 2; }', [])
   const bytes = fc.uint8Array({ maxLength: 60 }).map((one) => Buffer.from(one))
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (one) => {
       for (const read of [avro, proto]) {
         let json = 'null'

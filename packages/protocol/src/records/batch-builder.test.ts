@@ -57,7 +57,7 @@ const record = fc.record(
   plain,
 )
 
-test('built batches round-trip with every compression codec', () => {
+test('built batches round-trip with every compression codec', async () => {
   const records = fc.array(record, { minLength: 1, maxLength: 30 })
   const property = fc.property(records, fc.constantFrom(...CODECS), (list, codec) => {
     const batch = builderOf(list, codec).build({ baseOffset: 1000 })
@@ -66,7 +66,7 @@ test('built batches round-trip with every compression codec', () => {
     assert.equal(readBatchHeader(batch, 0).maxTimestampMs, Math.max(...list.map((one) => one.timestampMs)))
     if (codec === 'none') assert.equal(scanRecords(batch, BATCH_OVERHEAD, batch.length, list.length).ok, true)
   })
-  fc.assert(property, { numRuns: 200 })
+  await fc.assert(property, { numRuns: 200 })
 })
 
 test('strings are written as UTF-8', () => {

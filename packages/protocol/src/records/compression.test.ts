@@ -60,12 +60,12 @@ test('data compressed in the thread pool round-trips, and its output buffers can
   }
 })
 
-test('random bytes round-trip with every codec', () => {
+test('random bytes round-trip with every codec', async () => {
   const input = fc.uint8Array({ maxLength: 5000 }).map((array) => Buffer.from(array))
   const property = fc.property(fc.constantFrom(...CODECS), input, (codec, bytes) =>
     open(codec, compress(codec, bytes)).equals(bytes),
   )
-  fc.assert(property, { numRuns: 300 })
+  await fc.assert(property, { numRuns: 300 })
 })
 
 test('the compression level affects the compressed size, but not the decompressed data', () => {

@@ -32,16 +32,18 @@ test('varints are encoded exactly as in Kafka', () => {
   for (const [value, bytes] of vectors) assert.equal(written(writeVarint, varintBytes, value), bytes)
 })
 
-test('int32 and safe integers are written as zigzag LEB128', () => {
-  fc.assert(fc.property(fc.integer(), (value) => written(writeVarint, varintBytes, value) === reference(BigInt(value))))
+test('int32 and safe integers are written as zigzag LEB128', async () => {
+  await fc.assert(
+    fc.property(fc.integer(), (value) => written(writeVarint, varintBytes, value) === reference(BigInt(value))),
+  )
   const edges = [0x3fffffff, 0x40000000, -0x40000000, -0x40000001, Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER]
   const safe = fc.oneof(fc.maxSafeInteger(), fc.constantFrom(...edges))
-  fc.assert(fc.property(safe, (value) => written(writeVarlong, varlongBytes, value) === reference(BigInt(value))))
+  await fc.assert(fc.property(safe, (value) => written(writeVarlong, varlongBytes, value) === reference(BigInt(value))))
 })
 
-test('a bigint varint preserves all 64 bits', () => {
+test('a bigint varint preserves all 64 bits', async () => {
   const buffer = Buffer.alloc(10)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
       const end = writeVarlong64(buffer, value, 0)
       return buffer.toString('hex', 0, end) === reference(value) && readVarlong64(buffer, 0) === value

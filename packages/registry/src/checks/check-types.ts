@@ -31,8 +31,7 @@ export interface CheckResults {
 
 /** `invalid` is the reason why a schema cannot be parsed. */
 export type CheckOutcome<Kind extends Check['kind'] = Check['kind']> =
-  | { readonly result: CheckResults[Kind] }
-  | { readonly invalid: string }
+  { readonly result: CheckResults[Kind] } | { readonly invalid: string }
 
 /**
  * Rejects with RegistryError if the check exceeds a limit, and with the signal's reason if it has not started when the

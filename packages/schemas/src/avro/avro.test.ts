@@ -68,8 +68,8 @@ const PAIRS = fc.letrec<{ pair: Pair }>((tie) => {
   return { pair: fc.oneof({ maxDepth: 4 }, ...plain, ...nested) }
 }).pair
 
-test('values encode to the same bytes as with avsc, and round-trip', () => {
-  fc.assert(
+test('values encode to the same bytes as with avsc, and round-trip', async () => {
+  await fc.assert(
     fc.property(PAIRS, ([schema, value]) => {
       const expected = avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value)
       assert.deepEqual(encode(schema, value), expected)
@@ -223,12 +223,12 @@ test('names that are special in JavaScript are ordinary field names', () => {
   assert.equal('polluted' in decoded, false)
 })
 
-test('decodes or cleanly rejects arbitrary bytes, even if the reader schema skips some fields', () => {
+test('decodes or cleanly rejects arbitrary bytes, even if the reader schema skips some fields', async () => {
   const schema = record([
     { name: 'a', type: { type: 'array', items: ['null', 'string', { type: 'map', values: 'null' }] } },
   ])
   const bytes = fc.uint8Array({ maxLength: 60 }).map((one) => Buffer.from(one))
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (one) => {
       for (const as of [schema, record([])]) {
         try {

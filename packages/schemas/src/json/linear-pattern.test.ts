@@ -27,8 +27,8 @@ function matchesNatively(pattern: string, text: string): boolean {
   return new RegExp(`^[^]*?(?:${pattern})`, 'u').test(text)
 }
 
-test('a pattern matches the same texts as a RegExp', () => {
-  fc.assert(
+test('a pattern matches the same texts as a RegExp', async () => {
+  await fc.assert(
     fc.property(PATTERNS, fc.array(TEXTS, { minLength: 10 }), (pattern, texts) => {
       const linear = linearPattern(pattern)
       for (const text of texts) assert.equal(linear.test(text), matchesNatively(pattern, text), JSON.stringify(text))

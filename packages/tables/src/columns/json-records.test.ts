@@ -12,18 +12,18 @@ async function afterCommits(...commits: (readonly string[])[]): Promise<RecordFi
   return table
 }
 
-test('the parser agrees with JSON.parse', () => {
+test('the parser agrees with JSON.parse', async () => {
   const parser = new JsonParser()
   const objects = fc.dictionary(fc.string({ unit: 'grapheme' }), fc.jsonValue({ stringUnit: 'grapheme' }))
   const agrees = (object: object, indent: number): void => {
     const text = JSON.stringify(object, null, indent)
     assert.deepEqual(JSON.parse(jsonOf(parser.parse(Buffer.from(text)))), JSON.parse(text))
   }
-  fc.assert(fc.property(objects, fc.nat(1), agrees), { numRuns: 300 })
+  await fc.assert(fc.property(objects, fc.nat(1), agrees), { numRuns: 300 })
   const decimals = fc.tuple(fc.integer(), fc.stringMatching(/^\d{1,8}$/)).map((parts) => parts.join('.'))
   const isNearest = (text: string): void =>
     assert.equal(Number(parser.parse(Buffer.from(`{"x":${text}}`))!.values[0]), Number(text))
-  fc.assert(fc.property(decimals, isNearest), { numRuns: 1_000 })
+  await fc.assert(fc.property(decimals, isNearest), { numRuns: 1_000 })
 })
 
 test('a new column has a type that holds all its values exactly', async () => {
@@ -239,5 +239,5 @@ test('random records in random commits are each in exactly one of the tables', a
     const ids = JSON.stringify(table.state.schema.fields).match(/(?<=id":)\d+/g)!
     assert.equal(new Set(ids).size, ids.length)
   }
-  await fc.assert(fc.asyncProperty(commits, isComplete), { numRuns: 60 })
+  await fc.assert(fc.property(commits, isComplete), { numRuns: 60 })
 })

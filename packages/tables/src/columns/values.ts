@@ -14,17 +14,7 @@ import { SAFE_DIGITS } from '@ottla/sql/columns'
 
 /** A WrittenNumber is a JSON number that is not the shortest form of a double. Bytes are a view of the record. */
 export type Value =
-  | null
-  | boolean
-  | number
-  | bigint
-  | string
-  | Buffer
-  | WrittenNumber
-  | Decimal
-  | Time
-  | Members
-  | readonly Value[]
+  null | boolean | number | bigint | string | Buffer | WrittenNumber | Decimal | Time | Members | readonly Value[]
 
 /** A record, message, map or JSON object. */
 export class Members {

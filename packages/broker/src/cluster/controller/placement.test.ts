@@ -46,10 +46,10 @@ test('placement balances leaders and replicas in each round, for common cluster 
   }
 })
 
-test('replicas are balanced in each placement round if all racks and machines have equal numbers of brokers', () => {
+test('replicas are balanced in each placement round if all racks and machines have equal numbers of brokers', async () => {
   const upTo = (max: number) => fc.integer({ min: 1, max })
   const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
-  fc.assert(
+  await fc.assert(
     fc.property(shapes, ({ racks, machines, each, factor, start }) => {
       const brokers = racksOf(...Array.from({ length: racks }, () => machines * each)).map((one) => ({
         ...one,
@@ -68,9 +68,9 @@ test('the unfenced brokers get equal numbers of replicas while one is fenced', (
   }
 })
 
-test('with three racks of any size, replica counts within a rack differ by at most one', () => {
+test('with three racks of any size, replica counts within a rack differ by at most one', async () => {
   const size = fc.integer({ min: 1, max: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(size, size, size), fc.integer({ min: 1, max: 40 }), fc.nat(12_000), (sizes, count, start) => {
       const brokers = racksOf(...sizes)
       const ids = placeReplicas(brokers, { count, replicationFactor: 3, start }).flat()
@@ -124,9 +124,9 @@ test('the second placement round rotates the followers to spread the load of a f
   ])
 })
 
-test('added partitions keep the leaders and replicas of the topic balanced, for any start index', () => {
+test('added partitions keep the leaders and replicas of the topic balanced, for any start index', async () => {
   const brokers = racksOf(2, 2, 2)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 11 }), fc.nat(6000), fc.nat(6000), (count, first, second) => {
       const existing = placeReplicas(brokers, { count, replicationFactor: 3, start: first })
       const all = [
@@ -190,7 +190,7 @@ test('brokers without a machine id are treated as running on separate machines',
   for (const replicas of placeReplicas(mixed, { ...request, count: 12 })) assert.ok(replicas.includes(3))
 })
 
-test('two replicas of a partition are placed on the same machine or rack only if there are too few machines or racks', () => {
+test('two replicas of a partition are placed on the same machine or rack only if there are too few machines or racks', async () => {
   const machines = fc.array(
     fc.record({ rack: fc.constantFrom('a', 'b', 'c'), brokers: fc.integer({ min: 1, max: 3 }) }),
     {
@@ -198,7 +198,7 @@ test('two replicas of a partition are placed on the same machine or rack only if
       maxLength: 5,
     },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(machines, fc.nat(100), fc.integer({ min: 1, max: 4 }), (all, start, rf) => {
       const names = all.flatMap(({ rack, brokers }, i) =>
         Array.from({ length: brokers }, () => ({ rack, machine: `m${i}` })),
@@ -222,7 +222,7 @@ test('a fenced broker is never placed as the leader, and is the last choice for 
   }
 })
 
-test('a partition’s replicas are distinct and leader counts differ by at most one, for any set of brokers', () => {
+test('a partition’s replicas are distinct and leader counts differ by at most one, for any set of brokers', async () => {
   const brokers = fc.uniqueArray(
     fc.record({ id: fc.nat(50), rack: fc.constantFrom(null, 'a', 'b'), fenced: fc.constant(false) }),
     {
@@ -231,7 +231,7 @@ test('a partition’s replicas are distinct and leader counts differ by at most 
       maxLength: 9,
     },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(
       brokers,
       fc.nat(100),

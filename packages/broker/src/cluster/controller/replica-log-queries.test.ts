@@ -21,10 +21,7 @@ const QUERY: ReplicaQuery = {
 const OWN: ReplicaLog = { startOffset: 0, endOffset: 7, lastEpoch: 3 }
 
 type ScriptedResponse =
-  | { readonly start: number; readonly end: number; readonly epoch: number }
-  | ErrorName
-  | 'hang-up'
-  | null
+  { readonly start: number; readonly end: number; readonly epoch: number } | ErrorName | 'hang-up' | null
 
 /**
  * Sets up broker 1 to query itself and broker 2. Broker 2 returns the given responses in order, and then repeats the

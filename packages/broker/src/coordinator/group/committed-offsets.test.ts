@@ -41,8 +41,8 @@ function fetchedOffsets(offsets: Offsets, groupId: string): unknown {
   return [offsets.fetch(groupId, topics, false), all.sort()]
 }
 
-test('OffsetFetch returns exactly the offsets that are in the log below the high watermark', () => {
-  fc.assert(
+test('OffsetFetch returns exactly the offsets that are in the log below the high watermark', async () => {
+  await fc.assert(
     fc.property(fc.array(batch, { maxLength: 30 }), fc.array(fc.nat(3), { maxLength: 30 }), (batches, steps) => {
       const live = new GroupOffsets()
       const committed = new GroupOffsets()

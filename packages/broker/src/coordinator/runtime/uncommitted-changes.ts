@@ -17,8 +17,7 @@ interface Change<Before> {
  * `requiredHighWatermark`.
  */
 export type Reading<Before> =
-  | { readonly before: Before }
-  | { readonly before: null; readonly requiredHighWatermark: number }
+  { readonly before: Before } | { readonly before: null; readonly requiredHighWatermark: number }
 
 /** The required high watermark for state that is already committed. Any high watermark satisfies it. */
 const COMMITTED = 0

@@ -67,8 +67,8 @@ function greedy(settings: typeof SETTINGS, options: { batchBytes: number; stepMs
   return quota.throttledBytes.value
 }
 
-test('a replica that fetches as fast as its quota allows averages the configured rate, regardless of batch size', () => {
-  fc.assert(
+test('a replica that fetches as fast as its quota allows averages the configured rate, regardless of batch size', async () => {
+  await fc.assert(
     fc.property(
       fc.record({ bytesPerSecond: fc.integer({ min: 1, max: 10_000 }), windows: fc.integer({ min: 1, max: 11 }) }),
       fc.record({ batchBytes: fc.integer({ min: 500, max: 100_000 }), stepMs: fc.integer({ min: 7, max: 900 }) }),

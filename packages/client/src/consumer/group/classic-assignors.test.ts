@@ -52,8 +52,8 @@ function wantedKeys(members: readonly AssignorMember[], counts: ReadonlyMap<stri
 }
 
 for (const name of ['range', 'roundrobin', 'sticky'] as const) {
-  test(`${name}: every partition is assigned to exactly one member that subscribes to its topic`, () => {
-    fc.assert(
+  test(`${name}: every partition is assigned to exactly one member that subscribes to its topic`, async () => {
+    await fc.assert(
       fc.property(groups, (group) => {
         const counts = countsOf(group.counts)
         const members = group.wanted.map((topics, index) => fresh(index, topics))
@@ -68,8 +68,8 @@ for (const name of ['range', 'roundrobin', 'sticky'] as const) {
 }
 
 for (const name of ['roundrobin', 'sticky', 'cooperative-sticky'] as const) {
-  test(`${name}: the assignments of members with equal subscriptions differ in size by at most one`, () => {
-    fc.assert(
+  test(`${name}: the assignments of members with equal subscriptions differ in size by at most one`, async () => {
+    await fc.assert(
       fc.property(groups, (group) => {
         const members = group.wanted.map((_, index) => fresh(index, TOPICS))
         const sizes = [...ASSIGNORS[name](members, countsOf(group.counts), group.racks).values()].map(
@@ -116,8 +116,8 @@ function nextRound(
   return [...staying, ...Array.from({ length: group.joins }, (_, index) => fresh(100 + index, TOPICS))]
 }
 
-test('sticky: members with equal subscriptions keep their partitions, up to their fair share', () => {
-  fc.assert(
+test('sticky: members with equal subscriptions keep their partitions, up to their fair share', async () => {
+  await fc.assert(
     fc.property(groups, (group) => {
       const same = { ...group, wanted: group.wanted.map(() => TOPICS) }
       const counts = countsOf(group.counts)
@@ -140,8 +140,8 @@ test('sticky: members with equal subscriptions keep their partitions, up to thei
   )
 })
 
-test('sticky: the assignment is unchanged if the members and topics are unchanged', () => {
-  fc.assert(
+test('sticky: the assignment is unchanged if the members and topics are unchanged', async () => {
+  await fc.assert(
     fc.property(groups, (group) => {
       const counts = countsOf(group.counts)
       const before = ASSIGNORS.sticky(
@@ -159,8 +159,8 @@ test('sticky: the assignment is unchanged if the members and topics are unchange
   )
 })
 
-test('cooperative-sticky: a partition that another member still owns is assigned only in a later rebalance', () => {
-  fc.assert(
+test('cooperative-sticky: a partition that another member still owns is assigned only in a later rebalance', async () => {
+  await fc.assert(
     fc.property(
       groups,
       fc.array(fc.subarray(TOPICS, { minLength: 1 }), { minLength: 8, maxLength: 8 }),

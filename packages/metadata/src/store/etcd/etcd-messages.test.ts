@@ -12,9 +12,9 @@ test('gRPC method paths match the etcd API', () => {
   assert.equal(RANGE.path, '/etcdserverpb.KV/Range')
 })
 
-test('64-bit lease IDs are encoded and decoded without losing precision', () => {
+test('64-bit lease IDs are encoded and decoded without losing precision', async () => {
   assert.equal(varint(LEASE_REVOKE.encode({ id: 2n ** 63n - 1n })), 'ffffffffffffffff7f')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), (id) => {
       assert.equal(LEASE_GRANT.decode(hex(`10${varint(LEASE_REVOKE.encode({ id }))}`)).id, id)
     }),

@@ -75,12 +75,12 @@ for (const [name, assign] of [
   ['uniform', uniform],
   ['range', range],
 ] as const) {
-  test(`${name} assigns each partition to exactly one subscriber, regardless of the previous assignment`, () => {
-    fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
+  test(`${name} assigns each partition to exactly one subscriber, regardless of the previous assignment`, async () => {
+    await fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
   })
 
-  test(`${name} returns the same assignment when its previous result is the input`, () => {
-    fc.assert(
+  test(`${name} returns the same assignment when its previous result is the input`, async () => {
+    await fc.assert(
       fc.property(anyCase, (each) => {
         const first = assign(inputOf(each))
         const members = new Map(Array.from(each.members, ([id, one]) => [id, { ...one, assigned: first.get(id)! }]))
@@ -112,8 +112,8 @@ function movesBetween(
   return lost
 }
 
-test('the uniform assignor keeps partition counts within one of each other if all members subscribe to the same topics', () => {
-  fc.assert(
+test('the uniform assignor keeps partition counts within one of each other if all members subscribe to the same topics', async () => {
+  await fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
       const sizes = [...uniform(inputOf(sameFor(counts, none))).values()].map(countOf)
@@ -122,8 +122,8 @@ test('the uniform assignor keeps partition counts within one of each other if al
   )
 })
 
-test('the uniform assignor moves no partition between the remaining members when a member leaves', () => {
-  fc.assert(
+test('the uniform assignor moves no partition between the remaining members when a member leaves', async () => {
+  await fc.assert(
     fc.property(homogeneous, fc.nat(), ({ counts, memberCount }, who) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
       const before = uniform(inputOf(sameFor(counts, none)))
@@ -133,8 +133,8 @@ test('the uniform assignor moves no partition between the remaining members when
   )
 })
 
-test('the uniform assignor moves only as many partitions as a joining member needs', () => {
-  fc.assert(
+test('the uniform assignor moves only as many partitions as a joining member needs', async () => {
+  await fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
       const before = uniform(inputOf(sameFor(counts, none)))
@@ -146,8 +146,8 @@ test('the uniform assignor moves only as many partitions as a joining member nee
   )
 })
 
-test('the uniform assignor produces an assignment whose balance cannot be improved by moving one partition', () => {
-  fc.assert(
+test('the uniform assignor produces an assignment whose balance cannot be improved by moving one partition', async () => {
+  await fc.assert(
     fc.property(anyCase, ({ counts, members }) => {
       const result = uniform(inputOf({ counts, members }))
       for (const [from, { topicIds }] of members) {

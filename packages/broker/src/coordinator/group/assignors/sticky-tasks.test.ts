@@ -55,10 +55,10 @@ test('never places a standby task in the same process as its active task, even i
   assert.deepEqual([inProcess('A1', 'A2'), inProcess('B')], [all, all])
 })
 
-test('each task has exactly one active owner, and the assignment is balanced and stable', () => {
+test('each task has exactly one active owner, and the assignment is balanced and stable', async () => {
   const processes = fc.array(fc.nat(5), { minLength: 1, maxLength: 12 })
   const counts = fc.array(fc.record({ taskCount: fc.nat(9), isStateful: fc.boolean() }), { maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(processes, counts, fc.nat(2), (ids, all, standbyReplicas) => {
       const subtopologies = new Map(all.map((each, at) => [String(at), each]))
       const members = new Map(ids.map((id, at) => [`m${at}`, member(`p${id}`)]))

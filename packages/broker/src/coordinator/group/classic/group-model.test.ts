@@ -212,8 +212,8 @@ function joinParts(who: Client, one: Act & { kind: 'join' }): JoinParts {
   return { memberId, protocols, metadata, apiVersion, ...(instanceId === undefined ? {} : { instanceId }) }
 }
 
-test('the group invariants hold for random sequences of events', () => {
-  fc.assert(
+test('the group invariants hold for random sequences of events', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 120, size: 'max' }), (acts) => {
       const simulation = new Simulation()
       for (const one of acts) simulation.live(one)
@@ -222,9 +222,9 @@ test('the group invariants hold for random sequences of events', () => {
   )
 })
 
-test('a stable group is unchanged by a failover after a random sequence of events', () => {
+test('a stable group is unchanged by a failover after a random sequence of events', async () => {
   let stableCount = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const simulation = new Simulation()
       for (const one of acts) {
@@ -245,8 +245,8 @@ test('a stable group is unchanged by a failover after a random sequence of event
   assert.ok(stableCount > 100, `Only ${stableCount} stable groups were seen`)
 })
 
-test('after random events, the group becomes empty with no pending requests once its members stop', () => {
-  fc.assert(
+test('after random events, the group becomes empty with no pending requests once its members stop', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const simulation = new Simulation()
       for (const one of acts) simulation.live(one)
@@ -259,8 +259,8 @@ test('after random events, the group becomes empty with no pending requests once
   )
 })
 
-test('after random events, members that follow the protocol converge on one stable generation', () => {
-  fc.assert(
+test('after random events, members that follow the protocol converge on one stable generation', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const simulation = new Simulation()
       for (const one of acts) simulation.live(one)

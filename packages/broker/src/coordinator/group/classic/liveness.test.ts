@@ -110,8 +110,8 @@ function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }:
   else if (kind === 'leave') consumers.at(-1)!.leave()
 }
 
-test('members that follow the protocol are never removed, and all converge on one generation', () => {
-  fc.assert(
+test('members that follow the protocol are never removed, and all converge on one generation', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const fixture = new ClassicFixture()
       const consumers = [new Consumer(fixture), new Consumer(fixture)]

@@ -290,8 +290,8 @@ function updateMember(scene: Scene, clients: readonly Client[]): void {
   assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
-test('under random events, each partition has one owner, live members are never removed, and the group converges', () => {
-  fc.assert(
+test('under random events, each partition has one owner, live members are never removed, and the group converges', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const scene = new Scene({ t: 6, u: 2 })
       const clients = Array.from({ length: 5 }, (_, at) => new Client(`m${at}`, scene))

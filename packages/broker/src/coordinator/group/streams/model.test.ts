@@ -278,8 +278,8 @@ function converge(scene: StreamsScene, threads: readonly Thread[]): void {
   assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
-test('under random events, each task has one active owner, live members are never removed, and the group converges', () => {
-  fc.assert(
+test('under random events, each task has one active owner, live members are never removed, and the group converges', async () => {
+  await fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), fc.boolean(), (acts, isDelayed) => {
       const scene = new StreamsScene(TOPICS, { initialRebalanceDelayMs: isDelayed ? DELAY_MS : 0 })
       const threads = PROCESSES.map((_, at) => new Thread(at, scene))
