@@ -6,7 +6,9 @@ import { figureOf } from '../comparison.ts'
 import { drillText } from '../drill/report.ts'
 import type { Results } from '../results.ts'
 import { groupOf, KAFKA, OTTLA, RELEASE, type Row } from '../row.ts'
+import { LIGHT_LOAD } from '../rows/light-rows.ts'
 import { HIGHEST_RATE } from '../rows/open-messaging-rows.ts'
+import { TRANSACTION, waitRowName } from '../rows/wait-rows.ts'
 import { soakSummary } from '../soak/soak.ts'
 import { comparisonTable, markdownTable, numberText, ratioText } from '../tables.ts'
 import { PICTURES } from './pictures.ts'
@@ -39,6 +41,14 @@ const SUMMARY = [
     '写入，都用默认配置：只有 Ottla 执行 fsync',
   ],
   [HIGHEST_RATE, 'MB/s', 'MB/s', "OpenMessaging's workload, both defaults", 'OpenMessaging 的负载，都用默认配置'],
+  [LIGHT_LOAD, 'consumer p99 ms', 'ms', 'a light load: p99 until consumed', '轻负载：端到端延迟 p99'],
+  [
+    waitRowName(TRANSACTION, 'librdkafka'),
+    'operations/s',
+    '/s',
+    'transactions of ten records, one at a time',
+    '事务：每个 10 条消息，串行提交',
+  ],
   [STARTUP, 'ready after ms', 'ms', 'a broker is ready after', '单个 broker 的启动耗时'],
   [STARTUP, 'idle MB', 'MB', "an idle broker's memory", '单个 broker 空闲时的内存'],
 ] as const

@@ -23,19 +23,18 @@ const PRODUCER_TEST = { records: 200_000, valueBytes: VALUE_BYTES }
 const STEADY = { records: 4000, perSecond: 1000 }
 
 export function diskRows({ bench }: Field): Row[] {
-  const row = (workload: string, metric: string, load: Appends): Row => ({
+  const row = (workload: string, load: Appends): Row => ({
     name: `disk: ${workload}`,
     warmUp: 'none',
     roundsMax: 3,
-    shown: [metric],
     contenders: [{ name: 'fsync', open: async () => () => appendDurably(bench, load) }],
   })
   return [
-    row('one replica, 20 MB/s', 'p99 ms', { ...STEADY, replicas: 1, valueBytes: 20_000 }),
-    row('three replicas, 10 MB/s', 'p99 ms', { ...STEADY, replicas: 3, valueBytes: 10_000 }),
-    row('one replica, producer test', 'MB/s', { ...PRODUCER_TEST, replicas: 1 }),
-    row('three replicas, producer test', 'MB/s', { ...PRODUCER_TEST, replicas: 3 }),
-    row('three replicas, keyed', 'CPU s/GB', { replicas: 3, records: 6000, valueBytes: VALUE_BYTES, perSecond: 3000 }),
+    row('one replica, 20 MB/s', { ...STEADY, replicas: 1, valueBytes: 20_000 }),
+    row('three replicas, 10 MB/s', { ...STEADY, replicas: 3, valueBytes: 10_000 }),
+    row('one replica, producer test', { ...PRODUCER_TEST, replicas: 1 }),
+    row('three replicas, producer test', { ...PRODUCER_TEST, replicas: 3 }),
+    row('three replicas, keyed', { replicas: 3, records: 6000, valueBytes: VALUE_BYTES, perSecond: 3000 }),
   ]
 }
 

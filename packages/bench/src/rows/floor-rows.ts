@@ -50,7 +50,6 @@ function rowOf(
     name: `floor: ${partitions === 1 ? '1 partition' : `${partitions} partitions`}, ${durability}`,
     warmUp: 'flat',
     roundsMax: 3,
-    shown: ['MB/s', 'CPU s/GB'],
     contenders: [...brokers, { name: 'floor', open: openFloor }],
   }
 }

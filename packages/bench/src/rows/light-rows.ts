@@ -19,6 +19,7 @@ const LOADS = {
   'warm-up': { perSecond: 1000, records: 5000 },
 }
 const UNCOUNTED_SECONDS = 1
+export const LIGHT_LOAD = `light: ${PER_SECOND} records/s on ${PARTITIONS} partitions`
 
 export function lightRows({ bench, ottla, release, kafka, shared }: Field): Row[] {
   const round = async (broker: SharedBroker, purpose: Purpose): Promise<Sample> => {
@@ -36,7 +37,7 @@ export function lightRows({ bench, ottla, release, kafka, shared }: Field): Row[
   }
   return [
     {
-      name: `light: ${PER_SECOND} records/s on ${PARTITIONS} partitions`,
+      name: LIGHT_LOAD,
       warmUp: 'flat',
       shown: ['consumer p50 ms', 'consumer p99 ms', 'CPU s/GB', CORES],
       contenders: shared.contenders([ottla, release, kafka], round, { layout: 'three brokers' }),

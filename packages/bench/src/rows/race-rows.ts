@@ -53,7 +53,7 @@ function rowOf(field: Field, load: Workload): Row {
     warmUp: 'none',
     roundsMax: 3,
     contenders: racers.map((racer) => contenderOf(field, racer, load)),
-    ...(isOnPage ? { shown: ['messages/s', 'CPU µs/message'] } : {}),
+    ...(isOnPage ? { shown: ['messages/s'] } : {}),
   }
 }
 

@@ -68,7 +68,7 @@ export function steadyRows({ bench, ottla, release, kafka, shared }: Field, curv
     name: steadyRowName(curve, rate),
     warmUp: 'compiled',
     isPoint: rate !== curve.mainRate,
-    shown: rate === curve.mainRate ? [...PERCENTILES, ...PERCENTILES.map((one) => `consumer ${one}`)] : ['p99 ms'],
+    shown: rate === curve.mainRate ? [...PERCENTILES, 'consumer p50 ms'] : ['p99 ms'],
     contenders: shared.contenders(
       [ottla, release, kafka],
       (broker, purpose) => round(broker, { rate, purpose }),

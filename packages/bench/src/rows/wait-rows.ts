@@ -68,7 +68,7 @@ function rowOf({ bench, ottla, release, kafka, shared }: Field, workload: Worklo
   return {
     name,
     warmUp: 'flat',
-    shown: ['operations/s', 'CPU ms/operation'],
+    shown: ['operations/s', ...(workload.title === TRANSACTION ? ['CPU ms/operation'] : [])],
     contenders: shared.contenders([ottla, release, kafka], round, { layout: 'three brokers' }),
   }
 }
