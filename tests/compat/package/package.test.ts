@@ -11,6 +11,7 @@ import { before, test } from 'node:test'
 import { useCloudVariables } from '@ottla/base/testing/cloud-fixture.ts'
 import { useKeys } from '@ottla/base/testing/s3-fixture.ts'
 import { BUCKET, S3Server } from '@ottla/base/testing/s3-server.ts'
+import { publint } from 'publint'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { Child } from '../../support/child.ts'
@@ -274,6 +275,11 @@ test('the package contains only the build output, the documentation, the deploym
     ...['latency.svg', 'soak.svg'].map((name) => `packages/bench/${name}`),
   ])
   assert.ok(packed.size < PACKED_BYTES_MAX, `${packed.size} bytes`)
+})
+
+test('publint finds no error in the package, and has no warning', async () => {
+  const { messages } = await publint({ pkgDir: user.of('node_modules/ottla'), pack: false, level: 'warning' })
+  assert.deepEqual(messages, [])
 })
 
 test('every unbundled module is declared as a dependency at the tested version', () => {
