@@ -13,9 +13,11 @@ function runProgram(names: readonly string[], { env = {}, path = '' } = {}) {
     import { runParts, SkipError } from '${import.meta.resolve('./run-parts.ts')}'
     const parts = {
       passes: async (steps) => steps.push({ command: 'kcat -L', code: 0, output: '' }) && '3 records',
-      fails: () => Promise.reject(new Error('wrong record')),
+      fails: () => Promise.reject(new Error('wrong record', { cause: new Error('its cause') })),
       lacks: () => Promise.reject(new SkipError('needs cargo')),
-      strays: () => new Promise(() => setImmediate(() => { throw new Error('uncaught') })),
+      throwsLater: async () => void setTimeout(() => { throw new Error('uncaught') }, 10),
+      rejectsLater: async () => void Promise.reject(new Error('uncaught')),
+      hangs: () => new Promise(() => setInterval(() => {}, 1000)),
     }
     const transcript = { title: 'Parts', facts: [], path: process.argv[1] || undefined }
     const named = ${JSON.stringify(names)}.map((name) => ({ name, run: parts[name] }))
@@ -38,14 +40,20 @@ test('throws if a name filter matches no check', () => {
 test('a program passes only if a part has passed, and none has failed', () => {
   for (const [names, exitCode, ...expected] of [
     [['passes', 'lacks'], 0, /returns true/, /3 records/, /lacks .*# needs cargo/, /skipped 1/],
-    [['fails', 'passes'], 1, /returns false/, /wrong record/, /pass 1/],
-    [['strays', 'passes'], 1, /returns false/, /uncaught/, /pass 1/],
+    [['fails', 'passes'], 1, /returns false/, /wrong record.*its cause.*tests 2/s, /pass 1/],
     [['lacks'], 1, /Nothing was tested/],
     [[], 1, /Nothing was tested/],
   ] as const) {
     const { status, output } = runProgram(names)
     assert.equal(status, exitCode, output)
     for (const pattern of expected) assert.match(output, pattern)
+  }
+})
+
+test('an uncaught error ends the program at once, also if its part has passed', () => {
+  for (const name of ['throwsLater', 'rejectsLater']) {
+    const { status, output } = runProgram([name, 'hangs'])
+    assert.deepEqual([status, /Error: uncaught/.test(output)], [1, true])
   }
 })
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
+import { inspect } from 'node:util'
 import { errorMessageOf } from '@ottla/base'
 import { maySkip } from './least-work.ts'
 import { type Part, type Step, type Transcript, transcriptText } from './transcript.ts'
@@ -31,6 +32,7 @@ export interface RunPartsOptions {
 export async function runParts(all: readonly Named[], options: RunPartsOptions = {}): Promise<boolean> {
   const { wanted = [], transcript } = options
   const parts: Part[] = []
+  process.on('uncaughtException', crash).on('unhandledRejection', crash)
   for (const named of chosenParts(all, wanted)) await test(named.name, (t) => runPart(named, t, parts))
   if (transcript?.path !== undefined) writeFileSync(transcript.path, transcriptText({ ...transcript, parts }))
   const outcomes = parts.map(({ outcome }) => outcome).filter((outcome) => outcome !== 'skipped')
@@ -49,21 +51,23 @@ export function chosenParts<T extends { readonly name: string }>(all: readonly T
 
 async function runPart({ name, run }: Named, t: TestContext, parts: Part[]): Promise<void> {
   const steps: Step[] = []
-  let [note, isSkipped] = ['', false]
-  // An uncaught exception ends the test too.
-  t.after(() => {
-    if (!t.passed) note = errorMessageOf(t.error)
-    parts.push({ name, outcome: isSkipped ? 'skipped' : t.passed ? 'passed' : 'failed', note, steps })
-    // The runner prints its errors only at the end, which may be half an hour later.
-    if (!isSkipped && note !== '') t.diagnostic(note)
-  })
   try {
     const findings = await run(steps)
-    if (typeof findings === 'string') note = findings
+    const note = typeof findings === 'string' ? findings : ''
+    parts.push({ name, outcome: 'passed', note, steps })
+    if (note !== '') t.diagnostic(note)
   } catch (error) {
-    if (!(error instanceof SkipError && maySkip())) throw error
-    note = error.message
-    isSkipped = true
-    t.skip(note)
+    const [note, isSkipped] = [errorMessageOf(error), error instanceof SkipError && maySkip()]
+    parts.push({ name, outcome: isSkipped ? 'skipped' : 'failed', note, steps })
+    if (isSkipped) return t.skip(note)
+    // The runner prints its errors only when the event loop has drained, which may be half an hour later, or never.
+    t.diagnostic(inspect(error))
+    throw error
   }
+}
+
+/** The runner would catch an uncaught error, and start the next part beside the one that is still running. */
+function crash(error: unknown): never {
+  console.error(error)
+  process.exit(1)
 }
