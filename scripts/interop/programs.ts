@@ -224,7 +224,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     name: 'groups-idle',
     path: 'compat/groups/idle.ts',
     usage: '[SECONDS]',
-    summary: 'Checks that idle groups never rebalance, with every client',
+    summary: 'Checks that stable groups never rebalance, idle or consuming, with every client',
     needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
     duration: '10 min',
     least: 'the records of each partition, in each group, before and after',

@@ -1,11 +1,11 @@
 /**
- * Tests that idle groups do not rebalance: `npm run interop -- groups-idle [SECONDS]` (default 600). Members of all
- * clients share groups. They use their client's default intervals, but refresh metadata every second. No group may
- * rebalance. Prints the generation or epoch of each group before and after, and every rebalance in the coordinator's
- * log. It fails if a group rebalanced, or if records do not arrive afterwards.
+ * Tests that stable groups do not rebalance: `npm run interop -- groups-idle [SECONDS]` (default 600). Members of all
+ * clients share groups, which are idle for half of that time, and then consume continuously. They use their client's
+ * default intervals, but refresh metadata every second. Prints the generation or epoch of each group before and after,
+ * and every rebalance in the coordinator's log. It fails if a group rebalanced, or if records do not arrive.
  */
 import assert from 'node:assert/strict'
-import { systemTimers } from '@ottla/base/time'
+import { systemClock, systemTimers } from '@ottla/base/time'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
 import { connect, createTopic } from '../../support/requests.ts'
@@ -90,8 +90,11 @@ async function main(seconds: number): Promise<void> {
     idle.push({ group, testGroup, feed, roundBefore: testGroup.round })
     console.log(`${group.name}: ${group.clients.join(', ')} are stable in round ${testGroup.round}`)
   }
-  console.log(`Idle from ${new Date().toISOString()} for ${seconds} s`)
-  await systemTimers.sleep(seconds * 1000)
+  console.log(`Idle from ${new Date().toISOString()} for ${seconds / 2} s, and then as long with records`)
+  await systemTimers.sleep(seconds * 500)
+  const endMs = systemClock.monotonicMs() + seconds * 500
+  while (systemClock.monotonicMs() < endMs)
+    for (const { testGroup, feed } of idle) await getsRecords({ observer, party: testGroup, feed })
   assert.deepEqual(await report(observer, idle), [])
 }
 
