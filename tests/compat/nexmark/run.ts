@@ -49,13 +49,12 @@ async function race(query: QueryName, settings: ReadonlyMap<string, Setting>): P
         const instance = stack.use(new Instance(setting.command))
         return async () => {
           const measured = await measureQuery(setting, { instance, query, input: INPUT, commitMs })
-          const { digest, cpuSeconds, compilerSeconds, wallSeconds, peakBytes } = measured
+          const { digest, cpuSeconds, compilerSeconds, wallSeconds } = measured
           expected ??= digest
           if (digest !== expected) throw new Error(`It has ${digest}, and the first round had ${expected}`)
           return {
             'CPU µs/event': (cpuSeconds / eventCount) * 1e6,
             'events/s': eventCount / wallSeconds,
-            'peak MB': peakBytes / 1e6,
             ...(compilerSeconds !== null && { [COMPILERS]: (compilerSeconds / (compilerSeconds + cpuSeconds)) * 100 }),
           }
         }
