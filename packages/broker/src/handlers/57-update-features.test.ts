@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encodeFeatures, FEATURES_KEY } from '@ottla/metadata'
+import { encodeFeatures, FEATURES_KEY, SUPPORTED_FEATURES } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { call, type Denied } from '../testing/admin-fixture.ts'
 import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
@@ -8,6 +8,7 @@ import { updateFeatures } from './57-update-features.ts'
 
 const [UNKNOWN, UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE] = [0, 1, 2, 3]
 const ELR = 'eligible.leader.replicas.version'
+const HIGHEST = SUPPORTED_FEATURES.find(({ name }) => name === 'ottla.metadata')!.maxVersion
 
 type Level = readonly [feature: string, level: number, upgradeType?: number]
 
@@ -74,7 +75,7 @@ test('disabling a feature requires a downgrade, and removes the feature’s fina
       'share.version': 2,
       'streams.version': 1,
       'transaction.version': 2,
-      'ottla.metadata': 6,
+      'ottla.metadata': HIGHEST,
       [ELR]: 1,
     })
     assert.equal(await errorOf(broker, [['group.version', 1, type]]), 'INVALID_UPDATE_VERSION')
@@ -102,7 +103,7 @@ const REJECTED: readonly Level[] = [
   ['metadata.version', 6, UNSAFE_DOWNGRADE],
   ['metadata.version', 22, SAFE_DOWNGRADE],
   ['metadata.version', 22, UNSAFE_DOWNGRADE],
-  ['ottla.metadata', 7],
+  ['ottla.metadata', HIGHEST + 1],
   ['ottla.metadata', 5, SAFE_DOWNGRADE],
   ['ottla.metadata', 3, SAFE_DOWNGRADE],
   ['ottla.metadata', 1, UNSAFE_DOWNGRADE],

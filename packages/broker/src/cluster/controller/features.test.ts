@@ -26,7 +26,11 @@ const HIGHEST = Object.fromEntries(SUPPORTED_FEATURES.map(({ name, maxVersion })
 test('accepts supported feature levels, and rejects an unsupported level or feature with a descriptive error', () => {
   checkFinalized(levels({}), SUPPORTED_FEATURES)
   checkFinalized(levels(HIGHEST), SUPPORTED_FEATURES)
-  for (const unsupported of [{ [METADATA_FEATURE]: 7 }, { 'metadata.version': 6 }, { 'of.the.future': 1 }]) {
+  for (const unsupported of [
+    { [METADATA_FEATURE]: HIGHEST[METADATA_FEATURE]! + 1 },
+    { 'metadata.version': 6 },
+    { 'of.the.future': 1 },
+  ]) {
     const [[name, level]] = Object.entries(unsupported) as [[string, number]]
     assert.throws(
       () => checkFinalized(levels({ ...HIGHEST, ...unsupported }), SUPPORTED_FEATURES),
