@@ -157,8 +157,10 @@ export interface TopicFigures {
  */
 export interface TopicGroup {
   readonly name: string
-  /** Null if the lag of any partition is unknown. */
+  /** Null if the lag of a committed or assigned partition is unknown. With `unknownPartitions`, it is a lower bound. */
   readonly lag: number | null
+  /** For a group without members, the number of partitions with records but no commit. Absent if there are none. */
+  readonly unknownPartitions?: number
   /**
    * Only with `unconfirmed=true`: the group's coordinator did not respond, so the group may or may not consume the
    * topic.

@@ -158,7 +158,7 @@ export function lagTimeText(group: GroupSummary, format: Format): string {
 }
 
 /** Marks a lag as a lower bound if that of some partitions is unknown. */
-export function atLeast(lag: string, { unknownPartitions }: GroupSummary): string {
+export function atLeast(lag: string, { unknownPartitions }: Pick<GroupSummary, 'unknownPartitions'>): string {
   return unknownPartitions === undefined ? lag : `≥ ${lag}`
 }
 

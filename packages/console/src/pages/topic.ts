@@ -9,6 +9,7 @@ import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DeleteRecordsDialog } from './delete-records.ts'
 import { ottlaCommand } from './format.ts'
+import { atLeast } from './groups.ts'
 import { MissingGroupsNote } from './omissions.ts'
 import { Copy, Field, inputOf, Status, Tabs, Waiting } from './parts.ts'
 import { Permitted, useDenial, useIsHidden, useRefusal } from './permissions.ts'
@@ -317,7 +318,8 @@ function GroupsTab({ name }: { name: string }): JSX.Element {
         width: '9rem',
         kind: 'number',
         phone: 'fact',
-        cell: ({ lag }) => format.count(failure === null ? lag : null),
+        cell: (group) =>
+          failure === null && group.lag !== null ? atLeast(format.count(group.lag), group) : format.count(null),
         order: ({ lag }) => lag ?? -1,
       },
     ],

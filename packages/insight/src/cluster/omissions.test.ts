@@ -41,7 +41,7 @@ test('the health of a group without members is unknown while a partition has rec
   )
   assert.deepEqual(stats.map(isHealthKnown), [false, true])
   assert.deepEqual(await time.until(groupsOfTopic(access, 'orders')), [
-    { name: 'part', lag: null },
+    { name: 'part', lag: 0, unknownPartitions: 1 },
     { name: 'whole', lag: 0 },
   ])
   for (const { lagSeconds, verdict } of await time.until(judgeGroups(access, names)))
