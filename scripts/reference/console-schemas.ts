@@ -29,7 +29,7 @@ interface TypeNode extends Node {
   readonly typeName?: Node
   readonly typeArguments?: readonly TypeNode[]
   readonly literal?: Node & { readonly text?: string }
-  readonly heritageClauses?: readonly (Node & { readonly types: readonly (Node & { readonly expression: Node })[] })[]
+  readonly heritageClauses?: readonly (Node & { readonly types: readonly TypeNode[] })[]
   readonly questionToken?: Node
   readonly postfixToken?: Node
 }
@@ -54,9 +54,7 @@ export function consoleSchemas(): string {
 
 function interfaceSchema(node: TypeNode): Schema {
   const own = objectSchema(node.members!)
-  const parents = (node.heritageClauses ?? []).flatMap(({ types }) =>
-    types.map(({ expression }) => reference(expression)),
-  )
+  const parents = (node.heritageClauses ?? []).flatMap(({ types }) => types.map(({ typeName }) => reference(typeName!)))
   return parents.length === 0 ? own : { allOf: [...parents, own] }
 }
 
