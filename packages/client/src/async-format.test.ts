@@ -23,7 +23,7 @@ class Slow implements AsyncFormat<string> {
 
   async decode(bytes: Buffer): Promise<string> {
     const text = bytes.toString()
-    if (text === 'away') throw new SchemaRegistryError('It is away', 'away')
+    if (text === 'away') throw new SchemaRegistryError('It is down', 'away')
     if (text === 'bad') throw new TypeError('It is bad')
     return text
   }

@@ -122,10 +122,10 @@ test('a record is redelivered rather than dead-lettered while its schema registr
   const fixture = await member(classicFixture)
   const deadLetters = { producer: fixture.producer, topic: 'dead' }
   const fail = (): never => {
-    throw new SchemaRegistryError('It is away', 'away')
+    throw new SchemaRegistryError('It is down', 'away')
   }
   const reading = fixture.consumer.forEach(fail, { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters })
-  await assert.rejects(settled(fixture.time, reading, 2000), /It is away/)
+  await assert.rejects(settled(fixture.time, reading, 2000), /It is down/)
   assert.deepEqual(fixture.letters, [])
   await settled(fixture.time, fixture.consumer.leave(), 1000)
   assert.deepEqual([...fixture.committed.values()], [0, 0, 0])
