@@ -258,7 +258,7 @@ test("--schema takes the JSON of Protobuf's libraries, and the library's send st
     const bytes = typeof stored === 'string' ? Buffer.from(stored) : Buffer.from(stored.base64, 'base64')
     assert.deepEqual(bytes, Buffer.from(await encode(value)), JSON.stringify(json))
   }
-  assert.match(await produce({ orderId: '1', raw: 'AQID' }, { code: 1 }), /add --protobuf-json/)
+  assert.match(await produce({ orderId: '1', raw: 'AQID' }, { code: 1 }), /ottla produce --protobuf-json/)
   for (const orderId of ['', '1.5', '9223372036854775808'])
     assert.match(await produce({ orderId }, { code: 1 }), /orderId: expected a 64-bit integer/)
   assert.match(await produce({ raw: 'a b' }, { options: ['--protobuf-json'], code: 1 }), /raw: expected base64/)

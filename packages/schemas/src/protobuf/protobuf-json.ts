@@ -62,7 +62,7 @@ export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array 
       doubt = null
       const bytes = writer.write(type, reader.message(type, value, 0))
       if (doubt === null) return bytes
-      throw new ValueError(`${doubt}, or add --protobuf-json to ottla produce`)
+      throw new ValueError(`${doubt}, or send it with ottla produce --protobuf-json`)
     }
   }
 }
