@@ -220,7 +220,9 @@ class KnownGroups {
       first: lagging.slice(0, LAGGING_GROUPS_REFRESHED).map(({ name }) => name),
       count: STATS_GROUPS_MAX,
     })
-    const counted = this.#byLag().filter(isHealthKnown)
+    // A verdict counts even if it covers only some partitions, so that each group with a lag is in one of these lists.
+    const counted = this.#byLag().filter((group) => group.verdict !== null || isHealthKnown(group))
+    const incomplete = counted.filter((group) => !isHealthKnown(group)).length
     const unjudged = this.#byLag().filter(({ lag, verdict }) => verdict === null && (lag ?? 0) > 0)
     const late = unjudged.filter(({ lagSeconds }) => (lagSeconds ?? 0) >= LATE_SECONDS).length
     const furthest = unjudged.slice(0, LAGGING_GROUPS_SHOWN)
@@ -230,6 +232,7 @@ class KnownGroups {
       ...(unjudged.length > 0 && { unjudged: { total: unjudged.length, late, furthest } }),
       total: this.#groups.size,
       counted: counted.length,
+      ...(incomplete > 0 && { incomplete }),
       behind: counted.filter(({ verdict }) => verdict !== null && verdict !== 'fine').length,
       furthest: counted.slice(0, LAGGING_GROUPS_SHOWN),
     }

@@ -336,6 +336,8 @@ export interface GroupsBehind {
   readonly total: number
   /** The groups whose coordinator has responded, and whose lag can be evaluated. */
   readonly counted: number
+  /** The number of counted groups that are fine, but have `unknownPartitions`. Absent if there are none. */
+  readonly incomplete?: number
   /** The number of counted groups that are lagging. */
   readonly behind: number
   /** The problems of the groups, the longest wait first, at most 20. Absent if there are none. */

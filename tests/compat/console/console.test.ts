@@ -589,6 +589,15 @@ describe('the console', available, () => {
     await deleteGroups(console.client, ['halted'])
   })
 
+  test('the overview does not confirm a group that is fine in only some of its partitions', async () => {
+    const page = await console.open('/')
+    const json = { total: 2, counted: 2, incomplete: 1, behind: 0, furthest: [] }
+    await page.route('**/api/v1/groups-behind', (route) => route.fulfill({ json }))
+    await page.reload()
+    await page.getByRole('link', { name: 'and 1 of 2 groups are confirmed to be keeping up' }).waitFor()
+    await page.context().close()
+  })
+
   test('a share group shows its acquired and archived records', async () => {
     const { client } = console
     await createTopics(client, [{ name: 'jobs', partitions: 1 }])

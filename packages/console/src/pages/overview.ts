@@ -171,9 +171,10 @@ function Problems({ problems }: { problems: readonly (Problem | GroupProblem)[] 
 function lagNoteOf(groups: HealthProps['groups'], t: Texts): string | null {
   if (groups === null) return t.checkingGroups
   if (groups instanceof HttpError) return t.groupsSilent
-  const { behind, counted, total } = groups
+  const { behind, counted, incomplete = 0, total } = groups
   if (behind > 0) return t.groupsLate(behind)
-  return counted < total ? t.groupsCounted(counted, total) : null
+  const confirmed = counted - incomplete
+  return confirmed < total ? t.groupsCounted(confirmed, total) : null
 }
 
 interface RateHistory {

@@ -60,6 +60,19 @@ test('the overview keeps a group whose lag is only a lower bound', async () => {
   )
 })
 
+test('the overview counts and lists a group that is fine where it has committed', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { time, commit, ...access } = await filled(stack)
+  await commit('part', [2])
+  await commit('whole', [2, 2])
+  const { total, counted, incomplete, behind, furthest } = await time.until(access.memory.groups.laggingGroups(access))
+  assert.deepEqual([total, counted, incomplete, behind], [2, 2, 1, 0])
+  assert.deepEqual(furthest.map(({ name, unknownPartitions }) => [name, unknownPartitions]).toSorted(), [
+    ['part', 1],
+    ['whole', undefined],
+  ])
+})
+
 test('with a broker down, the newest record is unknown, and groups may be missing', async () => {
   await using stack = new AsyncDisposableStack()
   const { time, commit, brokers, stop, read, ...access } = await filled(stack)
