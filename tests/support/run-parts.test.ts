@@ -17,6 +17,7 @@ function runProgram(names: readonly string[], { env = {}, path = '' } = {}) {
       lacks: () => Promise.reject(new SkipError('needs cargo')),
       throwsLater: async () => void setTimeout(() => { throw new Error('uncaught') }, 10),
       rejectsLater: async () => void Promise.reject(new Error('uncaught')),
+      neverSettles: () => new Promise(() => {}),
       hangs: () => new Promise(() => setInterval(() => {}, 1000)),
     }
     const transcript = { title: 'Parts', facts: [], path: process.argv[1] || undefined }
@@ -41,6 +42,7 @@ test('a program passes only if a part has passed, and none has failed', () => {
   for (const [names, exitCode, ...expected] of [
     [['passes', 'lacks'], 0, /returns true/, /3 records/, /lacks .*# needs cargo/, /skipped 1/],
     [['fails', 'passes'], 1, /returns false/, /wrong record.*its cause.*tests 2/s, /pass 1/],
+    [['passes', 'neverSettles'], 1, /returns false/],
     [['lacks'], 1, /Nothing was tested/],
     [[], 1, /Nothing was tested/],
   ] as const) {

@@ -28,12 +28,23 @@ export interface RunPartsOptions {
   readonly transcript?: Omit<Transcript, 'parts'> & { readonly path: string | undefined }
 }
 
+interface PartInProgress extends Part {
+  outcome: Part['outcome']
+  note: string
+  readonly steps: Step[]
+}
+
 /** Runs the parts one after another, also after a failure. Returns whether a part has passed, and none has failed. */
 export async function runParts(all: readonly Named[], options: RunPartsOptions = {}): Promise<boolean> {
   const { wanted = [], transcript } = options
   const parts: Part[] = []
   process.on('uncaughtException', crash).on('unhandledRejection', crash)
-  for (const named of chosenParts(all, wanted)) await test(named.name, (t) => runPart(named, t, parts))
+  for (const named of chosenParts(all, wanted)) {
+    // The runner cancels a part that is still waiting when the event loop has drained.
+    const part: PartInProgress = { name: named.name, outcome: 'failed', note: 'It has never ended', steps: [] }
+    parts.push(part)
+    await test(named.name, (t) => runPart(named, t, part))
+  }
   if (transcript?.path !== undefined) writeFileSync(transcript.path, transcriptText({ ...transcript, parts }))
   const outcomes = parts.map(({ outcome }) => outcome).filter((outcome) => outcome !== 'skipped')
   assert.ok(outcomes.length > 0, 'Nothing was tested')
@@ -49,17 +60,18 @@ export function chosenParts<T extends { readonly name: string }>(all: readonly T
   return all.filter(({ name }) => wanted.length === 0 || wanted.some((word) => name.includes(word)))
 }
 
-async function runPart({ name, run }: Named, t: TestContext, parts: Part[]): Promise<void> {
-  const steps: Step[] = []
+async function runPart({ run }: Named, t: TestContext, part: PartInProgress): Promise<void> {
   try {
-    const findings = await run(steps)
-    const note = typeof findings === 'string' ? findings : ''
-    parts.push({ name, outcome: 'passed', note, steps })
-    if (note !== '') t.diagnostic(note)
+    const findings = await run(part.steps)
+    part.outcome = 'passed'
+    part.note = typeof findings === 'string' ? findings : ''
+    if (part.note !== '') t.diagnostic(part.note)
   } catch (error) {
-    const [note, isSkipped] = [errorMessageOf(error), error instanceof SkipError && maySkip()]
-    parts.push({ name, outcome: isSkipped ? 'skipped' : 'failed', note, steps })
-    if (isSkipped) return t.skip(note)
+    part.note = errorMessageOf(error)
+    if (error instanceof SkipError && maySkip()) {
+      part.outcome = 'skipped'
+      return t.skip(part.note)
+    }
     // The runner prints its errors only when the event loop has drained, which may be half an hour later, or never.
     t.diagnostic(inspect(error))
     throw error
