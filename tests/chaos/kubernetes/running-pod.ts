@@ -2,8 +2,8 @@
  * Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its
  * status.
  */
+import { readFileSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'
-
 import type { Host } from '../hosts/hosts.ts'
 import type { ControlPlane } from './control-plane.ts'
 import { LoggedProcess } from './logged-process.ts'
@@ -18,12 +18,17 @@ export interface PodPlace {
   readonly host: Host
   /** Holds volumes and logs, and in bin/ the commands of the images. */
   readonly directory: string
+  /** Whether a member of etcd in the pod's namespace is ready. */
+  readonly isEtcdUp: () => boolean
 }
 
 export class RunningPod {
   readonly pod: Pod
   readonly host: Host
-  /** Resolves when a container has ended. Rejects where a kubelet would restart it, because no test expects that. */
+  /**
+   * Resolves when a container has ended. Rejects where a kubelet would restart it, unless it is a broker that has
+   * started before etcd.
+   */
   readonly ended: Promise<void>
   readonly #place: PodPlace
   readonly #files: PodFiles
@@ -85,12 +90,22 @@ export class RunningPod {
         throw this.#failure(`${container.name} failed`)
     }
     if (this.#isStopping) return
-    const exited = Promise.race(containers.map((container) => this.#start(container).exited))
+    const exited = Promise.race(containers.map((container) => this.#runContainer(container)))
     await this.#report('Running')
     const probed = Promise.all(containers.map((container) => this.#probe(container)))
     const code = await Promise.race([exited, probed.then(() => exited)])
     if (restartPolicy === 'Never') await this.#report(code === 0 ? 'Succeeded' : 'Failed')
     else if (!this.#isStopping) throw this.#failure(`a container exited with ${code}`)
+  }
+
+  /** Resolves with the exit code. An installation starts brokers and etcd together, and a broker waits only seconds. */
+  async #runContainer(container: Container): Promise<number> {
+    for (;;) {
+      const isEarly = !this.#place.isEtcdUp()
+      const code = await this.#start(container).exited
+      if (!isEarly || this.#isStopping) return code
+      if (!readFileSync(`${this.#files.root}.log`, 'utf8').includes('The metadata store is unavailable')) return code
+    }
   }
 
   #start(container: Container): LoggedProcess {

@@ -91,7 +91,15 @@ export class TestCluster implements AsyncDisposable {
     const { uid, deletionTimestamp } = pod.metadata
     if (this.#stopping.has(uid)) return
     if (!this.#pods.has(uid)) {
-      const running = new RunningPod(pod, { plane: this.plane, host: this.#free.shift()!, directory: this.#directory })
+      const running = new RunningPod(pod, {
+        plane: this.plane,
+        host: this.#free.shift()!,
+        directory: this.#directory,
+        isEtcdUp: () =>
+          this.pods('etcd').some(
+            (member) => member.isReady && member.pod.metadata.namespace === pod.metadata.namespace,
+          ),
+      })
       running.ended.catch(this.#fail)
       this.#pods.set(uid, running)
     }
