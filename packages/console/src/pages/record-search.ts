@@ -1,7 +1,7 @@
 /**
  * Runs the record search of a page. It consumes the response lines as they arrive, and can stop and resume the search.
  */
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts'
 import { fetchLines, fetchRecords, HttpError, noResponseError } from './api-client.ts'
 import { after } from './browser.ts'
@@ -133,16 +133,15 @@ function withLines(last: SearchState, lines: readonly RecordLine[], before: Sear
  */
 function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before: SearchState): readonly RecordRow[] {
   if (before.end?.reason !== 'stopped') return [...shown, ...rows]
-  const known = new Set(shown.map(positionName))
-  return [...shown, ...rows.filter((row) => !known.has(positionName(row)))]
+  return [...shown, ...without(rows, shown)]
 }
 
 export interface LiveView {
   /** Whether the server has started to stream new records. */
   readonly isOpen: boolean
-  /** The received records, newest first. */
+  /** The received records, newest first, followed by the search's other results. */
   readonly rows: readonly RecordRow[]
-  /** The number of records that arrived while the view was paused. */
+  /** The number of received records that are missing from `rows` because the view is paused. */
   readonly waiting: number
   readonly isPaused: boolean
   /** The number of records that the server skipped, or that overflowed the buffer while the view was paused. */
@@ -152,6 +151,7 @@ export interface LiveView {
 }
 
 const LIVE_ROWS_MAX = 1_000
+const NO_ROWS: readonly RecordRow[] = []
 /** The minimum interval between renders. More frequent updates would make the rows unreadable. */
 const DRAW_EVERY_MS = 250
 /** The reconnect delay after the broker has stopped or the connection has closed. */
@@ -165,10 +165,10 @@ const HIDDEN_MS_MAX = 3_000
 /**
  * Shows records as they arrive. The list is rendered a few times per second, whatever the record rate. A hidden view is
  * closed, because a browser opens at most six connections to a server, and other pages need those connections. The view
- * reopens when it becomes visible or is resumed.
+ * reopens when it becomes visible or is resumed. `found` has the search's results, which may also arrive in the stream.
  */
-export function useLiveView(topic: string, query: string | null): LiveView {
-  const [drawn, setDrawn] = useState({ rows: [] as readonly RecordRow[], waiting: 0, skipped: 0 })
+export function useLiveView(topic: string, query: string | null, found: readonly RecordRow[]): LiveView {
+  const [drawn, setDrawn] = useState({ rows: NO_ROWS, buffered: NO_ROWS, skipped: 0 })
   const [isPaused, setPaused] = useState(false)
   const [isOpen, setOpen] = useState(false)
   const [failure, setFailure] = useState<HttpError | null>(null)
@@ -179,7 +179,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
   useEffect(() => {
     // While the view is closed, keep the rows that are already displayed.
     if (isClosed) return
-    setDrawn({ rows: [], waiting: 0, skipped: 0 })
+    setDrawn({ rows: NO_ROWS, buffered: NO_ROWS, skipped: 0 })
     setPaused(false)
     setOpen(false)
     came.current = { rows: [], skipped: 0 }
@@ -205,12 +205,13 @@ export function useLiveView(topic: string, query: string | null): LiveView {
       cancel()
     }
   }, [topic, query, round, isClosed])
-  useEffect(() => {
+  // A plain effect would stop the timer only after the next paint, so it could still add rows to a paused view.
+  useLayoutEffect(() => {
     if (query === null) return
     let cancel = () => {}
     const draw = (): void => {
       const { rows, skipped } = came.current
-      if (isPaused) setDrawn((last) => (last.waiting === rows.length ? last : { ...last, waiting: rows.length }))
+      if (isPaused) setDrawn((last) => (last.buffered.at(-1) === rows.at(-1) ? last : { ...last, buffered: [...rows] }))
       else if (rows.length > 0 || skipped > 0) {
         came.current = { rows: [], skipped: 0 }
         setDrawn((last) => ({
@@ -219,7 +220,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
             0,
             LIVE_ROWS_MAX,
           ),
-          waiting: 0,
+          buffered: NO_ROWS,
           skipped: last.skipped + skipped,
         }))
       }
@@ -228,7 +229,9 @@ export function useLiveView(topic: string, query: string | null): LiveView {
     draw()
     return () => cancel()
   }, [query, isPaused])
-  return { ...drawn, isOpen, isPaused, failure, pause: setPaused }
+  const rows = useMemo(() => newestRows(drawn.rows, found), [drawn.rows, found])
+  const waiting = useMemo(() => without(drawn.buffered, rows).length, [drawn.buffered, rows])
+  return { rows, waiting, skipped: drawn.skipped, isOpen, isPaused, failure, pause: setPaused }
 }
 
 /** Whether the view was closed while hidden, and has not become visible or been resumed since. */
@@ -273,10 +276,15 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
 }
 
 /** Merges the live view with the first page of results, and removes duplicates. */
-export function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
+function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
   if (live.length === 0) return found
-  const known = new Set(live.map(positionName))
-  return [...live, ...found.filter((row) => !known.has(positionName(row)))].slice(0, LIVE_ROWS_MAX)
+  return [...live, ...without(found, live)].slice(0, LIVE_ROWS_MAX)
+}
+
+function without(rows: readonly RecordRow[], others: readonly RecordRow[]): readonly RecordRow[] {
+  if (rows.length === 0) return rows
+  const known = new Set(others.map(positionName))
+  return rows.filter((row) => !known.has(positionName(row)))
 }
 
 function asFailure(error: unknown): HttpError {

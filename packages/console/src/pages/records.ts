@@ -19,7 +19,7 @@ import { unresponsiveBrokers } from './problem-text.ts'
 import { RecordBar } from './record-bar.ts'
 import { RecordDetail } from './record-detail.ts'
 import { positionName, positionOfName, queryEntries, type RecordQuery, recordQueryOf } from './record-query.ts'
-import { type LiveView, newestRows, type RecordSearch, useLiveView, useRecordSearch } from './record-search.ts'
+import { type LiveView, type RecordSearch, useLiveView, useRecordSearch } from './record-search.ts'
 import { originOf, SendAllDialog } from './send-all.ts'
 import { type Column, table } from './table.ts'
 
@@ -42,8 +42,8 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   const [fields, setFields] = useFieldColumns(name)
   const columnQuery = useMemo(() => new URLSearchParams(fields.map((path) => ['column', path])).toString(), [fields])
   const search = useRecordSearch(name, { query: queryString, columnQuery })
-  const live = useLiveView(name, isLive ? `${queryString}&${columnQuery}` : null)
-  const rows = useMemo(() => newestRows(live.rows, search.rows), [live.rows, search.rows])
+  const live = useLiveView(name, isLive ? `${queryString}&${columnQuery}` : null, search.rows)
+  const { rows } = live
   const open = positionOfName(route.query.get('record'))
   const show = (next: RecordQuery, isNowLive = isLive): void => {
     go(addressOf(['topics', name], { ...queryEntries(next), live: isNowLive ? 'true' : '' }))
