@@ -2,7 +2,7 @@
  * Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its
  * status.
  */
-import { readFileSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'
 import type { Host } from '../hosts/hosts.ts'
 import type { ControlPlane } from './control-plane.ts'
@@ -100,11 +100,13 @@ export class RunningPod {
 
   /** Resolves with the exit code. An installation starts brokers and etcd together, and a broker waits only seconds. */
   async #runContainer(container: Container): Promise<number> {
+    const log = `${this.#files.root}.log`
     for (;;) {
       const isEarly = !this.#place.isEtcdUp()
+      const earlierBytes = statSync(log, { throwIfNoEntry: false })?.size ?? 0
       const code = await this.#start(container).exited
-      if (!isEarly || this.#isStopping) return code
-      if (!readFileSync(`${this.#files.root}.log`, 'utf8').includes('The metadata store is unavailable')) return code
+      if (!isEarly || this.#isStopping || this.#ready.has(container)) return code
+      if (!readFileSync(log).includes('The metadata store is unavailable', earlierBytes)) return code
     }
   }
 
