@@ -72,6 +72,12 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     // missed.
     if (live.isOpen) again()
   }, [live.isOpen, again])
+  const wasLive = useRef(isLive)
+  useEffect(() => {
+    // The search has not seen the records that the stream has added.
+    if (wasLive.current && !isLive) again()
+    wasLive.current = isLive
+  }, [isLive, again])
   const shownSent = useRef(sent)
   useEffect(() => {
     if (shownSent.current !== sent) again()
