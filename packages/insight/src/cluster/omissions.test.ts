@@ -1,12 +1,15 @@
 /** Tests that a view is unknown or marked where it lacks a part. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { alterGroupOffsets, createTopics, listTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import { groupStats, isHealthKnown, judgeGroups } from '../groups/describe-groups.ts'
 import { groupsOfTopic } from '../groups/groups-of-topic.ts'
 import { startCluster } from '../testing/cluster-fixture.ts'
-import { mayOmitCoordinators } from './omissions.ts'
+import { logDirectories } from './log-directories.ts'
+import { hasHiddenTopics, mayOmitCoordinators } from './omissions.ts'
 import { topicStats } from './topic-stats.ts'
 
 /** Each broker has the only replica of one partition. The first two have two records. */
@@ -98,3 +101,20 @@ test('the incoming bytes are unknown while a leader does not report its logs', a
   assert.deepEqual([await bytesIn([1, 2, 3]), await bytesIn([1, 2, 3])], [null, 0])
   assert.deepEqual([await bytesIn([1, 2]), await bytesIn([1, 2])], [null, null])
 })
+
+test(
+  'a stored topic that is not listed counts as hidden, unless the brokers confirm that the caller may describe it',
+  onTwoBrokers(async ({ client, fill, deny, faults }) => {
+    await fill('a')
+    const topics = await listTopics(client)
+    await fill('b')
+    const { items: directories } = await logDirectories(client, [1, 2])
+    const isHidden = () => hasHiddenTopics(client, { topics, directories })
+    assert.equal(await isHidden(), false, 'the topic was created after the list')
+    faults.reject(ExplainAccess)
+    assert.equal(await isHidden(), true, 'no broker answers')
+    faults.clear()
+    await deny('describe topic b')
+    assert.equal(await isHidden(), true)
+  }),
+)
