@@ -75,6 +75,25 @@ function aboveCopied(
   return isDue ? { ...before, leaderEpoch, partitionEpoch: before.partitionEpoch + 1 } : before
 }
 
+/**
+ * Returns the partition after `brokerId` has reported that its log has failed. The replica leaves the ISR. The hard
+ * case is a leader that is the last ISR member, because the best copy of the records may be the log that has failed.
+ *
+ * For example, a partition has the replicas 1, 2 and 3, and `min.insync.replicas=2`. All three brokers are running.
+ * Broker 1 leads in epoch 4, and its log fails. The first row that matches applies, and the new leader epoch is 5:
+ *
+ *     before                          after                                why
+ *     ISR 1,2,3                       leader 2, ISR 2,3                    An ordinary failover.
+ *     ISR 1, ELR 2,3                  leader 2, ELR 3, last known ELR 1    If the log of 2 fails too, 3 must lead next.
+ *                                                                          In the ELR, 1 would be elected again.
+ *     ISR 1, ELR 2                    leader 2, ELR 1                      2 has every committed record.
+ *     ISR 1, the log is damaged       no leader, no candidate              Records are lost, so an operator decides.
+ *     ISR 1, last known ELR 2         no leader, last known ELR 1,2        A comparison of the logs picks the leader.
+ *     ISR 1, unclean election is on   no leader, no candidate              An unclean election picks the leader.
+ *     ISR 1                           leader 1, ISR 1                      Nobody else can lead, so 1 reopens its log.
+ *
+ * In the last row, a repeated report of the failure in epoch 4 finds epoch 5, and changes nothing.
+ */
 function withoutLog(
   before: PartitionImage,
   {
