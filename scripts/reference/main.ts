@@ -1,7 +1,8 @@
 /**
  * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their
  * comments, and the pages of settings, metrics, commands and HTTP routes from the tables that the code uses, the log
- * events from the calls that log them, and the values of the limits from their constants:
+ * events from the calls that log them, and the values of the limits from their constants. Also writes
+ * llms.txt from the index of the manual:
  *
  *     npm run reference
  *
@@ -16,6 +17,7 @@ import { type Entry, EntryWriter } from './entries.ts'
 import { Declarations, type Export } from './exports.ts'
 import { httpPage } from './http.ts'
 import { limitsPage } from './limits.ts'
+import { llmsText } from './llms.ts'
 import { loaderOf } from './loaders.ts'
 import { logEventsPage } from './log-events.ts'
 import { metricsPage } from './metrics.ts'
@@ -178,6 +180,7 @@ async function allPages(
     ['docs/reference/commands.md', commandsPage()],
     ['docs/reference/http-api.md', httpPage()],
     [LIMITS, limitsPage(readFileSync(join(root, LIMITS), 'utf8'), units)],
+    ['llms.txt', llmsText(readFileSync(join(root, 'docs/README.md'), 'utf8'))],
     // A chart cannot read files outside its directory, and a Windows clone has no symbolic links.
     ['deploy/helm/ottla/files/alerts.yml', readFileSync(join(root, 'deploy/monitoring/alerts.yml'), 'utf8')],
   ])

@@ -1,9 +1,9 @@
 /** The manual as a site, built by VitePress from the repository's Markdown as it is. `npm run site` builds it. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type DefaultTheme, defineConfig } from 'vitepress'
+import { type DefaultTheme, defineConfig, type SiteConfig } from 'vitepress'
 import { GitHubMarkdown, routeOf, slugify } from './github-markdown.ts'
 import { searchOptions } from './search.ts'
 
@@ -37,6 +37,11 @@ function checkPage(html: string, path: string): void {
   assert.equal(html.includes('lang="zh-CN"'), path.includes('.zh-CN'), `${path} declares the wrong language`)
 }
 
+/** Serves llms.txt, and the Markdown of each page under its path in the repository, to which llms.txt links. */
+function copyForAssistants({ outDir, pages }: SiteConfig): void {
+  for (const path of ['llms.txt', ...pages]) cpSync(join(ROOT, path), join(outDir, path))
+}
+
 export default defineConfig({
   title: 'Ottla',
   description: 'Apache Kafka reimplemented in TypeScript: a broker, a client library and a command line',
@@ -57,7 +62,10 @@ export default defineConfig({
     config: (md) => markdown.extend(md),
   },
   transformHtml: checkPage,
-  buildEnd: ({ outDir }) => markdown.copyLinkedFiles(outDir),
+  buildEnd: (site) => {
+    markdown.copyLinkedFiles(site.outDir)
+    copyForAssistants(site)
+  },
   vite: {
     plugins: [
       {

@@ -16,7 +16,7 @@ const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclud
   .trim()
   .split('\n')
   .filter((path) => existsSync(join(REPOSITORY, path)))
-const pages = files.filter((path) => path.endsWith('.md'))
+const pages = files.filter((path) => path.endsWith('.md') || path === 'llms.txt')
 
 function read(path: string): string {
   return readFileSync(join(REPOSITORY, path), 'utf8')
@@ -70,7 +70,7 @@ test('every link of a page in the npm package points to a file in the package', 
       pattern.includes('*') ? posix.matchesGlob(path, pattern) : `${path}/`.startsWith(`${pattern}/`),
     )
   const packed = new Set(pages.filter(isPacked))
-  assert.ok(packed.has('docs/README.md'))
+  assert.ok(packed.has('docs/README.md') && packed.has('llms.txt'))
   const missing = [...packed].flatMap((page) => {
     const paths = relativeLinks(page).flatMap((link) => link.split('#')[0] || [])
     const targets = new Set(paths.map((path) => posix.join(posix.dirname(page), path)))
@@ -123,11 +123,15 @@ test('no documented setting has a trailing comment, which would be parsed as par
   )
 })
 
-test('the index of the manual links to each page', () => {
+test('the index of the manual and llms.txt link to each page', () => {
   const index = read('docs/README.md')
   const listed = pages.filter((page) => /^docs\/[\w-]+\/[^/]+$/.test(page))
   assert.deepEqual(
     listed.filter((page) => !index.includes(`(${page.slice('docs/'.length)})`)),
+    [],
+  )
+  assert.deepEqual(
+    listed.filter((page) => !page.includes('.zh-CN') && !read('llms.txt').includes(`(${page})`)),
     [],
   )
 })
