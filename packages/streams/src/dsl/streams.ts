@@ -559,8 +559,10 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   }
 
   /**
-   * Returns the records that this table has rejected, as `Stream.failed` does. They leave their row unchanged. Throws
-   * TypeError for a table that is derived from another table, because it must apply each change of that table.
+   * Returns the records that this table has rejected, as `Stream.failed` does. They leave their row unchanged.
+   *
+   * A derived table must apply every change of its source, so it cannot reject records, and `failed()` throws
+   * TypeError. Reject bad values before the first table, with `map()` and `failed()` on the stream.
    */
   failed(): Stream<K | null, Failed<unknown>> {
     return new Stream(failuresOf(this.flow))
