@@ -1,5 +1,6 @@
 /** Defines the `ottla link` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
+import { parseDuration } from './arguments.ts'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 
 const CREATE_HELP = `
@@ -10,8 +11,9 @@ The command first checks the link from this machine and from the controller, and
 
 const PROMOTE_HELP = `
 Stop the producers and consumers of the topics first. The command waits until this cluster matches the source, as "ottla link verify"
-compares them, and fails on any difference that --accept does not name. Then open transactions are aborted, and the topics accept
-writes. With --now, differences are printed but do not stop the promotion. Use it if the source cluster is lost.`
+compares them, and until the source's records and group offsets have not changed for the quiet period. It fails on any difference,
+and on any topic or group still in use, that --accept does not name. Then open transactions are aborted, and the topics accept writes.
+With --now, differences are printed but do not stop the promotion. Use it if the source cluster is lost.`
 
 const VERIFY_HELP = `
 Queries both clusters, and compares topics, partitions, settings, start and end offsets, the last batch of each partition, the offsets
@@ -63,6 +65,11 @@ export function addLink(program: Command, run: Runner): void {
   brokerCommand(link, 'promote <name>', 'stop mirroring, and make the topics writable')
     .option('--topic <name>', 'only this topic; may be repeated', collect)
     .option('--now', 'do not wait for the mirrors to catch up with the source')
+    .option(
+      '--quiet-period <duration>',
+      'how long the source must be idle; 0s skips this check (default: 8s)',
+      parseDuration,
+    )
     .option(...ACCEPT)
     .addHelpText('after', PROMOTE_HELP)
     .action((name, options) =>

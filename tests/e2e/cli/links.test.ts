@@ -77,7 +77,8 @@ test('link promote fails if a topic could not be mirrored, unless --accept names
   assert.match(await here(['link', 'describe', 'partial']), difference)
   assert.match(await here(['link', 'verify', 'partial'], { code: 1 }), difference)
   assert.match(await here(['link', 'promote', 'partial'], { code: 1 }), difference)
-  assert.match(await here(['link', 'promote', 'partial', '--accept', 'topic:pl-x.y']), /^Promoted pl-a/m)
+  const accepting = ['link', 'promote', 'partial', '--accept', 'topic:pl-x.y', '--quiet-period', '1s']
+  assert.match(await here(accepting), /^Promoted pl-a/m)
   assert.match(await here(['link', 'delete', 'partial']), difference)
 })
 

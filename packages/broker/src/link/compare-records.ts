@@ -56,7 +56,7 @@ const ROUND_MS = 3000
 const ABORTS_MAX = 1000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
-  const { source, own, bounds, differences } = clusters
+  const { source, own, bounds, differences, fingerprints } = clusters
   // Read the source first. A mirror that has reached the source's end offset then contains everything that the source
   // had at that moment.
   const theirs = await rangesOf(source, topic, bounds)
@@ -75,6 +75,8 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
     const isCopying = topic.isMirror && copy?.state !== 'ending' && copy?.state !== 'ended'
     const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log, topic)
     if (finding !== null) differences.add(`records:${topic.name}`, finding)
+    if (topic.isMirror)
+      fingerprints?.add(`records:${topic.name}`, { ...log, offset: await endBeforeAborts(clusters, log) })
   }
   if (topic.isMirror) await noteOpenTransactions(clusters, logs)
   return logs

@@ -3,6 +3,7 @@ import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { hasError, type LinkDifference } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
+import type { Fingerprints } from './fingerprints.ts'
 import type { Bounds } from './stored-batches.ts'
 
 export interface ComparedClusters {
@@ -10,6 +11,8 @@ export interface ComparedClusters {
   readonly own: Client
   readonly bounds: Bounds
   readonly differences: Differences
+  /** Absent unless the request asks for them. */
+  readonly fingerprints?: Fingerprints | undefined
 }
 
 /** A difference and its remedy. */

@@ -27,6 +27,7 @@ import { aclTargetOf, compareAcls, compareQuotas } from './acl-sync.ts'
 import { pinnedNote, readClusterDefaults } from './cluster-defaults.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
 import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
+import { type Fingerprint, Fingerprints } from './fingerprints.ts'
 import { type LinkSettings, linkSettings, linkUser, OwnGroups } from './link-settings.ts'
 import {
   type ClusterDefaults,
@@ -47,7 +48,8 @@ const SET_OFFSETS = 'set the offsets in this cluster (ottla group reset-offsets)
 
 export type VerifyRequest = RequestOf<typeof VerifyLink>
 
-export interface Verification extends LinkComparison {
+export interface Verification extends Omit<LinkComparison, 'fingerprints'> {
+  readonly fingerprints: readonly Fingerprint[] | null
   readonly unverified: readonly BatchPosition[]
 }
 
@@ -78,7 +80,8 @@ export class Comparison {
     this.#image = image
     this.#settings = linkSettings(values)
     const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX)
-    this.#clusters = { source, own, bounds: { timeoutMs, signal }, differences: this.#differences }
+    const fingerprints = request.fingerprints ? new Fingerprints() : undefined
+    this.#clusters = { source, own, bounds: { timeoutMs, signal }, differences: this.#differences, fingerprints }
     this.#uncopied = new Uncopied(this.#clusters, {
       settings: this.#settings,
       linkUser: linkUser(values),
@@ -91,7 +94,8 @@ export class Comparison {
     const none = { topics: [], groupCount: 0, unverified: [] }
     const comparing = this.#request.resumeFrom.length > 0 ? this.#resume() : this.#compare()
     const found = await comparing.catch((error: unknown) => this.#differences.unknown('source', error))
-    return { ...none, ...found, differences: this.#differences.list() }
+    const fingerprints = this.#clusters.fingerprints?.list() ?? null
+    return { ...none, ...found, differences: this.#differences.list(), fingerprints }
   }
 
   async #resume(): Promise<Partial<Verification>> {
@@ -365,7 +369,7 @@ interface ComparedGroups {
  * Returns how many groups have offsets in the compared logs.
  */
 async function compareGroups(clusters: ComparedClusters, compared: ComparedGroups): Promise<number> {
-  const { source, own, bounds, differences } = clusters
+  const { source, own, bounds, differences, fingerprints } = clusters
   const logs = new Map(compared.logs.map((log) => [partitionKey(log), log]))
   if (logs.size === 0) return 0
   let count = 0
@@ -390,6 +394,7 @@ async function compareGroups(clusters: ComparedClusters, compared: ComparedGroup
       const offsets = { there: row.offset, here: ours.get(key)?.offset }
       const finding = findingOf(compared, { groupId, log: logs.get(key)!, ...offsets })
       if (finding !== null) differences.add(name, finding)
+      if (compared.isMirror(row.topic)) fingerprints?.add(name, row)
       ours.delete(key)
     }
     for (const { topic, partition } of ours.values().filter((row) => compared.isMirror(row.topic))) {

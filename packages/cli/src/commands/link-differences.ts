@@ -38,7 +38,10 @@ export async function compare(client: Client, link: string, options: VerifyOptio
  * Returns the differences that are neither informational nor listed in `--accept`. Accepting `topic:T` also accepts
  * differences in the records and settings of T.
  */
-export function unaccepted(differences: readonly LinkDifference[], { accept = [] }: AcceptOptions): LinkDifference[] {
+export function unaccepted<One extends LinkDifference>(
+  differences: readonly One[],
+  { accept = [] }: AcceptOptions,
+): One[] {
   return differences.filter(({ name, status }) => {
     const names = [name, name.replace(/^(records|settings):/, 'topic:')]
     return status !== 'note' && !names.some((one) => matchesAny(accept, one))

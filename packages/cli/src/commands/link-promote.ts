@@ -1,6 +1,7 @@
 /**
  * Implements `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again
- * afterwards, and succeeds only if the user has accepted each difference by name.
+ * afterwards, and succeeds only if the user has accepted each difference by name. A topic or group that is still in use
+ * in the source counts as a difference, because mirroring cannot resume after a promotion.
  */
 
 import type { Client } from '@ottla/client'
@@ -15,6 +16,7 @@ import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, errorText } from '../exit-codes.ts'
 import { alter, mustExist } from './link.ts'
+import { SourceActivity } from './link-activity.ts'
 import {
   type AcceptOptions,
   BRIEF_TIMEOUT_MS,
@@ -27,6 +29,8 @@ import {
 interface PromoteOptions extends BrokerOptions, AcceptOptions {
   readonly topic?: readonly string[]
   readonly now?: boolean
+  /** In ms. */
+  readonly quietPeriod?: number
 }
 
 interface Promotion {
@@ -37,6 +41,9 @@ interface Promotion {
 }
 
 const POLL_MS = 500
+/** The default of `--quiet-period`. It is longer than the 5 s between a Kafka consumer's automatic commits. */
+const QUIET_MS = 8000
+const UNCHECKED = 'Warning: Brokers before 1.1.0 cannot tell whether the source is still in use.\n'
 /** The command fails if the link makes no progress for this long. */
 const STALLED_MS_MAX = 20_000
 
@@ -47,7 +54,7 @@ export async function promote(context: CommandContext, link: string, options: Pr
   if (options.now === true) return await promoteNow(promotion)
   // Validate the topic names first, so that a wrong name is reported before the command starts waiting.
   if (options.topic !== undefined) await mirrorsToPromote(promotion)
-  const accepted = await untilEqual(promotion)
+  const accepted = await untilEqualAndIdle(promotion)
   await print(context, differencesText(accepted))
   const topics = await mirrorsToPromote(promotion)
   // Do not wait for mirror topics whose differences the user accepted with --accept, because they would never catch up.
@@ -65,22 +72,38 @@ export async function promote(context: CommandContext, link: string, options: Pr
 }
 
 /**
- * Waits for the mirrors to catch up with the source. Returns the remaining differences, which are informational or
- * accepted.
+ * Waits until the mirrors have caught up with the source, and the source has been idle for the quiet period. Returns
+ * the remaining differences, which are informational or accepted.
  */
-async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference[]> {
+async function untilEqualAndIdle(promotion: Promotion): Promise<readonly LinkDifference[]> {
   const { context, client, link, options } = promotion
-  const { signal } = context
+  const { signal, streams } = context
+  const { clock, timers } = client.ports
+  const { quietPeriod = QUIET_MS } = options
   const progress = new Progress(client)
+  const activity = new SourceActivity(quietPeriod)
   for (let round = 0; ; round++) {
-    const { differences } = await compare(client, link, { topics: options.topic, signal })
+    const startMs = clock.monotonicMs()
+    const comparison = await compare(client, link, { topics: options.topic, fingerprints: quietPeriod > 0, signal })
+    const { differences, fingerprints = new Map() } = comparison
     const open = unaccepted(differences, options)
-    if (open.length === 0) return differences
-    const left = open.reduce((sum, { lag }) => sum + lag + 1, 0)
-    if (open.some(({ status }) => status !== 'pending') || progress.isStalled(left))
-      throw await promotionError(promotion, open)
-    if (round === 2) context.streams.writeError(`Waiting for the link:\n${differencesText(open)}`)
-    await client.ports.timers.sleep(POLL_MS, { signal })
+    const unsettled = unaccepted(activity.unsettled(fingerprints, { startMs, endMs: clock.monotonicMs() }), options)
+    if (open.length === 0 && unsettled.length === 0) {
+      if (quietPeriod > 0 && comparison.fingerprints === undefined && streams.errorIsTerminal)
+        streams.writeError(UNCHECKED)
+      return differences
+    }
+    const active = unsettled.filter(({ hasChanged }) => hasChanged)
+    const obstacles = [...active, ...open]
+    const isStalled = progress.isStalled(open.reduce((sum, { lag }) => sum + lag + 1, 0))
+    // A quiet period that has begun may run to its end, however long the command has waited before.
+    const isQuiet = open.length === 0 && !active.some(({ hasJustChanged }) => hasJustChanged)
+    if (open.some(({ status }) => status !== 'pending') || (isStalled && !isQuiet))
+      throw await promotionError(promotion, obstacles)
+    if (round === 0 && unsettled.length > 0 && streams.errorIsTerminal)
+      streams.writeError(`Checking that the source stays idle for ${quietPeriod / 1000} s.\n`)
+    if (round === 2 && obstacles.length > 0) streams.writeError(`Waiting for the link:\n${differencesText(obstacles)}`)
+    await timers.sleep(POLL_MS, { signal })
   }
 }
 

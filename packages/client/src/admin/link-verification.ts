@@ -28,6 +28,11 @@ export interface LinkComparison {
   /** The number of groups in the source cluster that have committed offsets for the compared topics. */
   readonly groupCount: number
   readonly differences: readonly LinkDifference[]
+  /**
+   * A checksum of the source's offsets for each mirror (`records:T`) and group (`group:G`). Absent unless it was
+   * requested, and with brokers before 1.1.0.
+   */
+  readonly fingerprints?: ReadonlyMap<string, number>
 }
 
 export interface VerifyOptions extends AdminOptions {
@@ -35,6 +40,8 @@ export interface VerifyOptions extends AdminOptions {
   readonly topics?: readonly string[] | undefined
   /** Whether to compare the checksum of every batch. This transfers all records of both clusters to one broker. */
   readonly records?: boolean | undefined
+  /** Whether the result should have `fingerprints`. */
+  readonly fingerprints?: boolean | undefined
   /**
    * The settings of a link that does not exist yet. The broker compares with them, and stores nothing. Needs
    * AlterConfigs on the cluster.
@@ -52,14 +59,14 @@ const RESPONSE_TIMEOUT_MS = 300_000
  * UnsupportedVersionError if the broker is too old to support the comparison.
  */
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
-  const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
+  const { topics = null, records = false, fingerprints = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
   const proposed = Object.entries(options.proposed ?? {}).map(([name, value]) => ({ name, value }))
   await client.metadata.refresh(abortOf(options))
   // Send the request to the controller, because it runs the link and can immediately mirror any missing data.
   const { controllerId } = client.metadata
   const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
   const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {
-    const request = { link, topics, timeoutMs, records, resumeFrom, proposed }
+    const request = { link, topics, timeoutMs, records, resumeFrom, proposed, fingerprints }
     const call = { api: VerifyLink, request, reads: false, versionMin: proposed.length > 0 ? 1 : 0, ...broker }
     const response = await adminRequest(client, call, { timeoutMs: RESPONSE_TIMEOUT_MS, ...abortOf(options) })
     const error = errorOf(`verify link "${link}"`, response.errorCode, response.errorMessage)
@@ -73,5 +80,11 @@ export async function verifyLink(client: Client, link: string, options: VerifyOp
     differences.push(...next.differences)
     unverified = next.unverified
   }
-  return { topics: first.topics, groupCount: first.groupCount, differences: differences as LinkDifference[] }
+  const checksums = first.fingerprints?.map(({ name, checksum }) => [name, checksum] as const)
+  return {
+    topics: first.topics,
+    groupCount: first.groupCount,
+    differences: differences as LinkDifference[],
+    ...(checksums && { fingerprints: new Map(checksums) }),
+  }
 }

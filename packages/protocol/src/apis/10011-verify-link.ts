@@ -7,7 +7,7 @@ import { array, bool, int16, int32, int64, string } from '../types.ts'
 
 const position = { topic: string, partition: int32, offset: int64 }
 
-export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 1], flexible: 0, listeners: ['broker'] }, {
+export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 2], flexible: 0, listeners: ['broker'] }, {
   request: {
     link:       string,
     /** The topics to compare, or null for all topics of the link. */
@@ -26,6 +26,8 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 1], flexible
      * existing link.
      */
     proposed:   array({ name: string, value: string }).since(1).default([]),
+    /** Whether the response should have `fingerprints`. */
+    fingerprints: bool.since(2).default(false),
   },
   response: {
     throttleTimeMs: int32.default(0),
@@ -42,5 +44,10 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 1], flexible
       lag:    int64,
     }),
     unverified:     array(position),
+    /**
+     * Checksums of the source's offsets, which let a client see whether they have changed between two comparisons.
+     * `records:T` covers the end offsets of a mirrored topic, and `group:G` the group's offsets in the mirrored topics.
+     */
+    fingerprints:   array({ name: string, checksum: int64 }).nullable().since(2).default(null),
   },
 })
