@@ -39,7 +39,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "Partitions are offline: they have no leader"
-              action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
+              action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions, and says whether an election will follow.
               runbook: docs/operate/troubleshooting.md#offline-partitions-and-unclean-leader-election
   - name: a broker that is down is reported, although its host responds
     interval: 15s

@@ -50,7 +50,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "Partitions are offline: they have no leader"
-          action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
+          action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions, and says whether an election will follow.
           runbook: docs/operate/troubleshooting.md#offline-partitions-and-unclean-leader-election
       - alert: OttlaUnderMinIsr
         expr: ottla_under_min_isr_partitions > 0

@@ -115,6 +115,17 @@ export interface ProblemValues {
   readonly offlineOn?: string
   /** Set if all brokers with a replica of the leaderless partitions are running. */
   readonly running?: true
+  /** Set if the other brokers cannot serve all partitions of the missing or silent brokers. */
+  readonly unserved?: true
+  /** The number of leaderless partitions that get a leader within `electionSeconds`, even if no broker returns. */
+  readonly electing?: number
+  readonly electionSeconds?: number
+  /** The brokers for which those elections wait, separated by commas. */
+  readonly awaited?: string
+  /** The number of leaderless partitions for which no election will follow, unless a broker of `onlyOn` returns. */
+  readonly blocked?: number
+  /** The stopped brokers that alone have all records of those partitions, separated by commas. */
+  readonly onlyOn?: string
   /** A background task of a broker, and its error. */
   readonly task?: string
   readonly reason?: string

@@ -623,6 +623,7 @@ function makeHandling(
     deletedTopics,
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
+    electionOutlooks: () => localController.electionOutlooks(),
     health: lifetime.health,
     eventLoopBusyMs: ports.eventLoopBusyMs,
     balancerStatus: () => services?.balancerStatus?.() ?? null,

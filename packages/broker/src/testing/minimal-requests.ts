@@ -83,6 +83,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_010:
     case 10_012:
     case 10_013:
+    case 10_014:
     case 10_021:
     case 10_023:
     case 10_040:

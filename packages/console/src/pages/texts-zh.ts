@@ -8,6 +8,17 @@ import type { Texts } from './texts-en.ts'
 const ALL_RUNNING =
   '保存其副本的 broker 都在运行，但数据可能过时或缺失。请查看它们的日志，并确认挂载的是当前的磁盘。如要接受数据丢失，请参见 ottla cluster elect-leaders --unclean。'
 
+function leaderlessAdvice({ running, electing, electionSeconds, awaited, blocked, onlyOn }: ProblemValues): string {
+  const when = electionSeconds === 0 ? '在有副本报告其日志后立即' : `在 ${electionSeconds} 秒内`
+  const sentences = [
+    electing && `控制器将${when}为 ${electing} 个分区选出最完整的在线副本。`,
+    awaited && `在此之前，它会等待 broker ${awaited}，因为崩溃后那里可能有更新的消息。`,
+    blocked &&
+      `有 ${blocked} 个分区不会进行选举，因为只有 broker ${onlyOn} 保存着全部消息。请启动这些 broker。如果无法启动，请参见 docs/operate/troubleshooting.md 中的“Offline partitions”。`,
+  ]
+  return sentences.filter(Boolean).join('') || (running ? ALL_RUNNING : '请启动保存其副本的 broker。')
+}
+
 export const chinese: Texts = {
   // Page layout
   menu: '菜单',
@@ -85,19 +96,19 @@ export const chinese: Texts = {
   needsYou: (count) => `有 ${count} 个问题需要处理`,
   look: '查看',
   problems: {
-    'brokers-missing': ({ broker, host }) => ({
+    'brokers-missing': ({ broker, host, unserved }) => ({
       message: `${host === undefined ? '' : `主机 ${host} 已宕机。`}无法连接 broker ${broker}。`,
       advice:
         host === undefined
-          ? '请查看该 broker 的日志并重新启动它。在此期间，其他 broker 会接管它的分区。'
-          : '请检查该主机及其网络，然后启动其上的 broker。在此期间，其他主机会接管它的分区。',
+          ? `请查看该 broker 的日志并重新启动它。${unserved ? '' : '在此期间，其他 broker 会接管它的分区。'}`
+          : `请检查该主机及其网络，然后启动其上的 broker。${unserved ? '' : '在此期间，其他主机会接管它的分区。'}`,
     }),
-    'brokers-silent': ({ broker, reason }) => ({
+    'brokers-silent': ({ broker, reason, unserved }) => ({
       message: reason === undefined ? `Broker ${broker} 没有响应。` : `无法查询 broker ${broker}：${reason}`,
       advice:
         reason !== undefined
           ? '请检查它的证书、listener 配置和日志。'
-          : '请检查它的机器、网络、advertised.listeners 和日志。其他 broker 稍后会接管它的分区。',
+          : `请检查它的机器、网络、advertised.listeners 和日志。${unserved ? '' : '其他 broker 稍后会接管它的分区。'}`,
     }),
     'task-failing': ({ broker, task, reason }) => ({
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
@@ -132,13 +143,13 @@ export const chinese: Texts = {
         '集群已暂停：元数据存储中的元数据丢失或已过时，或者运维人员请求了恢复。broker 不读写记录，也不删除任何数据。',
       advice: '请先检查 metadata.store 是否写错。如果没有，请启动所有 broker，然后运行 ottla cluster recover。',
     }),
-    'no-leader': ({ topic, partitions, running }) => ({
-      message: `主题“${topic}”有 ${partitions} 个分区没有 leader，无法读写。`,
-      advice: running ? ALL_RUNNING : '请启动保存其副本的 broker。',
+    'no-leader': (values) => ({
+      message: `主题“${values.topic}”有 ${values.partitions} 个分区没有 leader，无法读写。`,
+      advice: leaderlessAdvice(values),
     }),
-    'topics-without-leader': ({ topics, partitions, running }) => ({
-      message: `${topics} 个主题的 ${partitions} 个分区没有 leader，无法读写。`,
-      advice: running ? ALL_RUNNING : '请启动保存其副本的 broker。',
+    'topics-without-leader': (values) => ({
+      message: `${values.topics} 个主题的 ${values.partitions} 个分区没有 leader，无法读写。`,
+      advice: leaderlessAdvice(values),
     }),
     'directory-failed': ({ broker, path }) => ({
       message: `Broker ${broker} 无法使用日志目录 ${path}。`,

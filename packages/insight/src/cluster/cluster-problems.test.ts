@@ -126,3 +126,63 @@ test('an impaired disk hides neither rejected writes nor other causes', () => {
     ['directory-failed 3', 'task-failing 2', 'task-failing 3'],
   )
 })
+
+/** The advice while broker 3 is away, for one topic whose partitions have these leaders and ISRs. */
+function adviceFor(states: [leader: number, isr: number[]][], more: Partial<Parameters<typeof problemsOf>[0]> = {}) {
+  const partitions = states.map(([leader, isr], partition) => {
+    return { partition, leader, isr, replicas: [1, 2, 3], leaderEpoch: 0, offlineReplicas: [3], error: null }
+  })
+  const topics = [{ name: 't', topicId: '', isInternal: false, error: null, partitions }]
+  const brokers = [1, 2, ...(more.silent ?? [])].map((id) => ({ id, disks: [] }))
+  const state = { topics, brokers, directories: [], silent: [], ...more } as Parameters<typeof problemsOf>[0]
+  return Object.fromEntries(problemsOf(state).map(({ code, advice }) => [code, advice]))
+}
+
+test('says that other brokers serve the partitions of an absent broker only if they serve all of them', () => {
+  assert.match(adviceFor([[1, [1, 2]]])['brokers-missing']!, /other brokers serve/)
+  assert.doesNotMatch(
+    adviceFor([
+      [1, [1, 2]],
+      [-1, []],
+    ])['brokers-missing']!,
+    /serve/,
+  )
+  assert.match(adviceFor([[3, [3, 1]]], { silent: [3] })['brokers-silent']!, /take over/)
+  assert.doesNotMatch(
+    adviceFor(
+      [
+        [3, [3, 1]],
+        [3, [3]],
+      ],
+      { silent: [3] },
+    )['brokers-silent']!,
+    /take over/,
+  )
+})
+
+for (const [dueInMs, expected] of [
+  [
+    [290_000, 10_000],
+    /^The controller will elect .* replica within 5 minutes. Until then it waits for broker 3,[^.]*.$/,
+  ],
+  [[1, 40_500], /replica within 41 s/],
+  [[0, 0], /replica as soon as one reports/],
+  [[-1, -1], /^No election will follow, because only broker 3 has all the records. Start it./],
+  [[-1, 5000], /replica for 1 of them within 5 s.* No election will follow for 1 of them/],
+  [[], /^Start the brokers that host its replicas.$/],
+] as const) {
+  test(`says whether an election will follow, if the controller reports [${dueInMs}] ms`, () => {
+    const own = dueInMs.map((ms, partition) => ({ topic: 't', partition, awaited: [3], dueInMs: ms }))
+    const elections = [...own, { topic: 'other', partition: 0, awaited: [9], dueInMs: -1 }]
+    assert.match(
+      adviceFor(
+        [
+          [-1, []],
+          [-1, []],
+        ],
+        { elections },
+      )['no-leader']!,
+      expected,
+    )
+  })
+}

@@ -2,6 +2,7 @@
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, HostSummary } from '../views.ts'
 import { DiskSymptoms } from './disk-symptoms.ts'
+import { type ElectionOutlook, leaderlessAdvice } from './leaderless-advice.ts'
 import type { UnreadBroker } from './log-directories.ts'
 import type { Finding } from './problem-identity.ts'
 import { isUnderMinIsr, isUnderReplicated } from './replication.ts'
@@ -16,6 +17,7 @@ interface Found {
   /** The brokers that could not be queried for another reason. */
   readonly unreadable?: readonly UnreadBroker[]
   readonly failures?: readonly TaskFailure[]
+  readonly elections?: readonly ElectionOutlook[]
   /** The `min.insync.replicas` of the under-replicated topics, where it is known. */
   readonly minimums?: ReadonlyMap<string, number>
 }
@@ -27,8 +29,6 @@ const DISK_SHARE_EMPTY = 0.05
  * all.
  */
 const TOPICS_NAMED_MAX = 5
-const ALL_RUNNING =
-  'All brokers with a replica are running, but their data may be stale or missing. Check their logs, and that each has its current disk. To accept a loss, see: ottla cluster elect-leaders --unclean'
 
 /**
  * The tasks that are conditions of the broker itself. Their message has the problem in its first sentence, and then the
@@ -87,13 +87,15 @@ function* missingBrokers({ topics, brokers, hosts = [] }: Found, { unusable }: D
   const missing = [...wanted].filter((id) => !alive.has(id) && !unusable.has(id)).toSorted((a, b) => a - b)
   if (missing.length === 0) return
   const broker = missing.join(', ')
+  const unserved = unservedWithout(missing, topics)
+  const meanwhile = (others: string) => (unserved ? '' : ` Meanwhile the other ${others} serve its partitions.`)
   const problem: Finding = {
     severity: 'error',
     message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${broker} cannot be reached.`,
-    advice: 'Check the broker log, and restart the broker. Meanwhile the other brokers serve its partitions.',
+    advice: `Check the broker log, and restart the broker.${meanwhile('brokers')}`,
     page: '/brokers',
     code: 'brokers-missing',
-    values: { broker },
+    values: { broker, ...(unserved && { unserved }) },
   }
   const lost = hosts.filter((host) => !host.brokers.some((id) => alive.has(id))).map(({ name }) => name)
   if (lost.length === 0) return yield problem
@@ -101,23 +103,35 @@ function* missingBrokers({ topics, brokers, hosts = [] }: Found, { unusable }: D
   yield {
     ...problem,
     message: `${lost.length === 1 ? `Host ${host} is` : `Hosts ${host} are`} down. ${problem.message}`,
-    advice: 'Check the host and its network, and start its brokers. Meanwhile the other hosts serve its partitions.',
-    values: { broker, host },
+    advice: `Check the host and its network, and start its brokers.${meanwhile('hosts')}`,
+    values: { ...problem.values, host },
   }
 }
 
-function* unresponsiveBrokers({ silent, failures = [] }: Found): Generator<Finding> {
+function* unresponsiveBrokers({ topics, silent, failures = [] }: Found): Generator<Finding> {
   if (silent.length === 0) return
   const broker = silent.join(', ')
   const when = failures.some(({ task }) => task === 'metadata-store') ? 'when the metadata store is back' : 'shortly'
+  const unserved = unservedWithout(silent, topics)
+  const takeover = unserved ? '' : ` The other brokers will take over its partitions ${when}.`
   yield {
     severity: 'error',
     message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'is' : 'are'} not responding.`,
-    advice: `Check its host, network, advertised.listeners and log. The other brokers will take over its partitions ${when}.`,
+    advice: `Check its host, network, advertised.listeners and log.${takeover}`,
     page: '/brokers',
     code: 'brokers-silent',
-    values: { broker },
+    values: { broker, ...(unserved && { unserved }) },
   }
+}
+
+/** Whether a partition of these brokers has no leader, or no in-sync replica on another broker. */
+function unservedWithout(ids: readonly number[], topics: readonly TopicDescription[]): boolean {
+  const isOneOfThem = (id: number) => ids.includes(id)
+  return topics.some(({ partitions }) =>
+    partitions.some(
+      ({ leader, replicas, isr }) => replicas.some(isOneOfThem) && (leader < 0 || isr.every(isOneOfThem)),
+    ),
+  )
 }
 
 function* unreadableBrokers({ unreadable = [] }: Found): Generator<Finding> {
@@ -134,20 +148,12 @@ function* unreadableBrokers({ unreadable = [] }: Found): Generator<Finding> {
   }
 }
 
-function* leaderless({ topics, brokers }: Found): Generator<Finding> {
-  const alive = new Set(brokers.map(({ id }) => id))
-  /** Starting brokers helps only if one of them is down. */
-  const remedy = (whose: string, name?: string) => {
-    const partitions = topics.flatMap((topic) => (name === undefined || topic.name === name ? topic.partitions : []))
-    const isAnyDown = partitions.some(({ leader, replicas }) => leader < 0 && replicas.some((id) => !alive.has(id)))
-    return isAnyDown
-      ? { advice: `Start the brokers that host ${whose} replicas.`, values: {} }
-      : { advice: ALL_RUNNING, values: { running: true as const } }
-  }
+function* leaderless(state: Found): Generator<Finding> {
+  const { topics } = state
   const found = affected(topics, ({ leader }) => leader < 0)
   if (found.length > TOPICS_NAMED_MAX) {
     const partitions = found.reduce((sum, [, one]) => sum + one, 0)
-    const { advice, values } = remedy('their')
+    const { advice, values } = leaderlessAdvice(topics, state)
     yield {
       severity: 'error',
       message: `${partitions} partitions of ${found.length} topics have no leader: produce and fetch requests fail.`,
@@ -159,7 +165,10 @@ function* leaderless({ topics, brokers }: Found): Generator<Finding> {
     return
   }
   for (const [topic, count] of found) {
-    const { advice, values } = remedy('its', topic)
+    const { advice, values } = leaderlessAdvice(
+      topics.filter(({ name }) => name === topic),
+      state,
+    )
     yield {
       severity: 'error',
       message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: produce and fetch requests fail.`,

@@ -91,3 +91,17 @@ test("each topic's own min.insync.replicas decides whether it is reported as rej
   const { severity, values } = (await read()).problems.find(({ kind }) => kind === 'under-replicated')!
   assert.deepEqual([severity, values.partitions, values.underMinIsr], ['error', 2, 1])
 })
+
+test('the controller names the stopped broker that alone has the records of an offline partition', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { time, client, brokers, stop, read } = await startCluster(stack, ['a', 'b', 'c'])
+  await time.until(createTopics(client, [{ name: 'orders', assignments: [[3], [1]] }]))
+  await stop(brokers[2]!)
+  assert.deepEqual(
+    (await read()).problems.map(({ values }) => values),
+    [
+      { broker: '3', unserved: true },
+      { topic: 'orders', partitions: 1, blocked: 1, onlyOn: '3' },
+    ],
+  )
+})

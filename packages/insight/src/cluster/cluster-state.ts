@@ -11,7 +11,7 @@ import { brokerHosts } from './broker-hosts.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { hostSummaries } from './host-summaries.ts'
 import { readMinimums } from './in-sync-minimums.ts'
-import { logDirectories, probeBrokers, RESPONSE_MS_MAX, taskFailures } from './log-directories.ts'
+import { electionOutlooks, logDirectories, probeBrokers, RESPONSE_MS_MAX, taskFailures } from './log-directories.ts'
 import { hasHiddenTopics, withStoppedBrokers } from './omissions.ts'
 import { isUnderReplicated, withReassignments } from './replication.ts'
 
@@ -55,7 +55,8 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
   // A broker on hold closes the connection when it is asked for its settings, and a silent one would delay the view a
   // second time.
   const isOnHold = failures.some(({ task }) => task === 'metadata-hold')
-  const [hostById, minimums] = await Promise.all([
+  const asksElections = seesBrokers && !isOnHold && partitions.some(({ leader }) => leader < 0)
+  const [hostById, minimums, { items: elections }] = await Promise.all([
     brokerHosts(
       client,
       cluster.brokers.map((one) =>
@@ -63,6 +64,10 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
       ),
     ),
     minimumsOfUnderReplicated({ client, memory }, isOnHold ? [] : topics),
+    electionOutlooks(
+      client,
+      asksElections ? nodeIds.filter((id) => id === cluster.controllerId && !silent.includes(id)) : [],
+    ),
   ])
   const brokers = alive.map(({ nodeId: id, host, port, rack }) => {
     const known = { id, address: `${host}:${port}`, host: hostById.get(id)!, rack, utilization: null }
@@ -76,6 +81,7 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     directories,
     failures,
     minimums,
+    elections,
     silent: unread.flatMap(({ nodeId, reason }) => (reason === null ? [nodeId] : [])),
     unreadable: unread.filter(({ reason }) => reason !== null),
   })

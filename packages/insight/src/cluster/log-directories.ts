@@ -10,6 +10,8 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { ProtocolError } from '@ottla/protocol'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { DescribeElections } from '@ottla/protocol/apis/10014-describe-elections.ts'
+import type { ElectionOutlook } from './leaderless-advice.ts'
 
 /** The timeout is short because an unhealthy broker must be reported promptly. */
 export const RESPONSE_MS_MAX = 2_000
@@ -41,6 +43,14 @@ export function taskFailures(client: Client, nodeIds: readonly number[]): Promis
     const call = { api: DescribeTaskFailures, request: {}, reads: true, nodeId }
     const { failures } = await adminRequest(client, call, { timeoutMs: RESPONSE_MS_MAX })
     return failures.map((failure) => ({ nodeId, ...failure }))
+  })
+}
+
+/** Only the controller lists partitions. */
+export function electionOutlooks(client: Client, nodeIds: readonly number[]): Promise<Responses<ElectionOutlook>> {
+  return askEach(nodeIds, async (nodeId) => {
+    const call = { api: DescribeElections, request: {}, reads: true, nodeId }
+    return [...(await adminRequest(client, call, { timeoutMs: RESPONSE_MS_MAX })).partitions]
   })
 }
 

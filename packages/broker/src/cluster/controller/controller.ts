@@ -64,7 +64,7 @@ import { planFailedLogs } from './failed-log-plans.ts'
 import { planUpdateFeatures } from './feature-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 import { IsrRequests } from './isr-requests.ts'
-import { planBalanceLeaders, planElectLeaders, type Recovery } from './leader-election-plans.ts'
+import { type ElectionOutlook, planBalanceLeaders, planElectLeaders, type Recovery } from './leader-election-plans.ts'
 import type { LeaderTransfers } from './leader-transfers.ts'
 import { planUnregisterBroker } from './liveness-plans.ts'
 import { MetadataWriter } from './metadata-writer.ts'
@@ -175,6 +175,11 @@ export class Controller implements ControllerClient, AsyncDisposable {
 
   get isActive(): boolean {
     return this.#term !== null
+  }
+
+  /** Empty unless this broker is the controller. */
+  electionOutlooks(): ElectionOutlook[] {
+    return this.#term?.electionOutlooks() ?? []
   }
 
   /** Resolves when this broker becomes the controller. */

@@ -89,6 +89,14 @@ export class ElectionScheduler implements AsyncDisposable {
     }
   }
 
+  /** The time until the election stops waiting for its candidates. */
+  leftMs(election: DueElection): number {
+    const { config, clock } = this.#options
+    const nowMs = clock.monotonicMs()
+    const sinceMs = this.#dueSinceMs.get(keyOf(election)) ?? nowMs
+    return Math.max(0, Math.ceil(sinceMs + config().int('unclean.recovery.timeout.ms') - nowMs))
+  }
+
   /** Must be called after the term has ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#timer?.cancel()

@@ -15,6 +15,7 @@ import type { ElectLeaders } from '../commands/controller-client.ts'
 import {
   type DueElection,
   dueElections,
+  electionOutlooks,
   isResponseValid,
   planBalanceLeaders,
   planElectLeaders,
@@ -265,6 +266,34 @@ for (const [rule, partition, cluster, expected] of DUE) {
     })
     const usual = { topicId: TOPIC_ID, topic: 't', index: 1, leaderEpoch: 4, isUnclean: false, awaited: [] }
     assert.deepEqual(due, expected === null ? [] : [{ ...usual, ...expected }])
+  })
+}
+
+const OUTLOOKS: readonly [
+  rule: string,
+  Partial<PartitionImage>,
+  Cluster,
+  [awaited: number[], dueInMs: number] | null,
+][] = [
+  ['a running candidate is elected after the timeout', IN_DOUBT, { fenced: [2] }, [[2], 7000]],
+  ['a replica that was out of sync is never elected', { ...LEADERLESS, elr: [3] }, { fenced: [3] }, [[3], -1]],
+  ['nobody is elected while all candidates are offline', IN_DOUBT, { fenced: [1, 2] }, [[1, 2], -1]],
+  ['an only replica is awaited', { replicas: [1], isr: [1], leader: 1 }, { fenced: [1], configs: UNCLEAN }, [[1], -1]],
+  ['a damaged replica is awaited', DAMAGED, { fenced: [1] }, [[1], -1]],
+  ['an unclean election waits for nobody', { ...LEADERLESS, elr: [3] }, { fenced: [3], configs: UNCLEAN }, null],
+  ['a clean election waits for nobody', { ...LEADERLESS, elr: [2, 3] }, { fenced: [3] }, null],
+  ['no broker helps a partition without candidates', LEADERLESS, { fenced: [3] }, null],
+]
+for (const [rule, partition, cluster, expected] of OUTLOOKS) {
+  test(`election outlooks: ${rule}`, () => {
+    const image = clusterImage([partition], cluster)
+    for (const isGraceOver of [true, false]) {
+      const outlooks = electionOutlooks(image, { config: CONFIG, isGraceOver, seenSessions: new Map() }, () => 7000)
+      assert.deepEqual(
+        outlooks.map(({ awaited, dueInMs }) => [awaited, dueInMs]),
+        expected === null ? [] : [expected],
+      )
+    }
   })
 }
 

@@ -64,6 +64,16 @@ export interface DueElection {
   readonly needsOperator?: true
 }
 
+/** What a leaderless partition is waiting for. */
+export interface ElectionOutlook {
+  readonly topic: string
+  readonly partition: number
+  /** The unavailable brokers that have, or may have, all committed records. */
+  readonly awaited: readonly number[]
+  /** The longest time until a leader is elected without these brokers, or -1 if none will be. */
+  readonly dueInMs: number
+}
+
 interface ElectionOptions {
   readonly config: BrokerConfig
   /** The responses to `uncleanQueries`. */
@@ -188,6 +198,36 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
       ]
     })
   })
+}
+
+/**
+ * Tells an operator whether each leaderless partition will get a leader by itself. `leftMs` returns how long a due
+ * election still waits. Omits a partition that waits neither for a broker nor for the timeout: one that has lost all
+ * its candidates, and one that is about to get a leader.
+ */
+export function electionOutlooks(
+  image: MetadataImage,
+  options: LivenessOptions,
+  leftMs: (election: DueElection) => number,
+): ElectionOutlook[] {
+  const rulesOf = electionRules(image, options.config)
+  const due = new Map(dueElections(image, options).map((one) => [partitionKey(one.topicId, one.index), one]))
+  const outlookOf = (topic: TopicImage, partition: PartitionImage) => {
+    const election = due.get(partitionKey(topic.id, partition.index))
+    if (election?.needsOperator || election?.isUnclean) return null
+    if (election !== undefined) return { awaited: election.awaited, dueInMs: leftMs(election) }
+    const rules = rulesOf(topic)
+    if (rules.allowsUnclean && partition.replicas.some(rules.isEligible)) return null
+    const { damagedReplica } = partition
+    const awaited = damagedReplica === undefined ? possibleLeaders(partition) : [damagedReplica]
+    return awaited.length === 0 || awaited.some(rules.isEligible) ? null : { awaited, dueInMs: -1 }
+  }
+  return [...image.topicsByName.values()].flatMap((topic) =>
+    topic.partitions.flatMap((partition) => {
+      const outlook = hasLeader(image, partition) ? null : outlookOf(topic, partition)
+      return outlook === null ? [] : [{ topic: topic.name, partition: partition.index, ...outlook }]
+    }),
+  )
 }
 
 function dueOfDamaged({ id, name }: TopicImage, partition: PartitionImage, rules: TopicRules): DueElection {

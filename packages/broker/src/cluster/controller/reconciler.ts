@@ -7,7 +7,7 @@ import { aborted } from '@ottla/base'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
 import { hasImpairedDisks } from './demotions.ts'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
-import { dueElections } from './leader-election-plans.ts'
+import { dueElections, type ElectionOutlook, electionOutlooks } from './leader-election-plans.ts'
 import type { LeaderTransfers } from './leader-transfers.ts'
 import { type LivenessOptions, needsReconciling, planLiveness } from './liveness-plans.ts'
 import type { MetadataWriter } from './metadata-writer.ts'
@@ -65,6 +65,10 @@ export class Reconciler {
 
   get isOver(): boolean {
     return this.#options.ended.aborted
+  }
+
+  electionOutlooks(): ElectionOutlook[] {
+    return electionOutlooks(this.#options.watcher.image, this.#liveness, (due) => this.#elections.leftMs(due))
   }
 
   /** Reconciles after each change of sessions, registrations or settings, until the term ends. */

@@ -67,6 +67,7 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
+import { DescribeElections } from '@ottla/protocol/apis/10014-describe-elections.ts'
 import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
 import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import { DescribeRevision } from '@ottla/protocol/apis/10023-describe-revision.ts'
@@ -248,6 +249,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(ExplainAccess, async () => (await import('../10030-explain-access.ts')).explainAccess(parts)),
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
     lazy(DescribeLoad, async () => (await import('../10012-describe-load.ts')).describeLoad(parts)),
+    lazy(DescribeElections, async () => (await import('../10014-describe-elections.ts')).describeElections(parts)),
     lazy(DescribeBalancer, async () => (await import('../10040-describe-balancer.ts')).describeBalancer(parts)),
     lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
     lazy(PrepareLeaderTransfer, async () =>

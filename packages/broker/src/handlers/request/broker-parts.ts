@@ -10,6 +10,7 @@ import type { DeletedTopics, MetadataImage, SupportedFeature } from '@ottla/meta
 import type { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ControllerClient, Outcome } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
+import type { ElectionOutlook } from '../../cluster/controller/leader-election-plans.ts'
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts'
 import type { ShareOffsets } from '../../coordinator/group/share/share-offsets.ts'
 import type { ShareCoordinator } from '../../coordinator/share/share-coordinator.ts'
@@ -84,6 +85,8 @@ export interface BrokerParts {
   mirrors(): Iterable<DescribedMirror>
   /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
   verifyLink(request: VerifyRequest): Promise<Verification>
+  /** What the leaderless partitions are waiting for. Empty unless this broker is the controller. */
+  electionOutlooks(): readonly ElectionOutlook[]
   readonly health: Pick<TaskHealth, 'failures'>
   /** The time since the process started in which its event loop did not wait for events. */
   readonly eventLoopBusyMs: () => number
