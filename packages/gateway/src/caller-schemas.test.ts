@@ -104,3 +104,25 @@ test('with a list of shown fields, no other field leaves in a key, a value or a 
   for (const query of ['', '?decode=true'])
     assert.match((await fixture.gateway.request(URL + query)).text, /^(?!.*secret).*public.*"masked":true/)
 })
+
+test('with protobufJson, a bytes field takes base64, and without it text, also in turns', async () => {
+  const schema = 'syntax = "proto3"; message M { int64 id = 1; bytes digest = 2; }'
+  await using fixture = await gatewayFixture({ call: registryWith(schema, 'PROTOBUF') })
+  const post = (query: string, body: string) => fixture.gateway.request(`${URL}?${query}`, { body })
+  const [base64, text] = ['encode=value&protobufJson=true', 'encode=value']
+  for (const query of [base64, text, base64]) await post(query, '{"digest":"AQID"}')
+  await post(base64, '{"id":"7","digest":"AQID"}')
+  assert.match((await post(base64, '{"digest":"a b"}')).json.message, /digest: expected base64/)
+  assert.match((await post(text, '{"id":"7","digest":"AQID"}')).json.message, /protobufJson=true/)
+  assert.match((await post('protobufJson=true', '{}')).json.message, /needs encode/)
+  const { text: lines } = await fixture.gateway.request(`${URL}?decode=true`)
+  assert.deepEqual(
+    Array.from(lines.matchAll(/"value":(.*),"headers"/g), ([, value]) => value),
+    [
+      '{"id":0,"digest":"0x010203"}',
+      '{"id":0,"digest":"AQID"}',
+      '{"id":0,"digest":"0x010203"}',
+      '{"id":7,"digest":"0x010203"}',
+    ],
+  )
+})

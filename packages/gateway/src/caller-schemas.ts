@@ -7,9 +7,16 @@ import type { HttpClient } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { RegistryConnection, SchemaRegistry } from '@ottla/client/registry'
+import { RegistryConnection, SchemaRegistry, schemaOf } from '@ottla/client/registry'
 import { jsonBytes } from '@ottla/insight/record-json'
-import { type JsonEncoder, jsonEncoder, type Masks, RecordReader, Schemas } from '@ottla/insight/records'
+import {
+  type JsonEncoder,
+  jsonEncoder,
+  type Masks,
+  protobufJsonConversion,
+  RecordReader,
+  Schemas,
+} from '@ottla/insight/records'
 import type { Content, ReasonCode } from '@ottla/insight/views'
 import { HttpError } from '@ottla/service'
 import { RecentResults } from './recent-results.ts'
@@ -21,6 +28,12 @@ export interface RegistryAccess {
 }
 
 export type Part = 'key' | 'value'
+
+export interface EncodingOptions {
+  readonly part: Part
+  /** Whether the bytes fields of a Protobuf schema are base64. */
+  readonly protobufJson: boolean
+}
 
 /** Encodes JSON text with a schema. Rejects if the text is not JSON, or does not match the schema. */
 export type Encode = (json: string) => Promise<Buffer>
@@ -89,10 +102,10 @@ export class CallerSchemas {
   }
 
   /** Returns an encoder for the latest schema of the topic's subject. Rejects with HttpError. */
-  encoderOf(topic: string, part: Part): Promise<Encode> {
+  encoderOf(topic: string, { part, protobufJson }: EncodingOptions): Promise<Encode> {
     const subject = `${topic}-${part}`
-    return this.#latest.get(subject, async () => {
-      const encode = await this.#latestFormat(subject).catch((error) => {
+    return this.#latest.get(`${protobufJson} ${subject}`, async () => {
+      const encode = await this.#latestFormat(subject, protobufJson).catch((error) => {
         throw registryFailure(error, subject)
       })
       return async (json) => {
@@ -105,13 +118,17 @@ export class CallerSchemas {
     })
   }
 
-  async #latestFormat(subject: string): Promise<JsonEncoder> {
+  async #latestFormat(subject: string, protobufJson: boolean): Promise<JsonEncoder> {
     if (this.#registry === null)
       throw new HttpError(400, 'No schema registry is configured: set gateway.schema.registry.url')
     const { connection, formats } = this.#registry
     const latest = await connection.requestObject({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
     const [id, type] = [Number(latest['id']), latest['schemaType']]
-    return await this.#formats.get(`${id} ${subject}`, async () => jsonEncoder(formats, { id, type }))
+    return await this.#formats.get(`${id} ${protobufJson} ${subject}`, async () => {
+      const isBase64 = protobufJson && type === 'PROTOBUF'
+      const convert = isBase64 ? await protobufJsonConversion(await schemaOf(connection, latest), null) : undefined
+      return jsonEncoder(formats, { id, type, convert })
+    })
   }
 
   async #displayed(record: ConsumerRecord, { decode, isJob = false }: JsonOptions): Promise<string> {

@@ -57,6 +57,11 @@ export const WRITE_RECORDS: RouteDefinition = {
         'Whether the key, the value or both are JSON to be encoded with the latest schema of the subject NAME-key or NAME-value.',
       schema: { type: 'string', enum: ['value', 'key', 'both'] },
     },
+    protobufJson: {
+      description:
+        "With `encode`: the JSON is that of Protobuf's libraries, in which bytes are base64 and not text. Other schema types ignore it.",
+      schema: FLAG,
+    },
   },
   request: {
     bytesMax: WRITE_BYTES_MAX,

@@ -7,7 +7,7 @@ import { textEncoding } from '@ottla/base'
 import { type ProducerRecord, sizeOf } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines } from '@ottla/insight/record-json'
 import { HttpError, jsonCost } from '@ottla/service'
-import type { Part } from '../caller-schemas.ts'
+import type { EncodingOptions, Part } from '../caller-schemas.ts'
 import { type Call, invalid } from '../route.ts'
 import { contentModeOf, forEachEvent, isJsonObject } from './cloud-events.ts'
 import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
@@ -57,6 +57,8 @@ export interface RecordsPlan {
   readonly isEmptyNull: boolean
   /** The parts that are JSON to be encoded with a schema. */
   readonly encoded: readonly Part[]
+  /** Whether that JSON has base64 in the bytes fields of a Protobuf schema. */
+  readonly protobufJson: boolean
 }
 
 /** Creates an error for an invalid record in the request. */
@@ -80,12 +82,15 @@ export function planOf(call: Pick<Call, 'query' | 'headers'>): RecordsPlan {
   const [key, partition, timestampMs] = [query.text('key'), query.integer('partition'), query.integer('timestamp')]
   const optional = { ...(partition !== null && { partition }), ...(timestampMs !== null && { timestampMs }) }
   const encode = query.text('encode')
+  const protobufJson = query.flag('protobufJson')
+  if (protobufJson && encode === null) throw invalid('The query parameter protobufJson needs encode')
   return {
     form,
     shared: { key, headers: sharedHeadersOf(call, mode), ...optional },
     isTombstone: query.flag('tombstone'),
     isEmptyNull: mode === 'binary',
     encoded: (['key', 'value'] as const).filter((part) => encode === part || encode === 'both'),
+    protobufJson,
   }
 }
 
@@ -115,7 +120,7 @@ export async function recordsOf(
       records.push({ record, line })
     })
   }
-  for (const part of plan.encoded) await encode(records, { call, part })
+  for (const part of plan.encoded) await encode(records, { call, part, protobufJson: plan.protobufJson })
   // A producer may hold the records for many seconds.
   call.body.keep(records.reduce((sum, { record }) => sum + retainedBytes(record), 0))
   return records
@@ -208,9 +213,10 @@ function utf8Of(body: Buffer): Buffer {
  * Encodes the keys or values of the records in place. Null is passed through unencoded, so that a tombstone needs no
  * schema.
  */
-async function encode(records: RequestRecord[], { call, part }: { call: Call; part: Part }): Promise<void> {
+async function encode(records: RequestRecord[], { call, ...options }: { call: Call } & EncodingOptions): Promise<void> {
+  const { part } = options
   if (records.every(({ record }) => record[part] == null)) return
-  const encodeJson = await call.schemas.encoderOf(call.name, part)
+  const encodeJson = await call.schemas.encoderOf(call.name, options)
   for (const [i, { record, ...place }] of records.entries()) {
     const given = record[part] ?? null
     if (given === null) continue

@@ -62,7 +62,9 @@ export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array 
       doubt = null
       const bytes = writer.write(type, reader.message(type, value, 0))
       if (doubt === null) return bytes
-      throw new ValueError(`${doubt}, or send it with ottla produce --protobuf-json`)
+      throw new ValueError(
+        `${doubt}, or send it with ottla produce --protobuf-json, or with protobufJson=true over HTTP`,
+      )
     }
   }
 }
