@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UsageError } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
-import { offsetsFileWithTimes, parseOffsetsFile } from './offsets-file.ts'
+import { offsetsFile, offsetsFileWithTimes, parseOffsetsFile } from './offsets-file.ts'
 
 const EXPECTED = [
   { topic: 'a-long.name-of-a-topic-here', partition: 0, offset: 12 },
@@ -58,4 +58,16 @@ test('an offsets file with timestamps round-trips', () => {
     parseOffsetsFile(offsetsFileWithTimes(rows), 'g'),
     rows.map(({ nextMs, lastMs, ...place }) => ({ ...place, times: { nextMs, lastMs } })),
   )
+})
+
+test('a name that looks like a formula is written with an apostrophe, and is read with or without it', () => {
+  const offsets = ['-A1', 'a-b'].map((topic) => ({ topic, partition: 0, offset: 5 }))
+  assert.equal(offsetsFile(offsets), "'-A1,0,5\na-b,0,5\n")
+  const texts = [
+    offsetsFile(offsets),
+    '-A1,0,5\na-b,0,5',
+    "'=g,'-A1,0,5\n'=g,a-b,0,5\nh,a-b,0,9",
+    '=g,-A1,0,5\n=g,a-b,0,5',
+  ]
+  for (const text of texts) assert.deepEqual(parseOffsetsFile(text, '=g'), offsets, text)
 })

@@ -6,7 +6,11 @@
  * that the group has not read. If the group has read all records, `last-time` is the timestamp of the last record
  * instead. Both are empty for a partition without records. These timestamps locate the group's position in a copy of
  * the topic that has different offsets.
+ *
+ * A name that a spreadsheet would take for a formula, such as the topic `-A1`, is written with an apostrophe. It is read
+ * with or without that.
  */
+import { csvCell, withoutFormulas } from '@ottla/insight/csv-cell'
 import { parseWhole, UsageError } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
 import type { ReadTimes } from './reading/record-times.ts'
@@ -24,8 +28,12 @@ const TOPIC_NAME = /^[\w.-]+$/
 const COLUMNS = ['group', 'topic', 'partition', 'offset']
 const [NEXT_TIME, LAST_TIME] = ['next-time', 'last-time']
 
+export function offsetsFile(rows: readonly GivenOffset[]): string {
+  return rows.map(({ topic, partition, offset }) => `${csvCell(topic)},${partition},${offset}\n`).join('')
+}
+
 export function offsetsFileWithTimes(rows: readonly (GivenOffset & ReadTimes)[]): string {
-  const lines = rows.map((row) => [row.topic, row.partition, row.offset, row.nextMs, row.lastMs].join(','))
+  const lines = rows.map((row) => [csvCell(row.topic), row.partition, row.offset, row.nextMs, row.lastMs].join(','))
   return `${[[...COLUMNS.slice(1), NEXT_TIME, LAST_TIME].join(','), ...lines].join('\n')}\n`
 }
 
@@ -37,7 +45,9 @@ export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
   const rows = parseRows(text)
   const named = columnsOf(rows[0])
   const given = (named === null ? rows : rows.slice(1)).map((row) => offsetOf(row, named))
-  const mine = given.filter(({ group }) => group === null || group === groupId)
+  const escaped = withoutFormulas(groupId)
+  const name = given.some(({ group }) => group === escaped) ? escaped : groupId
+  const mine = given.filter(({ group }) => group === null || group === name)
   if (given.length === 0) throw new UsageError('The file has no offsets')
   if (mine.length === 0) {
     const groups = [...new Set(given.map(({ group }) => `"${group}"`))].join(', ')
@@ -59,7 +69,8 @@ function columnsOf(first: Row | undefined): readonly string[] | null {
 function offsetOf({ cells, line }: Row, named: readonly string[] | null) {
   const columns = named ?? (cells.length === COLUMNS.length ? COLUMNS : COLUMNS.slice(1))
   const cell = (name: string): string | null => cells[columns.indexOf(name)] ?? null
-  const [topic, partition, offset] = [cell('topic'), cell('partition'), cell('offset')]
+  const topic = cell('topic')?.replace(/^'-/, '-') ?? null
+  const [partition, offset] = [cell('partition'), cell('offset')]
   const isWhole = topic !== null && topic !== '' && partition !== null && offset !== null
   if (!isWhole || cells.length > columns.length)
     throw new UsageError(

@@ -749,6 +749,7 @@ test('records that are deleted during a scan are reported', async () => {
 test('text values are escaped for terminal, spreadsheet and JSON output', async () => {
   const query = `select '=1+1' as "@a", -1 as n, '' as e, null as z, 'a,"b"' as q, chr(27) || chr(155) as c`
   assert.deepEqual(await csv(query), [`'@a,n,e,z,q,c`, `'=1+1,-1,"",,"a,""b""",\x1b\x9b`])
+  assert.deepEqual(await csv(`select 'x;=1+1;y' as a, '＝1' as b, '-5' as c`), ['a,b,c', `"x;'=1+1;y",'＝1,-5`])
   assert.match((await csv(query, '--keep-formulas'))[1]!, /^=1/)
   assert.match(await ottla(['sql', query]), /\\u001b\\u009b/)
   assert.match((await jsonl(query))[0]!, /"c":"\\u001b\\u009b"/i)

@@ -3,7 +3,7 @@ import { deleteGroupOffsets } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
-import { offsetsFileWithTimes } from '../offsets-file.ts'
+import { offsetsFile, offsetsFileWithTimes } from '../offsets-file.ts'
 import { warnOfHiddenTopics, warnOfUndeletable } from '../omissions.ts'
 import { NOTHING_DELETED, table } from '../output.ts'
 import { parseTopicPartitions, partitionsOf } from '../topic-partitions.ts'
@@ -24,7 +24,7 @@ export async function exportOffsets(
     const times = await readTimesOf(client, committed, signal)
     return await print(context, offsetsFileWithTimes(committed.map((row, i) => ({ ...row, ...times[i]! }))))
   }
-  for (const { topic, partition, offset } of committed) await print(context, `${topic},${partition},${offset}\n`)
+  await print(context, offsetsFile(committed))
 }
 
 export async function deleteOffsets(

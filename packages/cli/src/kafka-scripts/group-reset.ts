@@ -2,6 +2,7 @@
 import type { Client } from '@ottla/client'
 import { partitionKey } from '@ottla/client/consumer'
 import { errorsOf, executeOffsetReset, planOffsetReset, type ResetTarget } from '@ottla/insight/changes'
+import { csvCell } from '@ottla/insight/csv-cell'
 import { parsePosition, UsageError } from '../arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
@@ -90,15 +91,11 @@ function offsetsText(
         rows.map((row) =>
           row
             .slice(groups.length === 1 ? 1 : 0)
-            .map(csvField)
+            .map((cell) => (typeof cell === 'string' ? csvCell(cell) : cell))
             .join(),
         ),
       )}\n`
     : `\n${columnsText({ GROUP: 15, TOPIC: 15, PARTITION: 10, 'NEW-OFFSET': 0 }, rows)}`
-}
-
-function csvField(cell: string | number): string {
-  return /[",\r\n]/.test(`${cell}`) ? `"${`${cell}`.replaceAll('"', '""')}"` : `${cell}`
 }
 
 function targetOf(options: Options, nowMs: number): ResetTarget {

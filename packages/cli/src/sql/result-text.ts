@@ -3,6 +3,7 @@
  * a spreadsheet does not evaluate them.
  */
 import { printable } from '@ottla/base'
+import { withoutFormulas } from '@ottla/insight/csv-cell'
 import type { QueryResult, ResultColumn } from '@ottla/sql'
 import { padded, widthOf } from '../text-width.ts'
 
@@ -19,7 +20,7 @@ type Row = readonly (string | null)[]
 
 /** The maximum column width. A longer cell is printed in full, but does not widen the column in other rows. */
 const PADDING_MAX = 80
-const FORMULA = /^(\s*[=+\-@]|[\t\r])/
+/** A signed number in a text column is no formula. */
 const NUMBER = /^[-+]?\d+(\.\d+)?$/
 /**
  * Matches NaN and Infinity, which DuckDB writes without quotes although that is invalid JSON. It also matches strings,
@@ -58,7 +59,7 @@ async function* csvText(result: QueryResult, style: ResultStyle): AsyncGenerator
   const { columns } = result
   const field = (cell: string | null, column?: ResultColumn): string => {
     if (cell === null || column?.isNumeric === true) return cell ?? ''
-    const inert = !style.keepsFormulas && FORMULA.test(cell) && !NUMBER.test(cell) ? `'${cell}` : cell
+    const inert = style.keepsFormulas || NUMBER.test(cell) ? cell : withoutFormulas(cell)
     const text = style.isTerminal ? printable(inert, { lines: true }) : inert
     return text === '' || /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
   }

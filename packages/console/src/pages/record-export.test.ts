@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { csvCell } from '@ottla/insight/csv-cell'
 import type { Content, RecordRow } from '../api.ts'
-import { bytesOfHex, csvCell, csvOf, hexDump, jsonLine } from './record-export.ts'
+import { bytesOfHex, csvOf, hexDump, jsonLine } from './record-export.ts'
 import { bytesOfContent, canSendAgain, ownPartition } from './send-record.ts'
 import { wholeRecords } from './whole-records.ts'
 

@@ -1,4 +1,5 @@
 /** Exports search results as files: JSON Lines, which `ottla produce --json` reads, and CSV. */
+import { csvCell } from '@ottla/insight/csv-cell'
 import type { Content, RecordRow } from '../api.ts'
 
 /**
@@ -38,21 +39,6 @@ export function csvOf(rows: readonly RecordRow[], timeOf: (row: RecordRow) => st
 
 function cellOf(content: Content): string {
   return content.as === 'null' ? '' : csvCell(content.text)
-}
-
-/**
- * Formats a CSV cell. An empty string becomes `""`, and null is an empty cell.
- *
- * A spreadsheet would evaluate text that begins like a formula, even with the full-width characters of Chinese
- * keyboards, so such text gets a leading apostrophe. The same applies to a formula inside the text that follows a
- * semicolon, which is the cell separator in much of Europe, even after spaces and quotation marks, which those
- * spreadsheets strip.
- */
-export function csvCell(text: string): string {
-  // Match the formula character before the lookbehind, which would be slow on fixed-length records padded with
-  // thousands of spaces.
-  const safe = text.replaceAll(/^(?=[\t\r\n])|(?=[=+\-@＝＋－＠])(?<=(?:^|[;\t\r\n])[\s"']*)/g, "'")
-  return safe === '' || /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe
 }
 
 export function base64OfHex(hex: string): string {
