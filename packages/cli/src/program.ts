@@ -373,7 +373,7 @@ function addConsume(program: Command, run: Runner): void {
     .option('--header-contains <text>', "only records with this text in a header's name or value")
     .option(
       '--field <path=value>',
-      'only records whose JSON value has this field, such as customer.id=17; may be repeated. With a schema, add --decode',
+      "only records whose JSON value has this field, such as customer.id=17, 'amount>=100' or 'status!=NEW'; may be repeated. With a schema, add --decode",
       collect,
     )
     .option('-F, --format <format>', 'format of a record, see below (default: %v\\n)')

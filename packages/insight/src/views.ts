@@ -195,7 +195,8 @@ export interface StoredPart {
  * - `from`: `newest` (default), `oldest`, `time:MS`, `offset:N`
  * - `partition`: a number, may be repeated; all if absent
  * - `search`: text to find in the key, the value or a header; `key`, `value`, `header`: text to find in that part only
- * - `field`: PATH=VALUE, a field of a JSON value, such as `customer.id=17`; may be repeated
+ * - `field`: PATH=VALUE, a field of a JSON value, such as `customer.id=17`, or a comparison such as `amount>=100`;
+ *   may be repeated
  * - `exactKey`: the whole key. The partition that Java's partitioner chooses is read first. If the key is found there, the cursor of the
  *   end line continues with the other partitions. Otherwise the other partitions are read immediately
  * - `column`: the path of a JSON field to return for each record, even if its value is truncated; may be repeated

@@ -79,7 +79,7 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
         'aria-label': t.searchRecords,
         enterkeyhint: 'search',
         list: 'searches',
-        ...(part === 'field' ? { pattern: '[^=]+=.*', title: t.fieldForm } : {}),
+        ...(part === 'field' ? { pattern: '[^=]+=.*|[^<>]+[<>].+', title: t.fieldForm } : {}),
         onInput: (event: Event) => setText(inputOf(event)),
         // Clicking the input's clear button also resets the search.
         onSearch: (event: Event) => {

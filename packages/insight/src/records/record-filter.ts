@@ -7,6 +7,7 @@
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
+import { type Comparison, comparisonOf, satisfies } from './field-condition.ts'
 import { SearchTerm } from './search-term.ts'
 
 /** The JSON escape character. JSON that does not contain it can be searched without unescaping. */
@@ -23,15 +24,19 @@ export interface FilterTexts {
   readonly header?: string | undefined
   /** The text that must equal the whole key. */
   readonly exactKey?: string | undefined
-  /** Filters on JSON fields, for example `customer.id=17`. */
+  /** Filters on JSON fields, for example `customer.id=17` or `amount>=100`. */
   readonly fields?: readonly string[]
 }
 
 const PATH_NAMES_MAX = 50
 
+/**
+ * A record matches if either part does. Both exist for a text such as `formula==A1`, which compares the field with `A1`,
+ * and also finds the value `=A1`.
+ */
 interface Field {
-  readonly path: readonly string[]
-  readonly wanted: string
+  readonly equality: { readonly path: readonly string[]; readonly wanted: string } | null
+  readonly comparison: { readonly path: readonly string[]; readonly test: Comparison } | null
 }
 
 export class RecordFilter {
@@ -63,7 +68,8 @@ export class RecordFilter {
   /** Returns false if none of these uncompressed records can match. */
   admits(section: Buffer): boolean {
     return (
-      this.#texts.every((text) => text.mayBeIn(section)) && this.#fields.every(({ wanted }) => mayHave(section, wanted))
+      this.#texts.every((text) => text.mayBeIn(section)) &&
+      this.#fields.every(({ equality, comparison }) => comparison !== null || mayHave(section, equality!.wanted))
     )
   }
 
@@ -73,7 +79,7 @@ export class RecordFilter {
     if (this.#value !== null && !this.#value.isIn(record.value())) return false
     if (this.#header !== null && !inHeaders(record, this.#header)) return false
     if (this.#search !== null && !anywhere(record, this.#search)) return false
-    return this.#fields.every(({ path, wanted }) => fieldEquals(record.value(), path, wanted))
+    return this.#fields.every((field) => hasField(record.value(), field))
   }
 }
 
@@ -87,8 +93,24 @@ function searchTermOf(text: string | undefined): SearchTerm | null {
 
 function fieldOf(text: string): Field {
   const at = text.indexOf('=')
-  if (at <= 0) throw new RangeError(`Invalid field filter "${text}": expected PATH=VALUE`)
-  return { path: pathOf(text.slice(0, at).trim()), wanted: text.slice(at + 1).trim() }
+  const test = comparisonOf(text)
+  if (at <= 0 && test === null)
+    throw new RangeError(
+      `Invalid field filter "${text}": expected PATH=VALUE, or a comparison with ==, !=, <, <=, > or >=`,
+    )
+  return {
+    equality: at <= 0 ? null : { path: pathOf(text.slice(0, at).trim()), wanted: text.slice(at + 1).trim() },
+    comparison: test && { path: pathOf(test.path), test },
+  }
+}
+
+function hasField(json: Buffer | null, { equality, comparison }: Field): boolean {
+  if (json !== null && comparison !== null) {
+    const { path, test } = comparison
+    const text = json.toString()
+    if (satisfies(valueAt(parsed(text), path), test, () => valueAt(withSources(text), path) as string)) return true
+  }
+  return equality !== null && fieldEquals(json, equality.path, equality.wanted)
 }
 
 /**

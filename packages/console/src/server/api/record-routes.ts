@@ -48,7 +48,8 @@ const SEARCH_QUERY = {
   key: 'Text to find in the key',
   value: 'Text to find in the value',
   header: 'Text to find in the name or the value of a header',
-  field: 'A field of a JSON value, for example customer.id=17; may be repeated',
+  field:
+    'A field of a JSON value, for example customer.id=17, or a comparison such as amount>=100 or status!=NEW; may be repeated',
   exactKey: 'The exact key',
   column: 'The path of a JSON field to return for each record, even if the value is truncated; may be repeated',
   limit: `The maximum number of records. Default: ${LIMIT_DEFAULT}; at most ${LIMIT_MAX}`,

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { filtered, RecordFilter } from './record-filter.ts'
+
+/** The JSON values of the field `f` that each search finds, and those that it does not. */
+const CASES: readonly [search: string, found: string[], others: string[]][] = [
+  ['f>=999000', ['999000', '9.99e5', '1000000', '"1000000.50"'], ['998999.99', '99', '"n/a"', 'null', 'true', '[1e9]']],
+  ['f > -1.5', ['-1', '0', '"007"'], ['-1.5', '-1.50', '-2']],
+  ['f<10', ['9', '-11'], ['10', '100', 'null', '""']],
+  ['f<=0', ['0', '-0.0', '-1e-400'], ['1e-400']],
+  ['f>9007199254740992', ['9007199254740993', '"9007199254740993"'], ['9007199254740992']],
+  ['f<-999999999999999999', ['-1000000000000000000'], ['-999999999999999999', '-999999999999999998']],
+  ['f==1.1', ['1.10', '11e-1', '"1.10"'], ['1.11', '[1.1]']],
+  ['f==1234', ['1234', '"1234"'], ['"01234"']],
+  ['f==01234', ['"01234"'], ['"1234"']],
+  ['f=="17"', ['"17"'], ['17', '"17.0"']],
+  ['f==PAID', ['"PAID"', '"\\u0050AID"'], ['"paid"', '"NEW"']],
+  ["f === 'PAID'", ['"PAID"'], ['"NEW"']],
+  ['f!=NEW', ['"PAID"', 'null', '5', '{}'], ['"NEW"']],
+  ['f<>5', ['6', '"x"'], ['5', '5.0']],
+  ['f!=""', ['"a"', '" "'], ['""']],
+  ['f!=null', ['0', '[]', 'false'], ['null']],
+  ['f==true', ['true'], ['false', '1']],
+  ['f>=m', ['"m"', '"zebra"'], ['"apple"', '5']],
+  ['f>=2024-03-01', ['"2024-03-01"', '"2024-03-01T00:00:00.000Z"'], ['"2024-03-01T00:30:00+01:00"']],
+  ['f>2024-03-01T10:00:00Z', ['"2024-03-01T10:00:00.000001Z"'], ['"2024-03-01T10:00:00.000Z"']],
+  // These searches have had matches before there were comparisons.
+  ['f==A1', ['"=A1"'], ['"B1"']],
+  ['f==', ['"="'], ['""']],
+  ['f=>5', ['">5"'], ['6']],
+  ['f=a>=b', ['"a>=b"'], ['"b"']],
+  ['f=1.1', ['1.1'], ['1.10']],
+]
+
+function finds(search: string, json: string): boolean {
+  const [filter, value] = [new RecordFilter({ fields: [search] }), Buffer.from(json)]
+  return filter.admits(value) && filter.matches(filtered({ key: null, value, headers: [] }))
+}
+
+for (const [search, found, others] of CASES) {
+  test(`the field search ${search} finds ${found.join(', ')}`, () => {
+    assert.deepEqual(
+      [...found, ...others].filter((value) => finds(search, `{"f":${value}}`)),
+      found,
+    )
+    for (const json of ['{"other":1}', 'no JSON', '']) assert.equal(finds(search, json), false, json)
+  })
+}
+
+test('a field whose name has the character of an operator can be searched', () => {
+  for (const name of ['a>', 'a!', 'a<b', '<tag>']) assert.ok(finds(`${name}=5`, `{"${name}":5}`), name)
+  assert.equal(finds('a>b=c', '{"a":"z"}'), false)
+  assert.ok(finds('a.1.b>=2', '{"a":[{"b":1},{"b":2}]}'))
+})
+
+test('a field search without a path, an operator or an operand is rejected', () => {
+  for (const search of ['amount', '=5', '==5', '>5', 'amount>', 'amount< '])
+    assert.throws(() => new RecordFilter({ fields: [search] }), /expected PATH=VALUE, or a comparison/, search)
+})
