@@ -5,6 +5,7 @@ import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/term
 import type { Clock } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import type { Client, ClientOptions } from '@ottla/client'
+import type { Machine } from './setup/machine.ts'
 
 export interface CommandContext {
   readonly streams: Stdio
@@ -27,6 +28,8 @@ export interface CommandContext {
   readonly readSecretLine?: () => Promise<string>
   /** See `runShellCommand`. */
   readonly runShell?: (command: string, variables: Readonly<Record<string, string>>) => Promise<string | null>
+  /** The machine that `ottla setup` inspects and changes. */
+  readonly openMachine?: () => Promise<Machine>
   /** Limits the time of the process's shutdown. Absent if the command does not own its process. */
   readonly exitDeadline?: (options: ExitDeadlineOptions) => ExitDeadline
   /** Opens a line editor. Absent if standard input is not a terminal. */

@@ -40,6 +40,7 @@ const CODES: Readonly<Record<string, number>> = {
   ENOENT: EXIT_NOT_FOUND,
   'missing-topic': EXIT_NOT_FOUND,
   TOPIC_ALREADY_EXISTS: EXIT_EXISTS,
+  ExistsError: EXIT_EXISTS,
   TOPIC_AUTHORIZATION_FAILED: EXIT_DENIED,
   CLUSTER_AUTHORIZATION_FAILED: EXIT_DENIED,
   GROUP_AUTHORIZATION_FAILED: EXIT_DENIED,
@@ -54,6 +55,11 @@ const CODES: Readonly<Record<string, number>> = {
 /** Thrown if a named resource does not exist. The command exits with code 4. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
+}
+
+/** Thrown if something that the command would create exists. The command exits with code 5. */
+export class ExistsError extends Error {
+  override readonly name = 'ExistsError'
 }
 
 /** Thrown if the schema registry is unreachable or failing. The command exits with code 3. */

@@ -43,6 +43,7 @@ const running = runCommand(process.argv.slice(2), {
     const { runShellCommand } = await import('@ottla/base/child-processes')
     return await runShellCommand(command, variables)
   },
+  openMachine: async () => (await import('./setup/node-machine.ts')).nodeMachine,
   exitDeadline: (options) => new ExitDeadline(options),
   ...(streams.inputIsTerminal ? { readSecretLine, openPrompt } : {}),
   ...(streams.inputIsTerminal && streams.outputIsTerminal ? { openTerminal } : {}),

@@ -36,6 +36,7 @@ import { addLink } from './program-link.ts'
 import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
 import { addSchema } from './program-schema.ts'
+import { addSetup } from './program-setup.ts'
 import { addSql } from './program-sql.ts'
 import { addStreams } from './program-streams.ts'
 import { addTable } from './program-table.ts'
@@ -82,6 +83,7 @@ export function buildProgram(runner: Runner, typed: readonly string[] = []): Com
     .description('start a broker (see ottla start --help)')
     .allowUnknownOption()
     .action(rejectMisplacedStart)
+  addSetup(program, run)
   addServe(program, run)
   addTop(program, run)
   addTopic(program, run)

@@ -1,5 +1,5 @@
 /**
- * A host that is set up with the code blocks of docs/operate/production.md and hosts.md. Its system directories are
+ * A host that is set up with the code blocks of docs/operate/manual-setup.md and hosts.md. Its system directories are
  * below a temporary directory, and this class takes the place of systemd and of the package manager.
  */
 import assert from 'node:assert/strict'
@@ -21,7 +21,7 @@ export interface Installation {
 const BLOCKS = manualBlocks()
 
 /** Returns the first code block of the page that contains the text. */
-export function block(page: 'production' | 'hosts', text: string): string {
+export function block(page: 'manual-setup' | 'hosts', text: string): string {
   const found = BLOCKS.find((one) => one.page === `docs/operate/${page}.md` && one.code.includes(text))
   assert.ok(found !== undefined, `${page}.md must have a code block with "${text}"`)
   return found.code
@@ -49,10 +49,10 @@ export class GuideHost implements AsyncDisposable {
       mkdirSync(`${this.#root}/${path}`, { recursive: true })
     copyFileSync(`${certificates}/ca.pem`, `${this.#root}/etc/ottla/ca.pem`)
     copyFileSync(`${certificates}/${this.name}.pem`, `${this.#root}/etc/ottla/broker.pem`)
-    const settings = block('production', 'node.id=1').replace('node.id=1', `node.id=${nodeId}`)
+    const settings = block('manual-setup', 'node.id=1').replace('node.id=1', `node.id=${nodeId}`)
     const own = settings.replace('SASL_SSL://kafka1', `SASL_SSL://${this.name}`)
     writeFileSync(`${this.#root}/etc/ottla/server.properties`, this.#local(own))
-    writeFileSync(`${this.#root}/etc/ottla/users.scram`, block('production', 'name=admin'))
+    writeFileSync(`${this.#root}/etc/ottla/users.scram`, block('manual-setup', 'name=admin'))
     this.#newBootId()
   }
 
@@ -74,7 +74,7 @@ export class GuideHost implements AsyncDisposable {
   }
 
   startEtcd(): void {
-    const lines = block('production', 'ETCD_NAME').match(/^ETCD_.*$/gm)!
+    const lines = block('manual-setup', 'ETCD_NAME').match(/^ETCD_.*$/gm)!
     const variables = lines.map((line) => this.#local(line).replaceAll('$(hostname)', this.name))
     this.#etcd = new Child([...this.#place.wrapper, 'env', ...variables, 'etcd'])
   }
@@ -83,7 +83,7 @@ export class GuideHost implements AsyncDisposable {
   async restart(): Promise<void> {
     if (this.#ottla !== null) assert.equal((await this.#ottla.stop()).exitCode, 0, this.log.join('\n'))
     this.#earlierLog = this.log
-    const options = /OTTLA_OPTIONS=(.*)"/.exec(block('production', 'OTTLA_OPTIONS'))![1]!
+    const options = /OTTLA_OPTIONS=(.*)"/.exec(block('manual-setup', 'OTTLA_OPTIONS'))![1]!
     const line = /^ExecStart=\S+ ottla (.*)$/m.exec(readFileSync(this.installation.unit, 'utf8'))![1]!
     const args = this.#local(
       line.replace('$OTTLA_OPTIONS', options).replace(/\$\{CREDENTIALS_DIRECTORY}/, '/etc/ottla'),

@@ -1,5 +1,5 @@
 /**
- * Follows docs/operate/production.md and hosts.md on three hosts in network namespaces, with TLS and ACLs, while two
+ * Follows docs/operate/manual-setup.md and hosts.md on three hosts in network namespaces, with TLS and ACLs, while two
  * clients produce and consume: `npm run interop -- hosts-guide`. It prints the longest pause of each step, and fails if
  * a record is lost or if a partition is not on all three hosts.
  *
@@ -46,11 +46,11 @@ class GuideCluster implements AsyncDisposable {
     ])
     await succeed('mount', ['--bind', names, '/etc/hosts'])
     this.#stack.defer(async () => void (await succeed('umount', ['--lazy', '/etc/hosts'])))
-    await succeed('sh', ['-ec', block('production', 'openssl req')], { cwd: this.#directory.path })
+    await succeed('sh', ['-ec', block('manual-setup', 'openssl req')], { cwd: this.#directory.path })
     const certificates = this.#directory.path
     this.hosts = all.map((place, i) => this.#stack.use(new GuideHost(i + 1, { place, certificates, installation })))
     for (const host of this.hosts) host.startEtcd()
-    this.#directory.write('admin.properties', [block('production', 'username="admin"')])
+    this.#directory.write('admin.properties', [block('manual-setup', 'username="admin"')])
     await this.#untilEtcdIsHealthy()
     if (brokers > 1) for (const host of this.hosts) await host.run(settingOf(brokers))
     await Promise.all(this.hosts.map((host) => host.restart()))
@@ -61,7 +61,7 @@ class GuideCluster implements AsyncDisposable {
   }
 
   async #untilEtcdIsHealthy(): Promise<void> {
-    const script = block('production', 'endpoint health').replaceAll('/etc/ottla', 'kafka1/etc/ottla')
+    const script = block('manual-setup', 'endpoint health').replaceAll('/etc/ottla', 'kafka1/etc/ottla')
     const isHealthy = () => this.operate(script).then(Boolean, () => false)
     await waitUntil('etcd', isHealthy, POLL)
   }

@@ -35,6 +35,9 @@ mount --make-rshared /
 rm -rf /usr/sbin/policy-rc.d /etc/machine-id /etc/hostname /etc/ottla /usr/local/bin/ottla
 tr -d - < /.boot_id > /etc/machine-id
 echo "$2" > /etc/hostname
+# The operator is root already.
+printf '#!/bin/sh\nexec "$@"\n' > /usr/local/sbin/sudo
+chmod +x /usr/local/sbin/sudo
 mkdir -p /var/log/apt /etc/systemd/system/service.d
 install -d -o etcd -g etcd /var/lib/etcd
 cd /etc/systemd/system

@@ -1,4 +1,4 @@
-/** The life of a cluster that is installed by the production guide, from the Debian package. */
+/** The life of a cluster that is set up by hand (docs/operate/manual-setup.md), from the Debian package. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { VERSION } from '@ottla/base'
@@ -14,6 +14,9 @@ export async function newCluster(site: Site): Promise<void> {
   await site.untilInSync()
   site.isSecured = true
   await site.operate(block('production', 'ottla user set'))
+  await site.operate('ottla setup create prod --hosts kafka1,kafka2,kafka3')
+  const overwrite = 'ssh kafka1 ottla setup install - < prod/kafka1.host'
+  await assert.rejects(site.operate(overwrite), /Nothing was changed/)
   await site.operate('ottla topic create plain --partitions 6; ottla acl add User:shop --allow write --topic plain')
   await site.step('install over running brokers, and upgrade', () => upgrade(site))
   await site.step('renew the certificates', () => renewCertificates(site))
@@ -42,11 +45,11 @@ async function install(
   await site.prepare(machine, options)
   await site.configure(
     machine,
-    block('production', 'node.id=1'),
+    block('manual-setup', 'node.id=1'),
     `metadata.store=${options.storeUrl}`,
     'balancer.enable=true',
   )
-  await machine.run(block('production', 'enable --now ottla'))
+  await machine.run(block('manual-setup', 'enable --now ottla'))
 }
 
 async function pidOf(machine: Machine): Promise<number> {
@@ -67,7 +70,7 @@ async function upgrade(site: Site): Promise<void> {
 }
 
 async function renewCertificates(site: Site): Promise<void> {
-  await site.operate(/^for .*/ms.exec(block('production', 'openssl req'))![0])
+  await site.operate(/^for .*/ms.exec(block('manual-setup', 'openssl req'))![0])
   const ports = { ottla: 9093, ...(site.options.store === 'etcd' && { etcd: 2379 }) }
   await site.onAll(async (machine) => {
     const { name } = machine
@@ -143,7 +146,7 @@ async function purge(machine: Machine): Promise<void> {
   assert.equal(await pidOf(machine), 0, 'A removal must stop the broker')
   await machine.run(block('production', '.deb'))
   assert.equal(await machine.run(kept), before)
-  await machine.run(block('production', 'enable --now ottla'))
+  await machine.run(block('manual-setup', 'enable --now ottla'))
 }
 
 async function replaceMachine(site: Site, storeUrl: string): Promise<void> {
@@ -153,10 +156,18 @@ async function replaceMachine(site: Site, storeUrl: string): Promise<void> {
   if (site.options.store === 'etcd') {
     await site.untilMetric('ottla_problem{subject="etcd member kafka2:2379"}')
     assert.match(await site.operate('ottla broker can-stop 2 2>&1'), /Warning: The etcd member kafka2:2379/)
-    const access = block('production', 'endpoint health').replace('https://kafka2:2379,', '')
+    const access = block('manual-setup', 'endpoint health').replace('https://kafka2:2379,', '')
     const [id] = /^\w+(?=, started, kafka2)/m.exec(await survivor.run(`${access}etcdctl member list`))!
-    await survivor.run(access + block('production', 'member remove').replace('remove ID', `remove ${id}`))
+    await survivor.run(access + block('manual-setup', 'member remove').replace('remove ID', `remove ${id}`))
   }
   site.machines[1] = await site.boot('kafka2')
-  await install(site, site.machines[1], { storeUrl, isReplacement: true })
+  const machine = site.machines[1]
+  const isEtcd = site.options.store === 'etcd'
+  const check = block('manual-setup', '/in-sync')
+  await install(site, machine, { storeUrl, isReplacement: true })
+  await site.untilInSync()
+  if (!isEtcd) return void (await machine.run(check.split(' &&')[0]!))
+  await assert.rejects(machine.run(check), /unhealthy cluster/)
+  await machine.run(block('manual-setup', 'ottla.failed'))
+  await machine.run(check)
 }

@@ -76,7 +76,7 @@ async function secure(site: Site): Promise<void> {
     await site.onAll((machine) => site.configure(machine, ...settings))
     await site.operate(block(SECURING, 'cluster restart'))
   }
-  const guide = block('production', 'node.id=1')
+  const guide = block('manual-setup', 'node.id=1')
   await site.step('add a listener with TLS and SASL', () =>
     restartWith(...guide.match(/^(ssl|sasl|listener\.name)\..*/gm)!, block(SECURING, 'listeners=')),
   )

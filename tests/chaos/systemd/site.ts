@@ -18,7 +18,7 @@ import { Machine, type MachinePlace, SCRIPT_MS_MAX } from './machine.ts'
 
 const BROKERS = ['kafka1', 'kafka2', 'kafka3']
 const DATABASE = 'db.example.com'
-const NAMES = [...BROKERS, DATABASE]
+const NAMES = [...BROKERS, 'kafka4', DATABASE]
 /** The program has a network of its own, so no port is taken. */
 const PROMETHEUS = '127.0.0.1:9090'
 const SETTINGS = '/etc/ottla/server.properties'
@@ -46,6 +46,8 @@ export class Site implements AsyncDisposable {
   expected: Values = { plain: [], orders: [] }
   /** Whether the operator and the applications use the listener with TLS and SASL. */
   isSecured = false
+  /** The directory of the operator's ca.pem and admin.properties. */
+  #credentials = '.'
   readonly #stack = new AsyncDisposableStack()
   readonly #directory = this.#stack.use(new TempDirectory('site'))
   readonly #network = this.#stack.use(new Hosts(NAMES.length))
@@ -67,7 +69,7 @@ export class Site implements AsyncDisposable {
     }
     for (const [name, line] of Object.entries(commands))
       chmodSync(directory.write(`bin/${name}`, ['#!/bin/sh', line]), 0o755)
-    directory.write('admin.properties', [block('production', 'username="admin"')])
+    directory.write('admin.properties', [block('manual-setup', 'username="admin"')])
     directory.write('password.txt', ['secret-s'])
     for (const name of BROKERS) this.machines.push(await this.boot(name))
     const job = { job_name: 'ottla', static_configs: [{ targets: addresses(9644).split(',') }] }
@@ -81,7 +83,7 @@ export class Site implements AsyncDisposable {
       `--storage.tsdb.path=${directory.of('series')}`,
     ]
     this.#stack.use(new Child(['prometheus', ...files, `--web.listen-address=${PROMETHEUS}`]))
-    await this.operate(block('production', 'openssl req'))
+    await this.operate(block('manual-setup', 'openssl req'))
     if (this.options.store === 'postgres') await this.#startDatabase()
   }
 
@@ -102,15 +104,26 @@ export class Site implements AsyncDisposable {
       createdb --host /tmp --username admin app`,
     )
     this.#directory.write('db-ca.pem', [await machine.run('cat /tmp/db/server.crt')])
+    this.#directory.write('db-password', ['secret'])
     await this.operate(block('postgresql', 'CREATE ROLE'))
   }
 
   /** The guide's `metadata.store`. */
   get storeUrl(): string {
-    return /^metadata\.store=(.*)/m.exec(block('production', `metadata.store=${this.options.store}`))![1]!
+    return /^metadata\.store=(.*)/m.exec(block('manual-setup', `metadata.store=${this.options.store}`))![1]!
   }
 
-  /** Reads a file of the operator's machine. */
+  /** Lets the operator and the applications use the files that `ottla setup create` has written to the directory. */
+  useSetup(directory: string): void {
+    this.isSecured = true
+    this.#credentials = directory
+  }
+
+  /** The path of a file of the operator's machine. */
+  pathOf(name: string): string {
+    return this.#directory.of(name)
+  }
+
   read(name: string): string {
     return readFileSync(this.#directory.of(name), 'utf8')
   }
@@ -119,8 +132,9 @@ export class Site implements AsyncDisposable {
   async operate(script: string): Promise<string> {
     const env = {
       PATH: `${this.#directory.of('bin')}:${process.env['PATH']}`,
-      OTTLA_BOOTSTRAP: this.#brokers,
-      ...(this.isSecured && { OTTLA_COMMAND_CONFIG: 'admin.properties' }),
+      // The file of `ottla setup` names the brokers itself.
+      ...(this.#credentials === '.' && { OTTLA_BOOTSTRAP: this.#brokers }),
+      ...(this.isSecured && { OTTLA_COMMAND_CONFIG: `${this.#credentials}/admin.properties` }),
     }
     return `${(await succeed('bash', ['-ec', script], { cwd: this.#directory.path, env, timeoutMs: SCRIPT_MS_MAX })).output}`
   }
@@ -134,23 +148,21 @@ export class Site implements AsyncDisposable {
     await machine.write('/etc/ottla/ca.pem', this.read('ca.pem'))
     await machine.write('/etc/ottla/broker.pem', this.read(`${machine.name}.pem`))
     if (this.options.store === 'etcd') {
-      const joins = isReplacement ? 'ETCD_INITIAL_CLUSTER_STATE=existing\n' : ''
-      await machine.run(block('production', 'ETCD_NAME').replace(/^END$/m, `${joins}END`))
-      await waitUntil(
-        'etcd',
-        () =>
-          machine.run(block('production', 'endpoint health')).then(
-            () => true,
-            () => false,
-          ),
-        POLL,
-      )
+      const start = machine.run(block('manual-setup', 'ETCD_NAME'))
+      const isHealthy = () =>
+        machine.run(block('manual-setup', 'endpoint health')).then(
+          () => true,
+          () => false,
+        )
+      // The operator of a replacement forgets ETCD_INITIAL_CLUSTER_STATE, so etcd exits.
+      if (isReplacement) await start.catch(() => {})
+      else await start.then(() => waitUntil('etcd', isHealthy, POLL))
     } else {
       await machine.write('/etc/ottla/db-ca.pem', this.read('db-ca.pem'))
       await machine.write('/etc/ottla/db-password', 'secret\n')
     }
-    await machine.write('/etc/ottla/users.scram', block('production', 'name=admin'))
-    await machine.write('/etc/systemd/system/ottla.service.d/override.conf', block('production', 'OTTLA_OPTIONS'))
+    await machine.write('/etc/ottla/users.scram', block('manual-setup', 'name=admin'))
+    await machine.write('/etc/systemd/system/ottla.service.d/override.conf', block('manual-setup', 'OTTLA_OPTIONS'))
     await machine.run('systemctl daemon-reload')
   }
 
@@ -228,7 +240,11 @@ export class Site implements AsyncDisposable {
   }
 
   get #access(): Access {
-    const credentials = { ca: this.read('ca.pem'), username: 'shop', password: this.read('password.txt').trim() }
+    const credentials = {
+      ca: this.read(`${this.#credentials}/ca.pem`),
+      username: 'shop',
+      password: this.read('password.txt').trim(),
+    }
     return { brokers: this.#brokers, ...(this.isSecured && { credentials }) }
   }
 

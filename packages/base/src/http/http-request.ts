@@ -2,7 +2,7 @@
  * A minimal HTTP client for identity providers and schema registries: one request and its buffered response. It follows
  * no redirects and uses no proxy, so data goes only to the server that the operator has configured.
  */
-import type { IncomingMessage } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { TLSSocket } from 'node:tls'
 import { deferred } from '../deferred.ts'
@@ -21,6 +21,10 @@ export interface OutgoingRequest {
   readonly replyBytesMax?: number
   /** The TLS settings for an https URL. By default the public CAs are trusted. */
   readonly tls?: ClientTls
+  /** The timeout of the whole request, including the response. Default: 10 s. */
+  readonly timeoutMs?: number
+  /** Receives the headers of the response. */
+  readonly onHeaders?: (headers: IncomingHttpHeaders) => void
 }
 
 export interface HttpReply {
@@ -31,19 +35,18 @@ export interface HttpReply {
 /** Sends an HTTP request. Rejects with a NetworkError, whose message reveals only the host and path of the request. */
 export type HttpClient = (request: OutgoingRequest) => Promise<HttpReply>
 
-/** Timeout of the whole request, including the response. */
 const TIMEOUT_MS = 10_000
 const REPLY_BYTES_MAX = 1_048_576
 
 export const httpRequest: HttpClient = async (request) => {
-  const { url, headers = {}, body, tls, replyBytesMax: bytesMax = REPLY_BYTES_MAX } = request
+  const { url, headers = {}, body, tls, replyBytesMax: bytesMax = REPLY_BYTES_MAX, timeoutMs = TIMEOUT_MS } = request
   const isSecure = url.protocol === 'https:'
   const { request: open } = await (isSecure ? import('node:https') : import('node:http'))
   const tlsClient = isSecure && tls !== undefined ? await import('../network/tls/tls-client.ts') : null
   const options: RequestOptions = {
     method: request.method ?? (body === undefined ? 'GET' : 'POST'),
     headers: { ...headers, ...(body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }) },
-    signal: AbortSignal.timeout(TIMEOUT_MS),
+    signal: AbortSignal.timeout(timeoutMs),
     ...(isSecure ? { rejectUnauthorized: true } : {}),
     ...tlsClient?.tlsOptions(tls!, hostOf(url)),
   }
@@ -52,6 +55,7 @@ export const httpRequest: HttpClient = async (request) => {
     // This call throws synchronously if Node cannot use the URL.
     const sent = open(url, options, (reply) => read(reply, { bytesMax, resolve, reject }))
     sent.once('socket', (socket) => sent.reusedSocket || tlsClient?.watchServer(socket as TLSSocket, tls!))
+    sent.once('response', (reply) => request.onHeaders?.(reply.headers))
     sent.once('error', reject)
     sent.end(body)
     return await promise
@@ -59,7 +63,7 @@ export const httpRequest: HttpClient = async (request) => {
     const what = `Cannot fetch ${url.origin}${url.pathname}`
     const { name, message } = error as Error
     if (name === 'AbortError')
-      throw new NetworkError(`${what}: timed out after ${TIMEOUT_MS} ms`, 'ETIMEDOUT', { cause: error })
+      throw new NetworkError(`${what}: timed out after ${timeoutMs} ms`, 'ETIMEDOUT', { cause: error })
     throw error instanceof NetworkError
       ? new NetworkError(`${what}: ${message}`, error.code)
       : networkError(what, error as Error)

@@ -1,0 +1,67 @@
+/** Writes the settings with which a client connects as a SCRAM user, in the format of each client library. */
+
+export type ClientKind = 'java' | 'ottla' | 'librdkafka' | 'kcat'
+
+export interface Access {
+  /** HOST:PORT of each broker. */
+  readonly brokers: readonly string[]
+  /** Null for a listener without TLS. `ca` is PEM, or null for the public CAs. kcat reads it from `caFile`. */
+  readonly tls: { readonly ca: string | null; readonly caFile?: string } | null
+  readonly mechanism: string
+  readonly username: string
+  readonly password: string
+}
+
+export function applicationSettings(kind: ClientKind, access: Access): string {
+  const { brokers, tls, mechanism, username, password } = access
+  const ca = tls?.ca ?? null
+  const common = {
+    'bootstrap.servers': brokers.join(','),
+    'security.protocol': tls === null ? 'SASL_PLAINTEXT' : 'SASL_SSL',
+    'sasl.mechanism': mechanism,
+  }
+  const librdkafka = { ...common, 'sasl.username': username, 'sasl.password': password }
+  switch (kind) {
+    case 'java':
+      return propertiesText({
+        ...common,
+        'sasl.jaas.config': `org.apache.kafka.common.security.scram.ScramLoginModule required username=${quoted(username)} password=${quoted(password)};`,
+        ...(ca !== null && { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': ca.trim() }),
+      })
+    case 'ottla':
+      return jsonText({
+        brokers: brokers.join(','),
+        ...(tls !== null && { ssl: ca === null ? true : { ca } }),
+        sasl: { mechanism, username, password },
+      })
+    case 'librdkafka':
+      return jsonText({ ...librdkafka, ...(ca !== null && { 'ssl.ca.pem': ca }) })
+    case 'kcat':
+      // kcat's format has no escapes, and so no value with several lines.
+      return Object.entries({ ...librdkafka, ...(ca !== null && { 'ssl.ca.location': tls?.caFile }) })
+        .map(([name, value]) => `${name}=${value}\n`)
+        .join('')
+  }
+}
+
+/** Java's properties format. It is ASCII, because Java reads such a file as Latin-1. */
+export function propertiesText(settings: Readonly<Record<string, string>>): string {
+  const unicode = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  const escaped = (value: string): string =>
+    value
+      .replaceAll('\\', '\\\\')
+      .replaceAll(/[^\n -~]/g, unicode)
+      .replaceAll('\n', '\\n\\\n  ')
+  return Object.entries(settings)
+    .map(([name, value]) => `${name}=${escaped(value)}\n`)
+    .join('')
+}
+
+/** A string of JAAS. */
+function quoted(text: string): string {
+  return `"${text.replaceAll(/["\\]/g, '\\$&')}"`
+}
+
+function jsonText(value: object): string {
+  return `${JSON.stringify(value, null, 2)}\n`
+}

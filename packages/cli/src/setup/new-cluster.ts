@@ -1,0 +1,111 @@
+/** Turns the options of `ottla setup create` into the description of a cluster. It writes nothing. */
+import { errorMessageOf, parseProperties, systemRandom } from '@ottla/base'
+import { HOST_ID_STEP, isEveryAddress, isLoopback, isSecret, loadConfig, parseMetadataStore } from '@ottla/config'
+import { propertiesText } from '../application-settings.ts'
+import { parsePair, UsageError } from '../arguments.ts'
+import { NotFoundError } from '../exit-codes.ts'
+import { certificatesIn } from './certificates.ts'
+import { type Cluster, DATABASE_FILES, FORMAT, type Host, isHostName, SETTINGS_DIRECTORY } from './host-file.ts'
+import type { Machine } from './machine.ts'
+import { serverProperties } from './system-files.ts'
+
+export interface ClusterOptions {
+  readonly racks?: string
+  readonly postgres?: string
+  readonly certificates?: string
+  readonly set?: readonly string[]
+}
+
+/** Fewer hosts cannot lose one and keep two replicas. It is also the size of etcd. */
+const HOSTS_MIN = 3
+const PASSWORD_BYTES = 24
+const ID_BYTES = 8
+/** The unit's own arguments would override these settings. */
+const SET_BY_UNIT = ['log.dirs', 'log.dir', 'cluster.id.file']
+
+/** Throws UsageError or NotFoundError. */
+export function newCluster(machine: Machine, names: string, options: ClusterOptions): Cluster {
+  const hosts = hostsOf(names, { racks: options.racks, firstId: 1 })
+  if (hosts.length < HOSTS_MIN)
+    throw new UsageError(`A cluster needs at least ${HOSTS_MIN} hosts, so that it can lose one`)
+  const random = (bytes: number): string => systemRandom.bytes(bytes).toString('hex')
+  const cluster: Cluster = {
+    format: FORMAT,
+    id: random(ID_BYTES),
+    hosts,
+    etcdMembers: options.postgres === undefined ? acrossRacks(hosts).slice(0, HOSTS_MIN) : [],
+    postgres: options.postgres === undefined ? null : databaseOf(machine, options.postgres),
+    hasCompanyCa: options.certificates !== undefined,
+    settings: [],
+    passwords: { admin: random(PASSWORD_BYTES), broker: random(PASSWORD_BYTES) },
+  }
+  return withSettings(cluster, options.set ?? [])
+}
+
+/** Numbers the hosts of a comma-separated list from `firstId`. Throws UsageError. */
+export function hostsOf(list: string, { racks, firstId }: { racks: string | undefined; firstId: number }): Host[] {
+  const itemsOf = (text: string): string[] => text.split(',').map((item) => item.trim())
+  const names = itemsOf(list.toLowerCase())
+  const rackNames = racks === undefined ? null : itemsOf(racks)
+  if (firstId + names.length > HOST_ID_STEP) throw new UsageError(`A cluster has at most ${HOST_ID_STEP - 1} hosts`)
+  if (rackNames !== null && (rackNames.length !== names.length || rackNames.includes('')))
+    throw new UsageError(`--racks needs one name for each of the ${names.length} hosts`)
+  return names.map((name, index) => {
+    if (!isHostName(name))
+      throw new UsageError(`"${name}" is not a host name or an IPv4 address. Give no port, and use a name for IPv6`)
+    if (isLoopback(name) || isEveryAddress(name)) throw new UsageError(`Other machines cannot reach a host at ${name}`)
+    if (names.indexOf(name) !== index) throw new UsageError(`The host ${name} is listed twice`)
+    return { name, nodeId: firstId + index, rack: rackNames?.[index] ?? null }
+  })
+}
+
+/** Returns the first host of each rack, then the second of each, and so on. */
+function acrossRacks(hosts: readonly Host[]): string[] {
+  const placeInRack = (host: Host): number => hosts.filter(({ rack }) => rack === host.rack).indexOf(host)
+  return hosts.toSorted((a, b) => placeInRack(a) - placeInRack(b)).map(({ name }) => name)
+}
+
+/** Reads the files that the URL names, and replaces their paths with those on a host. */
+function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgres']> {
+  if (!/^postgres(ql)?:/.test(url)) throw new UsageError('Invalid --postgres: expected postgres://user@host/database')
+  let location: ReturnType<typeof parseMetadataStore>
+  try {
+    location = parseMetadataStore(url)
+  } catch (error) {
+    throw new UsageError(`Invalid --postgres: ${errorMessageOf(error)}`)
+  }
+  if (location.type === 'postgres' && location.password !== null && 'text' in location.password)
+    throw new UsageError('Other users can see a password in --postgres. Put it in a file, and add password-file=FILE')
+  const files: Record<string, string> = {}
+  const onHosts = url.replaceAll(/(?<=[?&])([\w-]+)=([^&]*)/g, (pair, option: string, value: string) => {
+    if (!Object.hasOwn(DATABASE_FILES, option) || pair === 'sslrootcert=system') return pair
+    const path = decodeURIComponent(value)
+    const text = machine.read(path)
+    if (text === null) throw new NotFoundError(`The file ${path} does not exist (${option} in --postgres)`)
+    files[option] = option === 'sslrootcert' ? certificatesIn(text) : text
+    if (files[option].trim() === '')
+      throw new UsageError(`The file ${path} is empty or invalid (${option} in --postgres)`)
+    return `${option}=${SETTINGS_DIRECTORY}/${DATABASE_FILES[option]}`
+  })
+  return { url: onHosts, files }
+}
+
+function withSettings(cluster: Cluster, pairs: readonly string[]): Cluster {
+  const host = cluster.hosts[0]!
+  const taken = [...SET_BY_UNIT, ...parseProperties(serverProperties({ cluster, host })).map(({ key }) => key)]
+  const settings = pairs.map(parsePair).map(([name, value]) => {
+    if (taken.includes(name)) throw new UsageError(`--set cannot change ${name}, which the installation sets`)
+    if (isSecret(name, value))
+      throw new UsageError(`Other users can see a secret in --set. Add ${name} to server.properties on the hosts`)
+    return propertiesText({ [name]: value }).trimEnd()
+  })
+  const complete = { ...cluster, settings }
+  try {
+    const text = serverProperties({ cluster: complete, host })
+    const [ignored] = loadConfig({ files: [{ name: '--set', text }] }).ignored
+    if (ignored !== undefined) throw new UsageError(`A broker would ignore ${ignored.key}: ${ignored.reason}`)
+  } catch (error) {
+    throw new UsageError(errorMessageOf(error))
+  }
+  return complete
+}

@@ -1,0 +1,78 @@
+/** Implements the Machine port on the operating system. */
+// biome-ignore-all lint/style/noRestrictedImports: This is the adapter, and no other command needs owners, modes or names.
+// biome-ignore-all lint/style/noRestrictedGlobals: As above.
+import { execFile } from 'node:child_process'
+import { lookup } from 'node:dns/promises'
+import * as fs from 'node:fs'
+import { networkInterfaces } from 'node:os'
+import { dirname } from 'node:path'
+import { decodeText, deferred, withLineFeeds } from '@ottla/base'
+import { NodeDisk } from '@ottla/base/disk'
+import { httpRequest } from '@ottla/base/http'
+import { systemTimers } from '@ottla/base/time'
+import type { Machine, Permissions } from './machine.ts'
+
+const PROGRAM_MS_MAX = 120_000
+const PARENT_MODE = 0o755
+
+export const nodeMachine: Machine = {
+  isRoot: process.getuid?.() === 0,
+  http: httpRequest,
+  timers: systemTimers,
+  read: (path) => unlessMissing(() => withLineFeeds(decodeText(fs.readFileSync(path)).text).replaceAll('\r\n', '\n')),
+  list: (path) => unlessMissing(() => fs.readdirSync(path)) ?? [],
+  write,
+  makeDirectory,
+  rename,
+  freeBytes: (path) => new NodeDisk().space(path).usableBytes,
+  run(program, args) {
+    const { promise, resolve } = deferred<{ isOk: boolean; output: string }>()
+    execFile(program, args, { timeout: PROGRAM_MS_MAX }, (error, output, errors) =>
+      resolve({ isOk: error === null, output: `${output}${errors}`.trim() || (error?.message ?? '') }),
+    )
+    return promise
+  },
+  resolve: async (name) => (await lookup(name, { all: true }).catch(() => [])).map(({ address }) => address),
+  addresses: () => Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address)),
+}
+
+function unlessMissing<Result>(read: () => Result): Result | null {
+  try {
+    return read()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}
+
+function write(path: string, text: string, { mode, owner }: Permissions): void {
+  const temporary = `${path}.setup-tmp`
+  fs.rmSync(temporary, { force: true })
+  // The flag "x" follows no link that the owner of the directory may have put there.
+  const descriptor = fs.openSync(temporary, 'wx', 0o600)
+  try {
+    fs.writeFileSync(descriptor, text)
+    if (owner !== undefined) fs.fchownSync(descriptor, owner.uid, owner.gid)
+    fs.fchmodSync(descriptor, mode)
+    fs.fsyncSync(descriptor)
+  } finally {
+    fs.closeSync(descriptor)
+  }
+  rename(temporary, path)
+}
+
+/** The directory gets its name last, so that a killed command leaves none with the wrong owner. */
+function makeDirectory(path: string, { mode, owner }: Permissions): void {
+  if (fs.existsSync(path)) return
+  makeDirectory(dirname(path), { mode: PARENT_MODE })
+  const temporary = `${path}.setup-tmp`
+  fs.mkdirSync(temporary, { recursive: true, mode })
+  if (owner !== undefined) fs.chownSync(temporary, owner.uid, owner.gid)
+  fs.chmodSync(temporary, mode)
+  rename(temporary, path)
+}
+
+function rename(from: string, to: string): void {
+  fs.renameSync(from, to)
+  new NodeDisk().syncDirectory(dirname(to))
+}

@@ -1,0 +1,27 @@
+/** Asks systemd about the two services of a host, and controls them. */
+import { CommandError } from '../exit-codes.ts'
+import type { Machine } from './machine.ts'
+
+export type ServiceName = 'ottla' | 'etcd'
+
+export interface Service {
+  readonly isInstalled: boolean
+  readonly isEnabled: boolean
+  /** Also true while the service starts, as etcd does until it has a quorum. */
+  readonly isRunning: boolean
+}
+
+export async function serviceOf(machine: Machine, name: ServiceName): Promise<Service> {
+  const lines = (await systemctl(machine, 'show', '--property=LoadState,UnitFileState,ActiveState', name)).split('\n')
+  return {
+    isInstalled: lines.includes('LoadState=loaded'),
+    isEnabled: lines.includes('UnitFileState=enabled'),
+    isRunning: lines.includes('ActiveState=active') || lines.includes('ActiveState=activating'),
+  }
+}
+
+export async function systemctl(machine: Machine, ...args: readonly string[]): Promise<string> {
+  const { isOk, output } = await machine.run('systemctl', args)
+  if (!isOk) throw new CommandError(`"systemctl ${args.join(' ')}" has failed: ${output}`)
+  return output
+}
