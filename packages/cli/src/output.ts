@@ -74,13 +74,19 @@ export class Progress {
   }
 
   update(records: number, bytes: number, label = ''): void {
+    this.show((seconds) => {
+      const rates = `${countText(records / seconds)} records/s, ${bytesText(bytes / seconds)}/s`
+      return `${label}${countText(records)} records, ${bytesText(bytes)}; ${rates}`
+    })
+  }
+
+  /** Shows any text. `textOf` receives the seconds since the start, and is called only if the line is due. */
+  show(textOf: (seconds: number) => string): void {
     const nowMs = this.#clock.monotonicMs()
     if (!this.#streams.errorIsTerminal || nowMs - this.#shownMs < PROGRESS_INTERVAL_MS) return
     this.#shownMs = nowMs
     this.#isShown = true
-    const seconds = (nowMs - this.#startMs) / 1000
-    const rates = `${countText(records / seconds)} records/s, ${bytesText(bytes / seconds)}/s`
-    this.#streams.writeError(`\r\x1b[2K${label}${countText(records)} records, ${bytesText(bytes)}; ${rates}`)
+    this.#streams.writeError(`\r\x1b[2K${textOf((nowMs - this.#startMs) / 1000)}`)
   }
 
   /** Removes the line. */

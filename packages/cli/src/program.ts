@@ -29,6 +29,7 @@ import { CLUSTERS_HELP } from './named-clusters.ts'
 import { likelyMistakes } from './other-tools.ts'
 import { addAcl } from './program-acl.ts'
 import { addApply } from './program-apply.ts'
+import { addBackup } from './program-backup.ts'
 import { addBucket } from './program-bucket.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addGateway } from './program-gateway.ts'
@@ -99,6 +100,7 @@ export function buildProgram(runner: Runner, typed: readonly string[] = []): Com
   addCluster(program, run)
   addBroker(program, run)
   addLink(program, run)
+  addBackup(program, run)
   addBucket(program, run)
   addAcl(program, run)
   addGateway(program, run)

@@ -10,9 +10,10 @@ import { counterpartOf } from './other-tools.ts'
 import { buildProgram, pathOf } from './program.ts'
 
 /**
- * Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker.
+ * Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker,
+ * or rely on a backup.
  */
-const VERDICT_COMMANDS = ['broker can-stop', 'cluster restart']
+const VERDICT_COMMANDS = ['broker can-stop', 'cluster restart', 'backup create', 'backup verify', 'backup restore']
 
 /** Resolves with the exit code when all output is written. Writes errors to standard error, and never rejects. */
 export async function runCommand(args: readonly string[], context: CommandContext): Promise<number> {

@@ -1,7 +1,7 @@
 /** The log of one replica, with its files, retention and compaction. */
 export { type CompactionOutcome, compactLog } from './compaction/compact-log.ts'
 export type { CompactionLimits } from './compaction/compaction-job.ts'
-export { LogDirectoryCheckpoints, OffsetCheckpoint } from './files/checkpoint-file.ts'
+export { formatCheckpoint, LOG_START_NAME, LogDirectoryCheckpoints, OffsetCheckpoint } from './files/checkpoint-file.ts'
 export { DelayedRemovals } from './files/delayed-removals.ts'
 export {
   CHECKSUMS_SUFFIX,

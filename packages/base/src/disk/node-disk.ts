@@ -104,6 +104,17 @@ export class NodeDisk implements BlockingDisk {
     this.#attempt('rename', from, () => fs.renameSync(from, to))
   }
 
+  /** Gives a file a second name, by a hard link. Throws if the file system has none. */
+  link(from: string, to: string): void {
+    this.#attempt('link', from, () => fs.linkSync(from, to))
+  }
+
+  /** Returns a text that is equal for the hard links of one file, or null if the file has only one name. */
+  fileId(path: string): string | null {
+    const { dev, ino, nlink } = this.#attempt('stat', path, () => fs.statSync(path, { bigint: true }))
+    return nlink > 1n ? `${dev}:${ino}` : null
+  }
+
   replaceName(from: string, to: string): Promise<void> {
     const { promise, resolve, reject } = deferred<void>()
     fs.rename(from, to, (error) => (error == null ? resolve() : reject(diskError('rename', from, error))))

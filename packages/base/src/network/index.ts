@@ -1,6 +1,7 @@
 /** The Network interface, with its implementations on sockets and in memory. */
 
 export { listenAddress } from './listen-address.ts'
+export { localAddressTowards } from './local-address.ts'
 export { MemoryNetwork } from './memory-network.ts'
 export {
   type Connection,

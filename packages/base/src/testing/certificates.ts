@@ -5,7 +5,7 @@
 
 import { createPrivateKey, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
 import { isIPv4 } from 'node:net'
-import { derValues } from '../network/tls/der.ts'
+import { derOf as der, derValues } from '../network/tls/der.ts'
 import type { ClientTls, ServerTls, TlsIdentity } from '../network/tls/tls-settings.ts'
 import { DAY_MS } from '../time/clock.ts'
 
@@ -175,16 +175,6 @@ function objectId(name: ObjectName): Buffer {
 
 function sequence(...parts: readonly Buffer[]): Buffer {
   return der(TAG.sequence, ...parts)
-}
-
-/**
- * Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB.
- */
-function der(tag: number, ...parts: readonly Buffer[]): Buffer {
-  const content = Buffer.concat(parts)
-  const size = content.length
-  const length = size < 0x80 ? [size] : size < 0x100 ? [0x81, size] : [0x82, size >> 8, size & 0xff]
-  return Buffer.concat([Buffer.of(tag, ...length), content])
 }
 
 const DEFAULTS = { identity: null, trusted: null, versionMin: 'TLSv1.2', versionMax: 'TLSv1.3', ciphers: null } as const

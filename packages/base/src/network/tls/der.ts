@@ -1,6 +1,6 @@
 /**
- * Reads DER, the binary encoding of certificates and keystores (X.690). Supports only definite lengths and low tag
- * numbers.
+ * Reads and writes DER, the binary encoding of certificates and keystores (X.690). Supports only definite lengths and
+ * low tag numbers.
  */
 
 export interface DerValue {
@@ -32,6 +32,16 @@ function extentAt(bytes: Buffer, at: number): { start: number; end: number } {
   const end = start + (sizeBytes === 0 ? first : bytes.readUIntBE(at + 2, sizeBytes))
   if (end > bytes.length) throw new DerError('The length of a DER value exceeds the enclosing structure')
   return { start, end }
+}
+
+/**
+ * Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB.
+ */
+export function derOf(tag: number, ...parts: readonly Buffer[]): Buffer {
+  const content = Buffer.concat(parts)
+  const size = content.length
+  const length = size < 0x80 ? [size] : size < 0x100 ? [0x81, size] : [0x82, size >> 8, size & 0xff]
+  return Buffer.concat([Buffer.of(tag, ...length), content])
 }
 
 /** Returns the dotted notation of an object identifier. */

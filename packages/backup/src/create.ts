@@ -1,0 +1,275 @@
+/**
+ * Writes one backup. It reads the groups' offsets, and then copies the topics in passes, each up to a new cut (cut.ts).
+ *
+ * One pass is enough, unless the cluster removes records before they are copied. Compaction may replace a key's record
+ * by one beyond the cut, and a stream application deletes a record when it has written its result beyond the cut. In
+ * both cases a later cut has what is missing. So a pass that has met a gap is followed by another, which is shorter,
+ * and the backup is complete after a pass without one.
+ */
+import { join } from 'node:path'
+import { getOrInsert } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeCluster } from '@ottla/client/admin'
+import { isCompacted, type SourceTopic, takeCut } from './cut.ts'
+import type { BackupDirectory } from './directory.ts'
+import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
+import { type Backup, type GroupBackup, partitionsOf, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
+import { PartitionCopy } from './partition-copy.ts'
+import { isWanted, listed } from './selection.ts'
+import {
+  allOf,
+  persistently,
+  readAcls,
+  readGroups,
+  readQuotas,
+  readTopics,
+  readUsers,
+  type SourceOptions,
+  survey,
+} from './source.ts'
+import { Verifier } from './verification.ts'
+
+export interface CreateOptions extends SourceOptions, FetchingOptions {
+  /** Afterwards, removes all but this many backups. */
+  readonly keep?: number | undefined
+  /** Shares nothing with the previous backup. */
+  readonly full?: boolean | undefined
+  /** Receives what needs the operator's attention, although the backup is complete. */
+  readonly onWarning: (message: string) => void
+}
+
+export interface CreatedBackup {
+  readonly backup: Backup
+  /** The size of the records that this run has added. */
+  readonly newBytes: number
+  /** The changes since the previous backup, and what no backup can hold. */
+  readonly notes: readonly string[]
+  readonly removed: readonly string[]
+}
+
+interface TopicCopy {
+  topic: SourceTopic
+  readonly partitions: PartitionCopy[]
+}
+
+const PASSES_MAX = 20
+
+export async function createBackup(
+  client: Client,
+  directory: BackupDirectory,
+  options: CreateOptions,
+): Promise<CreatedBackup> {
+  await using _writing = await directory.beginWriting()
+  const timeMs = client.ports.clock.wallMs()
+  const read = <T>(step: () => Promise<T>) => persistently(client, step, options)
+  const { clusterId } = await describeCluster(client, { signal: options.signal })
+  const previous = previousBackup(directory, { clusterId, onWarning: options.onWarning })
+  const acls = await read(() => readAcls(client, options))
+  const surveyed = await read(() => survey(client, options))
+  if (!surveyed.isComplete) options.onWarning('The brokers did not confirm that this user sees all topics')
+  if (surveyed.unmatched.length > 0) options.onWarning(`No topic matches ${listed(surveyed.unmatched)}`)
+  const quotas = await read(() => readQuotas(client, options))
+  const users = await read(() => readUsers(client, options))
+  const groups = await read(() => readGroups(client, surveyed.groups, options))
+  using copies = new TopicCopies(client, directory, { ...options, previous })
+  await copies.copy()
+  const topics = await copies.finish()
+  const topicIds = new Map(surveyed.topics.map(({ name, topicId }) => [name, topicId]))
+  const isReplaced = ({ name, topicId }: TopicBackup) =>
+    copies.truncatedMeanwhile.has(name) || (topicIds.get(name) ?? topicId) !== topicId
+  const id = directory.nextId(timeMs)
+  const backup = { id, timeMs, clusterId, topics, groups: withinTopics(groups, topics, isReplaced), acls, quotas }
+  options.signal.throwIfAborted()
+  directory.publish(backup)
+  const { removed, inUse } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
+  if (inUse.length > 0) options.onWarning(`Another command is reading ${listed(inUse)}, so a later run will remove it`)
+  const changes = previous === null ? [] : changesSince(previous, { ...options, topics, truncated: copies.truncated })
+  return { backup, newBytes: copies.newBytes, notes: [...changes, omissions(users)], removed }
+}
+
+/** Returns the newest backup whose manifest is intact. Throws if it belongs to another cluster. */
+function previousBackup(
+  directory: BackupDirectory,
+  { clusterId, onWarning }: Pick<CreateOptions, 'onWarning'> & Pick<Backup, 'clusterId'>,
+): Backup | null {
+  for (const id of directory.ids().toReversed()) {
+    const backup = directory.read(id)
+    if (backup instanceof Error) onWarning(backup.message)
+    else if (backup.clusterId === clusterId) return backup
+    else {
+      const risk = '--keep would replace its backups with those of this one'
+      throw new Error(
+        `${directory.path} has the backups of the cluster ${backup.clusterId}, but this is the cluster ${clusterId}. Use another directory, because ${risk}`,
+      )
+    }
+  }
+  return null
+}
+
+class TopicCopies implements Disposable {
+  readonly #client: Client
+  readonly #directory: BackupDirectory
+  readonly #options: CreateOptions & { readonly previous: Backup | null }
+  readonly #topics = new Map<string, TopicCopy>()
+  readonly #startMs: number
+  /** The topics that have lost records of the previous backup. */
+  readonly truncated = new Set<string>()
+  /** The topics that have lost records during this run, so that the groups' offsets may refer to other records. */
+  readonly truncatedMeanwhile = new Set<string>()
+
+  constructor(client: Client, directory: BackupDirectory, options: CreateOptions & { previous: Backup | null }) {
+    this.#client = client
+    this.#directory = directory
+    this.#options = options
+    this.#startMs = client.ports.clock.monotonicMs()
+  }
+
+  get #copies(): PartitionCopy[] {
+    return [...this.#topics.values()].flatMap(({ partitions }) => partitions)
+  }
+
+  get newBytes(): number {
+    return this.#copies.reduce((sum, copy) => sum + copy.writtenBytes, 0)
+  }
+
+  async copy(): Promise<void> {
+    const fetching = new Fetching(this.#client, this.#options)
+    for (let pass = 1; ; pass++) {
+      const failed = await fetching.fetch(await this.#beginPass())
+      for (const copy of failed) copy.doubt()
+      for (const copy of this.#copies.filter(({ isTruncated }) => isTruncated)) {
+        const topics = pass === 1 ? this.truncated : this.truncatedMeanwhile
+        topics.add(copy.topic)
+        copy.isTruncated = false
+      }
+      const changing = [...failed, ...this.#copies.filter(({ hasGaps }) => hasGaps)].map(({ name }) => name)
+      if (changing.length === 0) return
+      if (pass < PASSES_MAX) continue
+      const advice = 'Raise --rate-limit, or the retention or min.compaction.lag.ms of these topics'
+      throw new Error(`The cluster removes records of ${listed(changing)} faster than they are copied. ${advice}`)
+    }
+  }
+
+  async finish(): Promise<TopicBackup[]> {
+    const { signal, onWarning } = this.#options
+    const elapsedMs = this.#client.ports.clock.monotonicMs() - this.#startMs
+    const topics: TopicBackup[] = []
+    const copies = this.#copies
+    const finished = await allOf(copies, async (copy) => [copy, await copy.finish()] as const, signal)
+    const stored = new Map(finished)
+    for (const { topic, partitions } of this.#topics.values()) {
+      const { partitionCount: _, ...definition } = topic
+      // A tombstone may have expired while its key's record was being copied, so the next backup must not continue.
+      const isFinal = isCompacted(topic) && elapsedMs >= Number(settingOf(topic, 'delete.retention.ms'))
+      topics.push({
+        ...definition,
+        partitions: partitions.map((copy) => ({ ...stored.get(copy)!, ...(isFinal && { lastBatch: null }) })),
+      })
+    }
+    if (copies.some(({ lacksHardLinks }) => lacksHardLinks))
+      onWarning(`${this.#directory.path} does not support hard links, so each backup needs the space of a full one`)
+    return topics.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  [Symbol.dispose](): void {
+    for (const copy of this.#copies) copy[Symbol.dispose]()
+  }
+
+  async #beginPass(): Promise<Range[]> {
+    const look = async () => {
+      const topics = await readTopics(this.#client, this.#options)
+      return { topics, cut: await takeCut(this.#client, topics, this.#options) }
+    }
+    const { topics, cut } = await persistently(this.#client, look, this.#options)
+    const current = new Map(topics.map((topic) => [topic.name, topic]))
+    for (const [name, { topic, partitions }] of this.#topics) {
+      const now = current.get(name)
+      if (now?.topicId === topic.topicId && now.partitionCount >= partitions.length) continue
+      this.#options.onWarning(`The topic ${name} was ${now === undefined ? 'deleted' : 'recreated'} during the backup`)
+      for (const copy of partitions) copy.discard()
+      this.#topics.delete(name)
+    }
+    const previous = new Map(this.#options.previous?.topics.map((topic) => [topic.name, topic]))
+    const ranges: Range[] = []
+    for (const topic of topics) {
+      const entry = getOrInsert(this.#topics, topic.name, () => ({ topic, partitions: [] }))
+      entry.topic = topic
+      for (const [partition, bounds] of cut.get(topic.name)!.entries()) {
+        entry.partitions[partition] ??= await this.#newCopy(topic, partition, previous.get(topic.name))
+        const copy = entry.partitions[partition]
+        const offset = copy.begin(bounds, { isCompacted: isCompacted(topic) })
+        ranges.push({ copy, topicId: topic.topicId, offset, untilOffset: bounds.endOffset })
+      }
+    }
+    return ranges
+  }
+
+  async #newCopy({ name: topic, topicId }: SourceTopic, partition: number, before: TopicBackup | undefined) {
+    const { disk, incompletePath } = this.#directory
+    const { previous, full, signal, onWarning } = this.#options
+    const options = { disk, path: incompletePath, topic, partition }
+    const stored = before?.topicId === topicId && full !== true ? before.partitions[partition] : undefined
+    if (stored === undefined) return new PartitionCopy(options)
+    const path = this.#directory.pathOf(previous!.id)
+    for (const segment of stored.segments) {
+      const file = join(path, segmentPath(`${topic}-${partition}`, segment.baseOffset))
+      const stat = disk.stat(file)
+      if (stat?.size === segment.bytes && stat.modifiedMs === segment.modifiedMs) continue
+      const problem = await new Verifier(this.#directory, { signal }).problemOf(file, segment)
+      if (problem === null) continue
+      onWarning(`${problem}. This backup copies the partition again`)
+      return new PartitionCopy(options)
+    }
+    return new PartitionCopy({ ...options, previous: { stored, path } })
+  }
+}
+
+/**
+ * Keeps the offsets of the backup's topics, and moves each into its partition's range. A consumer whose offset is out
+ * of range would apply `auto.offset.reset`, which skips all records by default.
+ */
+function withinTopics(
+  groups: readonly GroupBackup[],
+  topics: readonly TopicBackup[],
+  isReplaced: (topic: TopicBackup) => boolean,
+): GroupBackup[] {
+  const byName = new Map(topics.map((topic) => [topic.name, topic]))
+  const moved = groups.map((group) => ({
+    ...group,
+    offsets: group.offsets.flatMap((row) => {
+      const topic = byName.get(row.topic)
+      const stored = topic?.partitions[row.partition]
+      if (stored === undefined) return []
+      // An offset beyond the end belongs to records that the cluster has lost, so it says nothing about the others.
+      const isValid = !isReplaced(topic!) && row.offset <= stored.endOffset
+      return [{ ...row, offset: isValid ? Math.max(row.offset, stored.startOffset) : stored.startOffset }]
+    }),
+  }))
+  return moved.filter(({ offsets, settings }) => offsets.length > 0 || Object.keys(settings).length > 0)
+}
+
+function changesSince(
+  previous: Backup,
+  now: SourceOptions & { readonly topics: readonly TopicBackup[]; readonly truncated: ReadonlySet<string> },
+): string[] {
+  const current = new Map(now.topics.map((topic) => [topic.name, topic]))
+  const changeOf = (before: TopicBackup): string | null => {
+    const topic = current.get(before.name)
+    if (topic === undefined) return isWanted(now, before.name) ? 'Deleted' : null
+    if (topic.topicId !== before.topicId) return 'Recreated'
+    if (now.truncated.has(topic.name)) return 'Truncated at the end'
+    const isShorter = partitionsOf([before]).some(
+      ({ partition, startOffset }) => (topic.partitions[partition]?.startOffset ?? 0) > startOffset,
+    )
+    return isShorter ? 'Truncated at the start, by retention or delete-records,' : null
+  }
+  return [...Map.groupBy(previous.topics, changeOf)]
+    .filter(([change]) => change !== null)
+    .map(([change, topics]) => `${change} since the backup ${previous.id}: ${listed(topics.map(({ name }) => name))}`)
+}
+
+function omissions(users: readonly string[]): string {
+  const passwords = users.length === 0 ? [] : [`the SCRAM passwords of ${listed(users)}`]
+  const others = ['broker settings', 'cluster links', 'delegation tokens', 'the state of transactional ids']
+  return `Not in a backup: ${[...passwords, ...others].join('; ')}`
+}

@@ -1,0 +1,249 @@
+/**
+ * One partition of the backup that is being written: the segments that it shares with the previous backup, followed by
+ * new ones. It decides whether the cluster's log still continues those segments, and otherwise starts again.
+ *
+ * Each batch is stored as the broker sent it, except that its leader epoch becomes 0, as in `ottla topic export`. The
+ * checksum of a batch does not cover that field, and another cluster has its own epochs.
+ */
+import { join } from 'node:path'
+import { DiskError, type NodeDisk } from '@ottla/base/disk'
+import {
+  assignOffset,
+  batchBaseOffset,
+  batchCrc,
+  batchLastOffset,
+  batchLeaderEpoch,
+  batchMaxTimestamp,
+  batchRecordCount,
+  buildEmptyBatch,
+} from '@ottla/protocol/records'
+import { type PartitionBackup, type Segment, segmentPath, sizeOf } from './manifest.ts'
+import { SegmentWriter } from './segment-writer.ts'
+
+export interface OffsetBounds {
+  readonly startOffset: number
+  readonly endOffset: number
+}
+
+export interface PartitionCopyOptions {
+  readonly disk: NodeDisk
+  /** The directory of the new backup. */
+  readonly path: string
+  readonly topic: string
+  readonly partition: number
+  /** The partition in the previous backup, whose files are intact, and the directory of that backup. */
+  readonly previous?: { readonly stored: PartitionBackup; readonly path: string } | undefined
+}
+
+/** Expired records leave the backups in whole segments, so segments are smaller than a broker's. */
+const SEGMENT_BYTES_MAX = 128 * 1024 * 1024
+/** A broker's indexes store offsets as 32-bit values relative to the segment's base offset. */
+const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
+/** Each run adds a segment. This many small ones in a row are merged, so that hourly runs do not add files forever. */
+const SMALL_SEGMENTS_MAX = 16
+const SMALL_SEGMENT_BYTES = 1024 * 1024
+
+export class PartitionCopy implements Disposable {
+  readonly topic: string
+  readonly partition: number
+  readonly name: string
+  readonly #options: PartitionCopyOptions
+  /** The segments of the previous backup that this one keeps. `finish` links them. */
+  #shared: Segment[]
+  #written: Segment[] = []
+  #writer: SegmentWriter | null = null
+  #lastBatch: PartitionBackup['lastBatch']
+  /** Null if this run copies the partition from its start. */
+  #fullCopyBytes: number | null
+  #isCompacted = false
+  /** Whether the next batch must be `#lastBatch`, to prove that the cluster's log continues this copy. */
+  #isUnproven = true
+  /** The bounds to start again with, if the proof fails. */
+  #bounds: OffsetBounds = { startOffset: 0, endOffset: 0 }
+  startOffset: number
+  endOffset: number
+  /** The cluster's leader epoch of the last batch, with which a fetch detects a truncation (KIP-320). */
+  lastEpoch = -1
+  /** Whether compaction has removed records from the range since `begin`. */
+  hasGaps = false
+  /** Whether the cluster has lost or replaced records that were copied. */
+  isTruncated = false
+  /** Whether a shared segment had to be copied, because the file system has no hard links. */
+  lacksHardLinks = false
+
+  constructor(options: PartitionCopyOptions) {
+    const { topic, partition, previous } = options
+    this.topic = topic
+    this.partition = partition
+    this.name = `${topic}-${partition}`
+    this.#options = options
+    this.#shared = [...(previous?.stored.segments ?? [])]
+    this.#lastBatch = previous?.stored.lastBatch ?? null
+    this.#fullCopyBytes = previous?.stored.fullCopyBytes ?? null
+    this.startOffset = previous?.stored.startOffset ?? 0
+    this.endOffset = previous?.stored.endOffset ?? 0
+  }
+
+  /** Prepares to copy the cluster's log up to `bounds.endOffset`. Returns the offset to fetch from. */
+  begin(bounds: OffsetBounds, { isCompacted }: { readonly isCompacted: boolean }): number {
+    const { startOffset, endOffset } = bounds
+    this.#bounds = bounds
+    this.#isCompacted = isCompacted
+    this.hasGaps = false
+    const isShorter = endOffset < this.endOffset
+    this.isTruncated ||= isShorter
+    if (isShorter || startOffset > this.endOffset || startOffset < this.startOffset) return this.#restart()
+    if (!this.#isUnproven) return this.endOffset
+    // The shared segments are never compacted, so they are replaced when they have doubled.
+    const hasDoubled = isCompacted && sizeOf(this.#shared) > 2 * (this.#fullCopyBytes ?? 0)
+    if (this.#lastBatch === null || this.#lastBatch.lastOffset < startOffset || hasDoubled) return this.#restart()
+    this.startOffset = startOffset
+    this.#shared = this.#shared.filter((segment) => segment.endOffset > startOffset)
+    return this.#lastBatch.lastOffset
+  }
+
+  /** Makes the next `begin` check the last batch again, after a fetch has failed because the log has changed. */
+  doubt(): void {
+    this.#isUnproven = true
+    this.lastEpoch = -1
+  }
+
+  /**
+   * Takes the next batch of the cluster, and changes its leader epoch. Resolves with false if the copy has started
+   * again, so that the caller must fetch from `endOffset`.
+   */
+  async take(batch: Buffer): Promise<boolean> {
+    const baseOffset = batchBaseOffset(batch, 0)
+    const lastOffset = batchLastOffset(batch, 0)
+    const crc = batchCrc(batch, 0)
+    this.lastEpoch = batchLeaderEpoch(batch, 0)
+    if (this.#isUnproven) {
+      this.#isUnproven = false
+      if (lastOffset === this.#lastBatch!.lastOffset && crc === this.#lastBatch!.crc) return true
+      this.isTruncated ||= !this.#isCompacted
+      this.#restart()
+      return false
+    }
+    const isDense = baseOffset <= this.endOffset && batchRecordCount(batch, 0) === lastOffset + 1 - baseOffset
+    if (this.#isCompacted && !isDense) {
+      // Compaction may have removed a tombstone or a transaction marker that belongs to a record of a shared segment.
+      if (this.#shared.length > 0) {
+        this.#restart()
+        return false
+      }
+      this.hasGaps = true
+    }
+    assignOffset(batch, 0, baseOffset, 0)
+    await this.#append(batch)
+    this.#lastBatch = { lastOffset, crc }
+    return true
+  }
+
+  /** Closes the open segment, which bounds the number of open files. */
+  async pause(): Promise<void> {
+    if (this.#writer !== null) this.#written.push(await this.#writer.finish())
+    this.#writer = null
+  }
+
+  /** Completes the partition's directory, and makes it durable. */
+  async finish(): Promise<PartitionBackup> {
+    const { disk, path } = this.#options
+    await this.pause()
+    const shared: Segment[] = []
+    const small = this.#smallTail()
+    for (const segment of this.#shared.slice(0, this.#shared.length - small.length))
+      shared.push(await this.#share(segment))
+    if (small.length > 0) shared.push(await this.#merge(small))
+    const segments = [...shared, ...this.#written]
+    if (segments.length > 0) await disk.syncNames(join(path, this.name))
+    const { startOffset, endOffset } = this
+    const fullCopyBytes = this.#fullCopyBytes ?? sizeOf(segments)
+    return { startOffset, endOffset, segments, lastBatch: this.#lastBatch, fullCopyBytes }
+  }
+
+  /** The size of the segments that this run has written. */
+  get writtenBytes(): number {
+    return sizeOf(this.#written)
+  }
+
+  /** Removes the files that this run has written. */
+  discard(): void {
+    const paths = [...this.#written, ...(this.#writer === null ? [] : [this.#writer])].map((one) => this.#pathOf(one))
+    this[Symbol.dispose]()
+    for (const path of paths) this.#options.disk.remove(path)
+    this.#written = []
+  }
+
+  [Symbol.dispose](): void {
+    this.#writer?.[Symbol.dispose]()
+    this.#writer = null
+  }
+
+  #restart(): number {
+    this.discard()
+    this.#shared = []
+    this.#lastBatch = null
+    this.#fullCopyBytes = null
+    this.#isUnproven = false
+    this.lastEpoch = -1
+    this.startOffset = this.#bounds.startOffset
+    this.endOffset = this.#bounds.startOffset
+    return this.endOffset
+  }
+
+  async #append(batch: Buffer): Promise<void> {
+    const baseOffset = batchBaseOffset(batch, 0)
+    const endOffset = batchLastOffset(batch, 0) + 1
+    const writer = this.#writer
+    if (writer !== null && (writer.bytes >= SEGMENT_BYTES_MAX || endOffset - writer.baseOffset > SEGMENT_OFFSETS_MAX))
+      await this.pause()
+    // A broker rejects a gap between two segments, so empty batches bridge a gap that is too wide for one segment.
+    while (this.#writer === null && baseOffset > this.endOffset && endOffset - this.endOffset > SEGMENT_OFFSETS_MAX) {
+      const offset = Math.min(baseOffset, this.endOffset + SEGMENT_OFFSETS_MAX) - 1
+      await this.#append(buildEmptyBatch({ offset, leaderEpoch: 0 }))
+      await this.pause()
+    }
+    // The log may start inside its first batch.
+    this.#writer ??= this.#newWriter(Math.min(this.endOffset, baseOffset))
+    const timestampMs = batchMaxTimestamp(batch, 0)
+    this.#writer.append(batch, { endOffset, oldestMs: timestampMs < 0 ? null : timestampMs })
+    this.endOffset = endOffset
+  }
+
+  /** The shared segments to merge. */
+  #smallTail(): Segment[] {
+    const isMergeable = ({ bytes, baseOffset }: Segment) =>
+      bytes < SMALL_SEGMENT_BYTES && this.endOffset - baseOffset <= SEGMENT_OFFSETS_MAX
+    const tail = this.#shared.slice(this.#shared.findLastIndex((segment) => !isMergeable(segment)) + 1)
+    return tail.length >= SMALL_SEGMENTS_MAX ? tail : []
+  }
+
+  async #share(segment: Segment): Promise<Segment> {
+    const { disk, path, previous } = this.#options
+    disk.makeDirectory(join(path, this.name))
+    try {
+      disk.link(this.#pathOf(segment, previous!.path), this.#pathOf(segment))
+      return { ...segment, modifiedMs: disk.stat(this.#pathOf(segment))!.modifiedMs }
+    } catch (error) {
+      // File systems differ in how they refuse a link. Any other cause makes the copy fail too.
+      if (!(error instanceof DiskError)) throw error
+      this.lacksHardLinks = true
+      return await this.#merge([segment])
+    }
+  }
+
+  async #merge(segments: readonly Segment[]): Promise<Segment> {
+    using writer = this.#newWriter(segments[0]!.baseOffset)
+    for (const segment of segments)
+      await writer.appendFile(this.#pathOf(segment, this.#options.previous!.path), segment)
+    return await writer.finish()
+  }
+
+  #newWriter(baseOffset: number): SegmentWriter {
+    return new SegmentWriter(this.#options.disk, this.#pathOf({ baseOffset }), baseOffset)
+  }
+
+  #pathOf({ baseOffset }: { readonly baseOffset: number }, directory = this.#options.path): string {
+    return join(directory, segmentPath(this.name, baseOffset))
+  }
+}

@@ -1,0 +1,35 @@
+/** Selects topics by the patterns of `--topic` and `--exclude`, and names them in messages. */
+import { matchesAny } from '@ottla/client/admin'
+import { ProtocolError } from '@ottla/protocol'
+import { SCHEMAS_TOPIC } from './manifest.ts'
+
+export interface Selection {
+  /** Default: all topics. */
+  readonly topic?: readonly string[] | undefined
+  readonly exclude?: readonly string[] | undefined
+}
+
+const LISTED_MAX = 20
+
+export function isSelected({ topic = ['*'], exclude = [] }: Selection, name: string): boolean {
+  return matchesAny(topic, name) && !matchesAny(exclude, name)
+}
+
+/** Like `isSelected`, but with `_schemas`, because records cannot be decoded without it. */
+export function isWanted({ topic, exclude }: Selection, name: string): boolean {
+  return isSelected({ topic: topic && [...topic, SCHEMAS_TOPIC], exclude }, name)
+}
+
+/** Returns the patterns of `--topic` that match none of these topics. */
+export function unmatchedPatterns({ topic = [] }: Selection, topics: readonly { readonly name: string }[]): string[] {
+  return topic.filter((pattern) => !topics.some(({ name }) => matchesAny([pattern], name)))
+}
+
+export function noSuchTopic(message: string): Error {
+  return new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', message)
+}
+
+export function listed(names: readonly string[]): string {
+  const more = names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''
+  return names.slice(0, LISTED_MAX).join(', ') + more
+}

@@ -1,0 +1,185 @@
+/**
+ * Reads what a backup holds besides records: topics, groups, ACLs and quotas. Whatever cannot be read is an error,
+ * because a backup must not lack it silently.
+ */
+import { forEachAtOnce } from '@ottla/base'
+import { type Client, Coordinator, isOneOf, retryRequest } from '@ottla/client'
+import {
+  type ConfigEntry,
+  type ConfigResource,
+  describeConfigs,
+  groupPositions,
+  listAcls,
+  listConfigResources,
+  listGroups,
+  listQuotas,
+  listShareOffsets,
+  listTopics,
+  listUserCredentials,
+  surveySource,
+} from '@ottla/client/admin'
+import { UnsupportedVersionError } from '@ottla/client/errors'
+import { topicSettingsWith } from '@ottla/config'
+import { type Acl, ProtocolError } from '@ottla/protocol'
+import type { SourceTopic } from './cut.ts'
+import type { GroupBackup, Quota, Settings } from './manifest.ts'
+import { isWanted, listed, noSuchTopic, type Selection, unmatchedPatterns } from './selection.ts'
+
+export interface SourceOptions extends Selection {
+  readonly signal: AbortSignal
+}
+
+/** The names of the links that a restore creates begin with this. */
+export const RESTORE_LINK_PREFIX = 'ottla-restore-'
+
+/** The permission that is missing, by the kind of a finding of `surveySource`. */
+const PERMISSIONS: Settings = {
+  topic: 'Describe on the topic',
+  records: 'Read on the topic',
+  group: 'Describe on the group',
+}
+const PERMISSIONS_PAGE = 'docs/operate/backup.md#permissions'
+/** Long enough for a failover. */
+const RETRY_MS_MAX = 60_000
+
+/**
+ * Repeats a step that has failed for a reason that may pass. A single request retries by itself, but with the brokers
+ * and the topics that it began with, which may be gone.
+ */
+export function persistently<T>(client: Client, step: () => Promise<T>, { signal }: SourceOptions): Promise<T> {
+  return retryRequest(client, step, { timeoutMs: RETRY_MS_MAX, signal })
+}
+
+export async function readAcls(client: Client, { signal }: SourceOptions): Promise<Acl[]> {
+  return await listAcls(client, {}, { signal }).catch((error: unknown) => {
+    if (isOneOf(error, ['SECURITY_DISABLED'])) return []
+    if (!isOneOf(error, ['CLUSTER_AUTHORIZATION_FAILED'])) throw error
+    throw new Error(`This user lacks Describe on the cluster: see ${PERMISSIONS_PAGE}`, { cause: error })
+  })
+}
+
+export async function readQuotas(client: Client, { signal }: SourceOptions): Promise<Quota[]> {
+  const quotas = await listQuotas(client, {}, { signal }).catch(noneIfUnsupported)
+  return quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))
+}
+
+export async function readUsers(client: Client, { signal }: SourceOptions): Promise<string[]> {
+  const credentials = await listUserCredentials(client, { signal }).catch(noneIfUnsupported)
+  return [...new Set(credentials.map(({ user }) => user))]
+}
+
+/**
+ * Checks that this user sees and may read everything, since a listing omits what the user may not describe. Returns the
+ * topics and the groups, and whether the brokers could confirm that no topic is hidden.
+ */
+export async function survey(client: Client, options: SourceOptions) {
+  const { signal } = options
+  const { topics, groups, denied, uncertain } = await surveySource(client, { topics: ['*'], groups: ['*'] }, { signal })
+  const missing = denied.flatMap(({ name: finding }) => {
+    const [, kind = '', name = ''] = /^(\w+):?(.*)$/s.exec(finding)!
+    const isNeeded = kind === 'group' || name === '' || isWanted(options, name)
+    return isNeeded ? [`${PERMISSIONS[kind] ?? `Describe on all ${kind}`} ${name}`.trim()] : []
+  })
+  if (missing.length > 0)
+    throw new ProtocolError('TOPIC_AUTHORIZATION_FAILED', `This user lacks ${listed(missing)}: see ${PERMISSIONS_PAGE}`)
+  const offline = uncertain.find(({ name }) => name === 'groups')
+  if (offline !== undefined) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', offline.reason)
+  // A topic that was deleted must not fail every later run, so only a selection without any topic is an error.
+  const unmatched = unmatchedPatterns(options, topics)
+  if (unmatched.length > 0 && unmatched.length === options.topic?.length)
+    throw noSuchTopic(`No topic matches ${listed(unmatched)}`)
+  return { topics, groups, unmatched, isComplete: uncertain.length === 0 }
+}
+
+/** Reads the offsets and settings of all groups. `known` is an earlier listing. */
+export async function readGroups(
+  client: Client,
+  known: Awaited<ReturnType<typeof listGroups>>,
+  { signal }: SourceOptions,
+): Promise<GroupBackup[]> {
+  // One listing may miss a group whose coordinator moves between the responses of two brokers.
+  const listings = [...known, ...(await listGroups(client, { signal }))]
+  const types = new Map(listings.map(({ groupId, type }) => [groupId, type]))
+  // A queue has settings before it has a worker. Only Kafka 4.1 and later list such groups.
+  const configured = await listConfigResources(client, 'group', { signal }).catch(noneIfUnsupported)
+  const read = async (groupId: string): Promise<GroupBackup> => {
+    const isShare = types.get(groupId) === 'share'
+    const positions = isShare
+      ? await listShareOffsets(new Coordinator(client, groupId), { signal })
+      : types.has(groupId)
+        ? await groupPositions(client, groupId, { signal })
+        : []
+    const entries = await entriesOf(client, { type: 'group', name: groupId }, signal).catch(noneIfUnsupported)
+    return {
+      groupId,
+      isShare,
+      settings: valuesOf(entries.filter(({ source }) => source === 'group')),
+      offsets: (positions ?? []).map(({ topic, partition, offset, metadata }) => ({
+        topic,
+        partition,
+        offset,
+        metadata,
+      })),
+    }
+  }
+  return await allOf(new Set([...types.keys(), ...configured]), read, signal)
+}
+
+/** Lists the selected topics. A topic that a restore has not completed is left out, because it is only a part. */
+export async function readTopics(client: Client, options: SourceOptions): Promise<SourceTopic[]> {
+  const { signal } = options
+  const inheritedNames = new Set([...topicSettingsWith('mirrored'), 'message.timestamp.difference.max.ms'])
+  const found = (await listTopics(client, { signal })).filter((one) => !one.isInternal && isWanted(options, one.name))
+  const read = async ({ name, topicId, partitions, error }: (typeof found)[number]): Promise<SourceTopic> => {
+    if (error !== null) throw error
+    const entries = await entriesOf(client, { type: 'topic', name }, signal)
+    return {
+      name,
+      topicId,
+      partitionCount: partitions.length,
+      // A partition has more replicas while it is being moved.
+      replicationFactor: partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
+      settings: valuesOf(entries.filter(({ source }) => source === 'topic')),
+      inherited: valuesOf(entries.filter((entry) => entry.source !== 'topic' && inheritedNames.has(entry.name))),
+    }
+  }
+  const topics = await allOf(found, read, signal)
+  // The client has to know the current ids and leaders, also of a topic that was recreated.
+  await client.metadata.refresh({ signal })
+  return topics.filter(({ settings }) => !isBeingRestored(settings))
+}
+
+function isBeingRestored(settings: Settings): boolean {
+  return settings['mirror.link']?.startsWith(RESTORE_LINK_PREFIX) === true && !('mirror.promote' in settings)
+}
+
+export async function entriesOf(
+  client: Client,
+  resource: ConfigResource,
+  signal: AbortSignal,
+): Promise<readonly ConfigEntry[]> {
+  const { error, entries } = (await describeConfigs(client, [resource], { signal }))[0]!
+  if (error !== null) throw error
+  return entries
+}
+
+export function valuesOf(entries: readonly ConfigEntry[]): Settings {
+  return Object.fromEntries(entries.flatMap(({ name, value }) => (value === null ? [] : [[name, value]])))
+}
+
+/** Acts on several items at once, and rejects with the first error when all have ended. */
+export async function allOf<Item, Result>(
+  items: Iterable<Item>,
+  act: (item: Item) => Promise<Result>,
+  signal: AbortSignal,
+): Promise<Result[]> {
+  const { results, errors } = await forEachAtOnce(items, act, { signal })
+  if (errors.length > 0) throw errors[0]
+  return [...results]
+}
+
+/** An earlier version of Kafka lacks the API or the type of resource, and so has nothing of this kind. */
+function noneIfUnsupported(error: unknown): never[] {
+  if (error instanceof UnsupportedVersionError || isOneOf(error, ['INVALID_REQUEST', 'UNSUPPORTED_VERSION'])) return []
+  throw error
+}

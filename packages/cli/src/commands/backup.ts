@@ -1,0 +1,201 @@
+/** Implements the `ottla backup` commands. packages/backup does the work. */
+import {
+  type Backup,
+  BackupDirectory,
+  bytesOf,
+  checkFiles,
+  chooseBackup,
+  createBackup,
+  executeRestore,
+  offsetCountOf,
+  planRestore,
+  type RestorePlan,
+  ServedBackup,
+  Verifier,
+} from '@ottla/backup'
+import { aborted, printable, randomUuid, systemRandom } from '@ottla/base'
+import { NodeDisk } from '@ottla/base/disk'
+import { withConsoleBroker } from '@ottla/server/console-broker'
+import { parseListenAddress, parsePair } from '../arguments.ts'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError, NotFoundError } from '../exit-codes.ts'
+import { bytesText, countOf, json, Progress, table } from '../output.ts'
+
+interface Choice {
+  readonly topic?: readonly string[]
+  readonly exclude?: readonly string[]
+  readonly backup?: string
+}
+
+interface CreateOptions extends BrokerOptions, Choice {
+  readonly keep?: number
+  readonly rateLimit?: number
+  readonly full?: boolean
+  readonly json?: boolean
+}
+
+interface RestoreOptions extends BrokerOptions, Choice {
+  readonly set?: readonly string[]
+  readonly replicationFactor?: number
+  readonly skipGroup?: readonly string[]
+  readonly listen?: string
+  readonly advertise?: string
+  readonly execute?: boolean
+}
+
+export async function create(context: CommandContext, path: string, options: CreateOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  const progress = new Progress(context.streams, context.clock)
+  const { backup, newBytes, notes, removed } = await createBackup(client, directoryAt(path), {
+    ...options,
+    rateMax: options.rateLimit,
+    signal: context.signal,
+    onProgress: ({ records, bytes }) => progress.update(records, bytes),
+    onWarning: (message) => {
+      progress.clear()
+      warn(context, message)
+    },
+  }).finally(() => progress.clear())
+  if (options.json === true) return await print(context, json({ ...summaryOf(backup), newBytes, notes, removed }))
+  const size = `${bytesText(bytesOf(backup.topics))}, of which ${bytesText(newBytes)} is new`
+  const lines = [`Created the backup ${backup.id}: ${contentText(backup)}; ${size}`, ...notes]
+  await printLines(context, [...lines, ...removed.map((id) => `Removed the backup ${id}`)])
+}
+
+export async function list(context: CommandContext, path: string, options: Choice & { json?: boolean }): Promise<void> {
+  const directory = directoryAt(path)
+  if (options.backup !== undefined) {
+    const { topics } = chooseBackup(directory, options)
+    const rows = topics.map(topicSummaryOf)
+    return await print(context, options.json === true ? json(rows) : topicTable(rows))
+  }
+  const damaged: string[] = []
+  const summaries = directory.ids().flatMap((id) => {
+    const backup = directory.read(id)
+    if (backup instanceof Error) damaged.push(backup.message)
+    return backup instanceof Error ? [] : [summaryOf(backup)]
+  })
+  const rows = summaries.map(({ id, time, topics, groups, bytes }) => [
+    id,
+    time,
+    topics.length,
+    groups,
+    bytesText(bytes),
+  ])
+  await print(
+    context,
+    options.json === true ? json(summaries) : table(['BACKUP', 'TIME', 'TOPICS', 'GROUPS', 'SIZE'], rows),
+  )
+  if (damaged.length > 0) throw new CommandError(damaged.join('\n'))
+}
+
+export async function verify(context: CommandContext, path: string, options: Choice): Promise<void> {
+  const directory = directoryAt(path)
+  const ids = directory.ids().filter((id) => id === (options.backup ?? id))
+  if (ids.length === 0)
+    throw new NotFoundError(`${path} has no ${options.backup === undefined ? 'backups' : `backup ${options.backup}`}`)
+  const progress = new Progress(context.streams, context.clock)
+  const onProgress = (bytes: number) => progress.show(() => `Read ${bytesText(bytes)}`)
+  const verifier = new Verifier(directory, { signal: context.signal, onProgress })
+  const problems: string[] = []
+  for (const id of ids) {
+    const backup = directory.read(id)
+    const found = backup instanceof Error ? [backup.message] : await verifier.problemsOf(backup)
+    progress.clear()
+    // `create --keep` may have removed the backup meanwhile.
+    if (!directory.ids().includes(id)) continue
+    await print(context, `${id} is ${found.length === 0 ? 'intact' : 'damaged'}\n`)
+    problems.push(...found)
+  }
+  if (problems.length > 0)
+    throw new CommandError(
+      [...problems, 'Take a backup that shares no file with these: ottla backup create --full'].join('\n'),
+    )
+}
+
+export async function restore(context: CommandContext, path: string, options: RestoreOptions): Promise<void> {
+  const { signal } = context
+  const settings = Object.fromEntries((options.set ?? []).map(parsePair))
+  const [listen, advertise] = [options.listen, options.advertise].map((text) =>
+    text === undefined ? undefined : parseListenAddress(text),
+  )
+  const directory = directoryAt(path)
+  const backup = chooseBackup(directory, options)
+  await using client = await context.openClient(options.bootstrap)
+  const plan = await planRestore(client, backup, { ...options, settings, signal })
+  await printPlan(context, plan)
+  if (options.execute !== true) return await print(context, 'Nothing was restored. To restore, add --execute.\n')
+  const progress = new Progress(context.streams, context.clock)
+  const onProgress = (step: string, share: number) => progress.show(() => `${step}: ${Math.floor(100 * share)} %`)
+  const problems = await executeRestore(client, plan, { directory, listen, advertise, signal, onProgress }).finally(
+    () => progress.clear(),
+  )
+  if (problems.length > 0)
+    throw new CommandError(['The topics were restored, but not everything else:', ...problems].join('\n'))
+  await print(context, `Restored ${contentText(plan)}.\n`)
+}
+
+export async function serve(context: CommandContext, path: string, options: Choice & { port?: number }): Promise<void> {
+  const { signal } = context
+  const directory = directoryAt(path)
+  const backup = chooseBackup(directory, { ...options, withSchemas: true })
+  const { id } = backup
+  await using _reading = directory.beginReading(id, randomUuid(systemRandom))
+  await checkFiles(directory, backup, { signal })
+  await using served = await ServedBackup.open(directory, backup, { purpose: 'look', signal })
+  const settings = { listeners: `PLAINTEXT://127.0.0.1:${options.port ?? 0}`, 'console.read.only': 'true' }
+  await withConsoleBroker(served.brokerOptions(settings), async ({ bootstrap }) => {
+    await print(context, `Serving the backup ${id} read-only at ${bootstrap}. The console is at http://${bootstrap}\n`)
+    await aborted(signal)
+  })
+}
+
+function directoryAt(path: string): BackupDirectory {
+  return new BackupDirectory(new NodeDisk(), path)
+}
+
+async function printPlan(context: CommandContext, { backup, topics, groups, acls, quotas, warnings }: RestorePlan) {
+  const rows = topics.map(({ stored, replicationFactor }) => topicSummaryOf({ ...stored, replicationFactor }))
+  await print(context, `Backup: ${backup.id}\n${topicTable(rows)}`)
+  await printLines(context, [
+    ...(groups.length > 0 ? [`Groups: ${groups.map(({ groupId }) => groupId).join(', ')}`] : []),
+    ...(acls.length + quotas.length > 0
+      ? [`Access: ${countOf(acls.length, 'ACL')}, ${countOf(quotas.length, 'quota')}`]
+      : []),
+  ])
+  for (const warning of warnings) warn(context, warning)
+}
+
+function summaryOf({ id, timeMs, clusterId, topics, groups }: Backup) {
+  const time = `${new Date(timeMs).toISOString().slice(0, 19)}Z`
+  return { id, time, clusterId, topics: topics.map(({ name }) => name), groups: groups.length, bytes: bytesOf(topics) }
+}
+
+function topicSummaryOf(topic: Backup['topics'][number]) {
+  const { name, partitions, replicationFactor } = topic
+  return {
+    name,
+    partitions: partitions.length,
+    replicationFactor,
+    offsets: offsetCountOf([topic]),
+    bytes: bytesOf([topic]),
+  }
+}
+
+function topicTable(topics: readonly ReturnType<typeof topicSummaryOf>[]): string {
+  const rows = topics.map((one) => [one.name, one.partitions, one.replicationFactor, one.offsets, bytesText(one.bytes)])
+  return table(['TOPIC', 'PARTITIONS', 'REPLICATION', 'OFFSETS', 'SIZE'], rows)
+}
+
+function contentText({ topics, groups, acls, quotas }: Backup | RestorePlan): string {
+  const access = [countOf(acls.length, 'ACL'), countOf(quotas.length, 'quota')].filter((text) => !text.startsWith('0 '))
+  return [countOf(topics.length, 'topic'), countOf(groups.length, 'group'), ...access].join(', ')
+}
+
+async function printLines(context: CommandContext, lines: readonly string[]): Promise<void> {
+  await print(context, lines.map((line) => `${printable(line)}\n`).join(''))
+}
+
+function warn(context: CommandContext, message: string): void {
+  context.streams.writeError(`Warning: ${printable(message)}\n`)
+}
