@@ -15,7 +15,7 @@ import type { BackupDirectory } from './directory.ts'
 import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
 import { type Backup, type GroupBackup, partitionsOf, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
 import { PartitionCopy } from './partition-copy.ts'
-import { isWanted, listed } from './selection.ts'
+import { isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
 import {
   allOf,
   persistently,
@@ -67,7 +67,7 @@ export async function createBackup(
   const acls = await read(() => readAcls(client, options))
   const surveyed = await read(() => survey(client, options))
   if (!surveyed.isComplete) options.onWarning('The brokers did not confirm that this user sees all topics')
-  if (surveyed.unmatched.length > 0) options.onWarning(`No topic matches ${listed(surveyed.unmatched)}`)
+  checkPatterns(surveyed.topics, options)
   const quotas = await read(() => readQuotas(client, options))
   const users = await read(() => readUsers(client, options))
   const groups = await read(() => readGroups(client, surveyed.groups, options))
@@ -85,6 +85,15 @@ export async function createBackup(
   if (inUse.length > 0) options.onWarning(`Another command is reading ${listed(inUse)}, so a later run will remove it`)
   const changes = previous === null ? [] : changesSince(previous, { ...options, topics, truncated: copies.truncated })
   return { backup, newBytes: copies.newBytes, notes: [...changes, omissions(users)], removed }
+}
+
+/** A topic that was deleted must not fail every later run, so only a selection without any topic is an error. */
+function checkPatterns(topics: readonly { readonly name: string }[], options: CreateOptions): void {
+  const unmatched = unmatchedPatterns(options, topics)
+  if (unmatched.length === 0) return
+  const message = `No topic matches ${listed(unmatched)}`
+  if (unmatched.length === options.topic?.length) throw noSuchTopic(message)
+  options.onWarning(message)
 }
 
 /** Returns the newest backup whose manifest is intact. Throws if it belongs to another cluster. */

@@ -33,6 +33,8 @@ interface Waiting {
 
 /** Longer than the default `transaction.timeout.ms`, plus the interval in which a coordinator checks it. */
 const OPEN_MS_MAX = 75_000
+/** After this time, the caller lists the topics again, because one may have been deleted. */
+const LOOKUP_MS_MAX = 5000
 const POLL = { firstMs: 10, maxMs: 500 }
 
 class OpenTransactionError extends Error {}
@@ -128,5 +130,5 @@ async function offsetsOf(
   { at, ...options }: Waiting & { readonly at: 'beginning' | 'end'; readonly isolation?: Isolation },
 ): Promise<number[]> {
   const queries = partitions.map(({ topic, partition }) => ({ topic, partition, at }))
-  return (await listOffsets(client, queries, options)).map(({ offset }) => offset)
+  return (await listOffsets(client, queries, { ...options, timeoutMs: LOOKUP_MS_MAX })).map(({ offset }) => offset)
 }

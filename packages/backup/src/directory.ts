@@ -13,7 +13,7 @@
  */
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
-import { DiskError, type NodeDisk } from '@ottla/base/disk'
+import { type DirectoryLock, DiskError, type NodeDisk } from '@ottla/base/disk'
 import { type Backup, decodeManifest, encodeManifest, MANIFEST_NAME } from './manifest.ts'
 import { isSelected, isWanted, listed, noSuchTopic, type Selection, unmatchedPatterns } from './selection.ts'
 
@@ -117,13 +117,14 @@ export class BackupDirectory {
   /** Protects a backup from `prune` until the disposal. Throws if a reader of the same name is running. */
   beginReading(id: string, reader: string): AsyncDisposable {
     const path = join(this.path, `${READER_PREFIX}${id}-${reader}`)
+    let lock: DirectoryLock | null
     try {
       this.disk.makeDirectory(path)
+      lock = this.#lock(path)
     } catch {
       // A backup on a read-only or full file system must remain readable, so it is read without the protection.
       return { [Symbol.asyncDispose]: async () => {} }
     }
-    const lock = this.#lock(path)
     if (lock === null) throw new Error(`The same command is already running on the backup ${id}`)
     return {
       [Symbol.asyncDispose]: async () => {

@@ -77,7 +77,7 @@ export class Fetching {
     for (;;) {
       const batch = fetcher.isReady ? fetcher.poll() : await this.#next(fetcher)
       if (batch === undefined) break
-      const position = batch.position!
+      const position = batch.position as PartitionPosition
       const copy = copies.get(position)!
       if (!(await copy.take(batch.bytes))) fetcher.moveTo(position, copy.endOffset)
       await this.#count(batch)

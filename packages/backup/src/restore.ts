@@ -102,9 +102,12 @@ class Restore {
     if (this.#plan.isCopied) await resumable(this.#promote())
     else await this.#copyAndPromote()
     await resumable(this.#addAccess())
-    await this.#deleteLink(signal).catch((error: unknown) => {
+    const deleted = this.#deleteLink(signal).catch((error: unknown) => {
+      // The restored ACLs may have taken this user's permissions.
+      if (!isOneOf(error, ['CLUSTER_AUTHORIZATION_FAILED'])) throw error
       this.#problems.push(`${errorMessageOf(error)}. Run "ottla link delete ${this.#link.name}" as a super user`)
     })
+    await resumable(deleted)
     return this.#problems
   }
 

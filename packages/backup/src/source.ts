@@ -8,6 +8,7 @@ import {
   type ConfigEntry,
   type ConfigResource,
   describeConfigs,
+  type GroupListing,
   groupPositions,
   listAcls,
   listConfigResources,
@@ -23,7 +24,7 @@ import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import type { SourceTopic } from './cut.ts'
 import type { GroupBackup, Quota, Settings } from './manifest.ts'
-import { isWanted, listed, noSuchTopic, type Selection, unmatchedPatterns } from './selection.ts'
+import { isWanted, listed, type Selection } from './selection.ts'
 
 export interface SourceOptions extends Selection {
   readonly signal: AbortSignal
@@ -84,17 +85,13 @@ export async function survey(client: Client, options: SourceOptions) {
     throw new ProtocolError('TOPIC_AUTHORIZATION_FAILED', `This user lacks ${listed(missing)}: see ${PERMISSIONS_PAGE}`)
   const offline = uncertain.find(({ name }) => name === 'groups')
   if (offline !== undefined) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', offline.reason)
-  // A topic that was deleted must not fail every later run, so only a selection without any topic is an error.
-  const unmatched = unmatchedPatterns(options, topics)
-  if (unmatched.length > 0 && unmatched.length === options.topic?.length)
-    throw noSuchTopic(`No topic matches ${listed(unmatched)}`)
-  return { topics, groups, unmatched, isComplete: uncertain.length === 0 }
+  return { topics, groups, isComplete: uncertain.length === 0 }
 }
 
 /** Reads the offsets and settings of all groups. `known` is an earlier listing. */
 export async function readGroups(
   client: Client,
-  known: Awaited<ReturnType<typeof listGroups>>,
+  known: readonly GroupListing[],
   { signal }: SourceOptions,
 ): Promise<GroupBackup[]> {
   // One listing may miss a group whose coordinator moves between the responses of two brokers.

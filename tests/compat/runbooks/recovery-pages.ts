@@ -1,13 +1,22 @@
 /** The runbooks of backups and of the bucket, which need one broker. */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync, rmSync } from 'node:fs'
+import { DAY_MS } from '@ottla/base/time'
+import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { waitUntil } from '../../support/wait-until.ts'
-import { bucketSettings, createTopic, SEGMENT_RECORD, startBroker, untilLogged, untilUploaded } from './states.ts'
-
-const NOBODY = 65_534
+import {
+  bucketSettings,
+  createTopic,
+  maskEach,
+  SEGMENT_RECORD,
+  startBroker,
+  untilLogged,
+  untilUploaded,
+} from './states.ts'
 
 export async function backup(page: ManualPage): Promise<void> {
+  await backUpRunningCluster(page)
   page.substitute('/var/lib/ottla', page.directory.of('data'))
   page.substitute('/backup/ottla-2026-01-31', page.directory.of('backup'))
   const settings = await fillBucket(page)
@@ -33,39 +42,40 @@ export async function backup(page: ManualPage): Promise<void> {
 }
 
 export async function restoreTopic(page: ManualPage): Promise<void> {
-  const [data, copy] = ['data', 'backup'].map((name) => page.directory.of(name))
-  page.substitute('/var/lib/ottla', data!)
-  page.substitute('/backup/ottla-2026-01-31', copy!)
-  await using original = await startBroker(page)
-  const records = [0, 1].flatMap((partition) => ['erased', 'paid', 'shipped'].map((value) => ({ partition, value })))
-  for (const name of ['orders', 'other']) {
-    await createTopic(original, { name, partitions: 2 }, records)
-    await page.shell(`ottla topic delete-records ${name} --before 1`)
-  }
-  await original.stop()
-  await page.shell(`cp -a ${data} ${copy}`)
-  // A backup from another machine has another owner, and may be read-only.
-  await page.shell(`find ${copy} -type f -exec chmod a-w {} +`)
-
-  await using mistaken = await startBroker(page)
-  await page.shell('ottla topic delete orders; ottla topic delete-records other --before 2')
-  await page.run('topic create')
-  await mistaken.stop()
-  const isRoot = process.getuid?.() === 0
-  if (isRoot) await page.shell(`chown -R ${NOBODY} ${data}`)
-  const script = page.take('sh', 'for partition')
-  await page.shell(`cp -a ${copy} damaged; cp -a ${data} before; chmod -R u+w damaged`)
-  await page.shell('sed -i s/paid/lost/ damaged/orders-1/*.log')
-  assert.match(await page.shell(script.replace(copy!, 'damaged'), { exitCode: 1 }), /1 damaged/)
-  await page.shell(`diff -r before ${data}`)
-  assert.equal(await page.shell(script), '')
-  const unusable = `! -user ${isRoot ? NOBODY : '"$(id -u)"'} -o ! -perm -u+rw`
-  assert.equal(await page.shell(`find ${data} ${unusable}`), '', "The broker's user must be able to write each file")
-  await using _restored = await startBroker(page)
+  await using _broker = await startWithOrders(page, { data: 'data', timestampMs: Date.now() - 2 * DAY_MS })
+  await page.shell('ottla topic alter orders --set retention.ms=86400000')
+  await page.shell('ottla backup create prod && ottla topic delete orders && ottla backup create prod')
+  await page.run('--topic orders\n')
+  await page.run('--execute')
   await page.run('ottla consume')
   await page.shell('echo new | ottla produce orders --partition 0')
-  const read = (topic: string) => page.shell(`ottla consume ${topic} --partitions 0`)
-  assert.deepEqual([await read('orders'), await read('other')], ['paid\nshipped\nnew\n', 'shipped\n'])
+  assert.equal(await page.shell('ottla consume orders --partitions 0'), 'paid\nshipped\nnew\n')
+}
+
+/** Follows the sections on `ottla backup`. */
+async function backUpRunningCluster(page: ManualPage): Promise<void> {
+  await using _original = await startWithOrders(page, { data: 'original', timestampMs: Date.now() })
+  await page.run('backup create')
+  await page.run('backup verify')
+  page.substitute('--port 19092', '--port 0')
+  await using served = new Child(page.commandLine(page.take('sh', 'backup serve')))
+  page.substitute('127.0.0.1:19092', (await served.untilPrinted(/read-only at (\S+)\. /))[1]!)
+  await page.run('ottla sql')
+  await served.stop()
+  await using _empty = await startBroker(page, { data: 'empty' })
+  await page.run('backup restore')
+}
+
+async function startWithOrders(page: ManualPage, { data, timestampMs }: { data: string; timestampMs: number }) {
+  page.substitute('/backup/prod', page.directory.of('prod'))
+  maskEach(page, /\d{4}-\d\d-\d\dT[\d-]{8}Z/g)
+  const broker = await startBroker(page, { data, settings: ['log.initial.task.delay.ms=3600000'] })
+  const values = ['erased', 'paid', 'shipped']
+  const records = [0, 1].flatMap((partition) => values.map((value) => ({ partition, value, timestampMs })))
+  await createTopic(broker, { name: 'orders', partitions: 2 }, records)
+  await page.shell('ottla topic delete-records orders --before 1')
+  await page.shell('ottla group reset-offsets billing --topic orders --to 2 --execute')
+  return broker
 }
 
 export async function recoverFromBucket(page: ManualPage): Promise<void> {
