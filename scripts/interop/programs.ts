@@ -315,6 +315,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'backup',
+    path: 'chaos/backup/run.ts',
+    usage: '[PART…]',
+    summary: 'Backs up and restores a secured cluster under load and with faults, and a backup of Apache Kafka',
+    needs: ['root', KAFKA, 'etcd', 'openssl', 'python3'],
+    least: '20 orders and jobs before a backup, 20 kills of each command, and 900 records from Kafka',
+    isNightly: true,
+  },
+  {
     name: 'links',
     path: 'compat/links/run.ts',
     usage: '[SECONDS] [ottla] [kills]',

@@ -279,6 +279,6 @@ function changesSince(
 
 function omissions(users: readonly string[]): string {
   const passwords = users.length === 0 ? [] : [`the SCRAM passwords of ${listed(users)}`]
-  const others = ['broker settings', 'cluster links', 'delegation tokens', 'the state of transactional ids']
+  const others = ['broker settings', 'the audit trail', 'cluster links', 'delegation tokens', 'transactional ids']
   return `Not in a backup: ${[...passwords, ...others].join('; ')}`
 }

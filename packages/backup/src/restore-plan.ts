@@ -53,19 +53,13 @@ export interface RestorePlan {
  */
 export const COPIED = { groups: 'ottla-restore-copied' }
 
-/** `chosen` has only the selected topics. Rejects if the restore would fail or harm a running application. */
-export async function planRestore(client: Client, chosen: Backup, options: PlanOptions): Promise<RestorePlan> {
+/** `backup` has only the selected topics. Rejects if the restore would fail or harm a running application. */
+export async function planRestore(client: Client, backup: Backup, options: PlanOptions): Promise<RestorePlan> {
   const { signal } = options
-  const [audit, stored] = [true, false].map((is) =>
-    chosen.topics.filter(({ settings }) => 'audit.trail' in settings === is),
-  )
-  const backup = { ...chosen, topics: stored! }
   const names = new Set(backup.topics.map(({ name }) => name))
   const link = `${RESTORE_LINK_PREFIX}${backup.id}-${crc32([...names].join()).toString(16)}`
   const { isCopied, existing } = await checkExisting(client, { names, link, signal })
-  const warnings = audit!.map(
-    ({ name }) => `The audit trail ${name} is not restored. Read it with "ottla backup serve"`,
-  )
+  const warnings: string[] = []
   const topics = await planTopics(client, backup, { ...options, existing, warnings })
   const groups = groupsToRestore(backup, options)
   if (!isCopied) await checkStopped(client, groups, signal)

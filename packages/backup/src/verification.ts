@@ -26,6 +26,8 @@ export async function* chunksOf(disk: Disk, path: string): AsyncGenerator<Buffer
 
 export interface VerifierOptions {
   readonly signal: AbortSignal
+  /** Checks only that the files exist, and have their sizes. */
+  readonly isQuick?: boolean
   /** Receives the number of bytes that have been read so far. */
   readonly onProgress?: (bytes: number) => void
 }
@@ -61,6 +63,7 @@ export class Verifier {
       const size = this.#directory.disk.stat(path)?.size
       if (size === undefined) return `${path} is missing`
       if (size !== segment.bytes) return `${path} is damaged: it has ${size} bytes instead of ${segment.bytes}`
+      if (this.#options.isQuick === true) return null
       return (await this.#checksumOf(path)) === segment.crc32 ? null : `${path} is damaged: its checksum is wrong`
     } catch (error) {
       if (error instanceof DiskError) return error.message

@@ -118,9 +118,15 @@ export async function rowsOf(client: Client, topic: string, isolation: Isolation
     await using fetcher = new Fetcher(client, { isolation })
     fetcher.add([new PartitionPosition({ topic, partition, offset: start!, untilOffset: end! })])
     for (let batch = await fetcher.next({ ends: true }); batch; batch = await fetcher.next({ ends: true })) {
-      for (const { offset, timestampMs, key, value } of readRecords(batch.bytes)) {
+      for (const { offset, timestamp, key, value } of readRecords(batch.bytes)) {
         if (offset >= start!)
-          rows.push({ partition, offset, timestampMs, key: String(key), value: value && String(value) })
+          rows.push({
+            partition,
+            offset,
+            timestampMs: Number(timestamp),
+            key: String(key),
+            value: value && String(value),
+          })
       }
       fetcher.release(batch)
     }

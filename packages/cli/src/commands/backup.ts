@@ -121,6 +121,7 @@ export async function restore(context: CommandContext, path: string, options: Re
   )
   const directory = directoryAt(path)
   const backup = chooseBackup(directory, options)
+  await checkFiles(directory, backup, { signal, isQuick: true })
   await using client = await context.openClient(options.bootstrap)
   const plan = await planRestore(client, backup, { ...options, settings, signal })
   await printPlan(context, plan)
