@@ -59,8 +59,9 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.25,
     },
+    { files: within('packages/backup/src', 'create', 'restore', 'backup.model'), cores: 0.5 },
     { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
-    { name: 'storage, config', files: ['packages/{storage,bucket,config}/src/**/*', `${BROKER}/testing/**/*`] },
+    { name: 'storage, config', files: ['packages/{storage,bucket,backup,config}/src/**/*', `${BROKER}/testing/**/*`] },
     { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share-partition}/**/*`] },
     { name: 'broker: whole', files: [`${BROKER}/*`, `${BROKER}/{integration,lifecycle}/*`] },
     {
