@@ -72,6 +72,12 @@ export interface ClusterState {
   readonly partitions: readonly BalancedPartition[]
 }
 
+/** The broker that gives a replica or a leadership, and the one that takes it. */
+export interface Way {
+  readonly from: number
+  readonly to: number
+}
+
 export function isRunning({ brokers }: Pick<ClusterState, 'brokers'>, id: number): boolean {
   return brokers.some((broker) => broker.id === id)
 }

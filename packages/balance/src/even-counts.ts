@@ -6,9 +6,11 @@
  * Otherwise it gives several, and takes one of their total size in exchange.
  */
 import { firstIndex } from '@ottla/base'
+import type { Way } from './cluster-state.ts'
+import { byteRangeOf } from './goals.ts'
 import { evenPairs } from './pairs.ts'
-import type { Placement, Way } from './placement.ts'
-import { AIM, type Bounds, BYTES_LIMIT, boundsAround, COUNT_LIMIT, countBounds } from './tolerances.ts'
+import type { Placement } from './placement.ts'
+import { AIM, type Bounds, BYTES_LIMIT, COUNT_LIMIT, countBounds } from './tolerances.ts'
 
 /** The most replicas that are tried as the one taken in exchange, and the most that are given for it. */
 const EXCHANGES_MAX = 256
@@ -48,15 +50,13 @@ function trade(placement: Placement, way: Way, step: Step): boolean {
   const { measure, bytesTolerance = 0 } = step
   const gainMax = Math.floor((placement.amountOn(way.from, measure) - placement.amountOn(way.to, measure)) / 2)
   if (gainMax === 0) return false
-  const range = byteRangeOf(placement, way, bytesTolerance)
+  const range = byteRangeOf(placement, { ...way, tolerance: bytesTolerance })
   const counted = (weightMax: number): IteratorObject<number> =>
     candidatesOn(placement, way.from, { measure, weightMax }).filter((index) =>
       placement.counts(index, way.from, measure),
     )
   const weightMax = step.bytesTolerance === undefined ? 0 : Number.POSITIVE_INFINITY
-  const single = placement.harmsCounts(way, { count: 1, tolerance: AIM })
-    ? null
-    : placement.bestForTopics(counted(Math.min(weightMax, range.most)), way, measure)
+  const single = placement.bestForTopics(counted(Math.min(weightMax, range.most)), way, { goal: measure })
   if (single !== null) {
     placement.move(single, way, { goal: measure })
     return true
@@ -77,27 +77,34 @@ interface Offer {
   readonly gainMax: number
 }
 
+/**
+ * Gives several replicas and takes one, so that the counts come closer and the bytes stay even.
+ *
+ * Example: broker 1 has 14 replicas and broker 2 has 6, so `gainMax` is 4. Their bytes allow a shift of 2 GB either way,
+ * which is the `range`. Broker 1 offers replicas of 3, 4, 4, 5 and 9 GB, so none can move alone. Broker 2 has one of 12 GB.
+ * In exchange for that, broker 1 must give 10 to 14 GB. It must give at least 2 replicas to gain anything, and at most 5.
+ * `fittingRun` finds 4 and 9 GB. The brokers then have 13 and 7 replicas, and 1 GB has shifted.
+ */
 function exchange(placement: Placement, way: Way, { measure, offered, others, range, gainMax }: Offer): boolean {
   const { from, to } = way
   const back = { from: to, to: from }
   const sums = [0]
-  for (const index of offered) sums.push(sums.at(-1)! + weightOf(placement, index))
+  for (const index of offered) sums.push(sums.at(-1)! + placement.weightOf(index))
   const candidates = others
-    .filter((index) => weightOf(placement, index) + range.most >= sums[placement.counts(index, to, measure) ? 2 : 1]!)
+    .filter((index) => placement.weightOf(index) + range.most >= sums[placement.counts(index, to, measure) ? 2 : 1]!)
     .filter((index) => placement.mayPlace(index, back))
     .take(EXCHANGES_MAX)
   // A replica that the plan has brought here goes first, because it is not copied twice.
   const copies = (index: number): number => Math.sign(placement.copiedBy(index, back))
   for (const taken of [...candidates].sort((a, b) => copies(a) - copies(b))) {
-    const weight = weightOf(placement, taken)
+    const weight = placement.weightOf(taken)
     const lost = placement.counts(taken, to, measure) ? 1 : 0
     const found = fittingRun(sums, {
       bytes: { least: range.least + weight, most: range.most + weight },
       count: { least: 1 + lost, most: Math.min(GIVEN_MAX, gainMax + lost) },
     })
     const given = found.map((at) => offered[at]!)
-    if (given.length === 0 || !placement.mayExchange({ given, taken }, way)) continue
-    if (placement.harmsCounts(way, { count: given.length - 1, tolerance: AIM })) continue
+    if (given.length === 0 || !placement.mayExchange({ ...way, given, taken }, measure)) continue
     for (const index of given) placement.move(index, way, { goal: measure })
     placement.move(taken, back, { goal: measure, makesRoom: true })
     return true
@@ -107,7 +114,18 @@ function exchange(placement: Placement, way: Way, { measure, offered, others, ra
 
 /**
  * Takes the running sums of ascending weights, and returns the positions of the fewest weights whose total is within the
- * bounds. They are consecutive, except that the last one may be heavier.
+ * bounds. They are consecutive, except that the last one may be heavier. Returns none if there is no such run.
+ *
+ * Example: 10 to 14 bytes are wanted, in at least two weights.
+ *
+ *   position   0   1   2   3    4
+ *   weight     3   4   4   5    9
+ *   sums     0   3   7   11  16   25
+ *
+ * The runs of two weigh 7, 8, 9 and 14. The first that is heavy enough starts at position 3, so the one at position 2 is
+ * just too light. That run keeps its 4, and replaces its 5 with the lightest later weight that reaches 10, which is the 9.
+ * Their total of 13 fits, so the result is [2, 4]. If it were too heavy, the run at position 3 would be tried, and then the
+ * runs of three.
  */
 function fittingRun(sums: readonly number[], { bytes, count }: Record<'bytes' | 'count', Bounds>): number[] {
   const size = sums.length - 1
@@ -127,22 +145,6 @@ function fittingRun(sums: readonly number[], { bytes, count }: Record<'bytes' | 
   return []
 }
 
-/** Returns the bytes that may be transferred. A broker that is beyond the tolerance must not move further from it. */
-function byteRangeOf(placement: Placement, { from, to }: Way, tolerance: number): Bounds {
-  const giver = placement.amountOn(from, 'bytes')
-  const taker = placement.amountOn(to, 'bytes')
-  const { least: low, most: high } = boundsAround(placement.meanOf('bytes'), tolerance)
-  return {
-    least: Math.max(Math.min(low, taker) - taker, giver - Math.max(high, giver)),
-    most: Math.min(Math.max(high, taker) - taker, giver - Math.min(low, giver)),
-  }
-}
-
-/** The bytes of a small partition do not count. */
-function weightOf(placement: Placement, index: number): number {
-  return placement.isSmall(index) ? 0 : placement.bytesOf(index)
-}
-
 /** Yields the smallest first. The leader of a large partition with traffic follows its load, and is not worth a copy. */
 function* candidatesOn(
   placement: Placement,
@@ -152,7 +154,7 @@ function* candidatesOn(
   const held = placement.heldBy(id)
   for (let at = held.length - 1; at >= 0; at--) {
     const index = held[at]!
-    if (weightOf(placement, index) > weightMax) return
+    if (placement.weightOf(index) > weightMax) return
     if (measure === 'replicas' || placement.isSmall(index) || placement.costOf(index).leader === 0) yield index
   }
 }

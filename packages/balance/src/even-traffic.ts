@@ -7,7 +7,10 @@ import type { Placement } from './placement.ts'
  */
 const PASSES_MAX = 10
 
-/** Transfers leadership to less loaded replicas, busiest partition first. This copies nothing. */
+/**
+ * Transfers leadership to less loaded replicas, busiest partition first. This copies nothing, so it can break no
+ * higher goal.
+ */
 export function evenTrafficByLeaders(placement: Placement): void {
   const { loads } = placement
   const busy = busyPartitions(placement, (index) => placement.costOf(index).leader)
@@ -37,14 +40,42 @@ export function evenTrafficByCopies(placement: Placement): void {
   }
   for (const index of busyPartitions(placement, benefit)) {
     for (const from of placement.replicasOf(index).filter((id) => brokers.includes(id) && loads.isOverloaded(id))) {
-      const load = placement.loadOf(index, from)
-      if (placement.isLight(index, load)) continue
-      const takers = brokers.filter(
-        (to) => loads.isImprovedBy({ from, to, load }) && placement.mayMove(index, { from, to }, 'traffic'),
-      )
-      const [to] = takers.sort((a, b) => loads.of(a) - loads.of(b))
-      if (to !== undefined) placement.move(index, { from, to }, { goal: 'traffic' })
+      if (!placement.isLight(index, placement.loadOf(index, from))) shed(placement, index, from)
     }
+  }
+}
+
+/**
+ * Moves a busy replica to the least loaded broker that may take it. If a higher goal forbids every such move, exchanges
+ * it for a replica that has at most half of its load.
+ */
+function shed(placement: Placement, index: number, from: number): void {
+  const { brokers, loads } = placement
+  const load = placement.loadOf(index, from)
+  const ways = brokers
+    .toSorted((a, b) => loads.of(a) - loads.of(b))
+    .map((to) => ({ from, to }))
+    .filter((way) => loads.isImprovedBy({ ...way, load }) && placement.mayPlace(index, way))
+  const direct = ways.find((way) => placement.mayMove(index, way, 'traffic'))
+  if (direct !== undefined) {
+    placement.move(index, direct, { goal: 'traffic' })
+    return
+  }
+  for (const way of ways) {
+    const back = { from: way.to, to: from }
+    // The smallest replica that keeps the bytes even is the cheapest to copy.
+    const taken = placement
+      .heldBy(way.to)
+      .findLast(
+        (other) =>
+          placement.loadOf(other, way.to) <= load / 2 &&
+          placement.mayPlace(other, back) &&
+          placement.mayExchange({ ...way, given: [index], taken: other }, 'traffic'),
+      )
+    if (taken === undefined) continue
+    placement.move(index, way, { goal: 'traffic' })
+    placement.move(taken, back, { goal: 'traffic', makesRoom: true })
+    return
   }
 }
 

@@ -61,6 +61,12 @@ export class Loads {
     return this.of(id) / this.#mean
   }
 
+  /** By how much the brokers exceed their tolerance, as a multiple of the mean. The worst broker counts most. */
+  get overload(): number {
+    const excess = Array.from(this.#byBroker.values(), (load) => Math.max(0, load - this.#mean - this.#slack))
+    return Math.hypot(...excess) / Math.max(1, this.#mean)
+  }
+
   isOverloaded(id: number): boolean {
     return this.of(id) > this.#mean + this.#slack
   }

@@ -1,5 +1,7 @@
 /** Chooses the two brokers that trade replicas next, for any measure. This file has no side effects. */
-import type { Measure, Placement, Way } from './placement.ts'
+import type { Way } from './cluster-state.ts'
+import type { Measure } from './goals.ts'
+import type { Placement } from './placement.ts'
 import type { Bounds } from './tolerances.ts'
 
 export interface Evening {

@@ -3,16 +3,16 @@
  * that use it. Planning is deterministic: the same cluster state always yields the same plan.
  */
 import { firstIndex, getOrInsert } from '@ottla/base'
-import type { BalancedBroker, ClusterState } from './cluster-state.ts'
+import type { BalancedBroker, ClusterState, Way } from './cluster-state.ts'
+import { type Goal, keepsRanks, type Measure, type TopicShift } from './goals.ts'
 import { type Cost, costsOf, Loads } from './loads.ts'
 import { FailureDomains } from './redundancy.ts'
-import { type Bounds, countBounds, NEGLIGIBLE_SHARE } from './tolerances.ts'
+import { NEGLIGIBLE_SHARE } from './tolerances.ts'
+import { type TopicFilter, type TopicShares, topicsOf } from './topic-shares.ts'
 
 /** The most replicas of similar size that are compared to find the move that distributes a topic most evenly. */
 const SIMILAR_REPLICAS_MAX = 256
 const SIMILAR_SIZE_RATIO = 0.9
-
-export type Measure = 'bytes' | 'replicas' | 'leaders'
 
 export interface Purpose {
   readonly goal: Measure | 'traffic'
@@ -20,13 +20,14 @@ export interface Purpose {
   readonly makesRoom?: boolean
 }
 
-export interface Way {
-  readonly from: number
-  readonly to: number
+/** The partitions that one broker gives to another, and the one that it takes in exchange. */
+interface Trade extends Way {
+  readonly given: readonly number[]
+  readonly taken?: number
 }
 
 interface Placed {
-  readonly topic: string
+  readonly topic: TopicShares
   readonly bytes: number
   readonly cost: Cost
   readonly isFixed: boolean
@@ -55,13 +56,13 @@ interface Holder {
   version: number
   /** The indexes of the partitions on this broker, largest first. */
   readonly held: number[]
-  readonly topics: Map<string, number>
 }
 
 export class Placement {
   /** The ids of the brokers that may hold replicas. */
   readonly brokers: readonly number[]
   readonly loads: Loads
+  readonly topics: ReadonlyMap<string, TopicShares>
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
   readonly #domains: FailureDomains
@@ -81,11 +82,12 @@ export class Placement {
     this.#domains = new FailureDomains(state)
     const costs = costsOf(partitions)
     this.loads = new Loads(this.brokers)
+    this.topics = topicsOf(partitions, this.brokers.length)
     this.#smallBytesMax = negligibleOf(partitions.map(({ bytes }) => bytes))
     this.#lightLoadMax = negligibleOf(costs.map(({ replica, leader }) => replica + leader))
     this.#partitions = partitions.map(
       ({ topic, bytes, isMoving, isPinned = false, replicas, leader, offline }, index) => ({
-        topic,
+        topic: this.topics.get(topic)!,
         bytes,
         cost: costs[index]!,
         // Replicas are copied from the leader, so a move without a leader would never complete.
@@ -155,6 +157,15 @@ export class Placement {
     return this.#partitions[index]!.bytes
   }
 
+  /** The bytes that count when the partition moves. Those of a small one do not. */
+  weightOf(index: number): number {
+    return this.isSmall(index) ? 0 : this.bytesOf(index)
+  }
+
+  topicOf(index: number): TopicShares {
+    return this.#partitions[index]!.topic
+  }
+
   isSmall(index: number): boolean {
     return this.bytesOf(index) <= this.#smallBytesMax
   }
@@ -205,51 +216,40 @@ export class Placement {
     return this.#domains.crowding(replicas, way) <= this.#crowdingOf(index, way.from) && !this.#weakens(index, way)
   }
 
-  /** Whether it also keeps the loads as even. A light load does not hold up a move for a count. */
-  mayMove(index: number, way: Way, goal: Purpose['goal']): boolean {
-    const { from, to } = way
-    const load = this.loadOf(index, from)
-    const isExempt = (goal === 'replicas' || goal === 'leaders') && this.isLight(index, load)
-    if (!isExempt && this.loads.isHarmedBy({ from, to, load })) return false
-    return this.mayPlace(index, way)
+  /** Whether it also keeps the goals that rank as high as its own. */
+  mayMove(index: number, way: Way, goal: Goal): boolean {
+    return this.#keepsRanks({ from: way.from, to: way.to, given: [index] }, goal) && this.mayPlace(index, way)
   }
 
-  /** Takes replicas that may each be placed, and returns whether their exchange fits, and keeps the loads as even. */
-  mayExchange({ given, taken }: { readonly given: readonly number[]; readonly taken: number }, way: Way): boolean {
-    const { from, to } = way
+  /** Takes replicas that may each be placed, and returns whether their exchange fits, and keeps the ranks. */
+  mayExchange(trade: Required<Trade>, goal: Goal): boolean {
+    const { from, to, given, taken } = trade
     const { disk } = this.#holders.get(to)!
     const needed = (index: number, id: number): number =>
       this.#holders.get(id)!.disk !== disk || this.#partitions[index]!.original.includes(id) ? 0 : this.#spaceOf(index)
     if (given.reduce((sum, index) => sum + needed(index, to), needed(taken, from)) > Math.max(0, disk.capacity))
       return false
-    const heavy = (index: number, id: number): number =>
-      this.isLight(index, this.loadOf(index, id)) ? 0 : this.loadOf(index, id)
-    const load = given.reduce((sum, index) => sum + heavy(index, from), -heavy(taken, to))
-    return !this.loads.isHarmedBy({ from, to, load })
-  }
-
-  /** Whether moving this many replicas would take a broker's replica count beyond the tolerance, or further beyond it. */
-  harmsCounts({ from, to }: Way, { count, tolerance }: Record<'count' | 'tolerance', number>): boolean {
-    const bounds = countBounds(this.meanOf('replicas'), tolerance)
-    const giver = this.amountOn(from, 'replicas')
-    const taker = this.amountOn(to, 'replicas')
-    return excessOf([giver - count, taker + count], bounds) > excessOf([giver, taker], bounds)
+    return this.#keepsRanks(trade, goal)
   }
 
   /**
    * Takes candidates in order of size. Among the first that may move and those of about its size, returns the one whose
-   * move distributes its topic most evenly between the two brokers. Returns null if none may move.
+   * move distributes its topic most evenly between the two brokers. Returns null if none may move. It skips the
+   * topics that the filter rejects.
    */
-  bestForTopics(candidates: Iterable<number>, way: Way, goal: Measure): number | null {
-    const giver = this.#holders.get(way.from)!.topics
-    const taker = this.#holders.get(way.to)!.topics
+  bestForTopics(
+    candidates: Iterable<number>,
+    way: Way,
+    { goal, filter }: { readonly goal: Goal; readonly filter?: TopicFilter },
+  ): number | null {
     let best: { readonly index: number; readonly surplus: number } | null = null
     let first = 0
     let compared = 0
     for (const index of candidates) {
       if (best !== null && (++compared === SIMILAR_REPLICAS_MAX || !this.#areSimilar(first, index))) break
-      const { topic } = this.#partitions[index]!
-      const surplus = giver.get(topic)! - (taker.get(topic) ?? 0)
+      const topic = this.topicOf(index)
+      if (filter?.(topic, way) === false) continue
+      const surplus = topic.replicas.surplus(way)
       if ((best !== null && surplus <= best.surplus) || !this.mayMove(index, way, goal)) continue
       if (best === null) first = index
       best = { index, surplus }
@@ -316,6 +316,27 @@ export class Placement {
       // terminates.
       while (replicas.toReversed().some(moveAway));
     }
+  }
+
+  /** Sums up what the trade shifts. A light load holds up only a single move for bytes. */
+  #keepsRanks({ from, to, given, taken }: Trade, goal: Goal): boolean {
+    const countsLight = taken === undefined && (goal === 'bytes' || goal === 'aim for bytes')
+    const shift = { from, to, bytes: 0, replicas: 0, leaders: 0, load: 0, topics: [] as TopicShift[] }
+    const add = (index: number, id: number, sign: 1 | -1): void => {
+      const load = this.loadOf(index, id)
+      shift.bytes += sign * this.weightOf(index)
+      shift.replicas += sign
+      if (this.leaderOf(index) === id) shift.leaders += sign
+      if (countsLight || !this.isLight(index, load)) shift.load += sign * load
+      const { isMajor, replicas } = this.topicOf(index)
+      if (!isMajor) return
+      const counted = shift.topics.find((one) => one.replicas === replicas)
+      if (counted === undefined) shift.topics.push({ replicas, count: sign })
+      else counted.count += sign
+    }
+    for (const index of given) add(index, from, 1)
+    if (taken !== undefined) add(taken, to, -1)
+    return keepsRanks(this, { goal, shift })
   }
 
   #areSimilar(a: number, b: number): boolean {
@@ -408,7 +429,8 @@ export class Placement {
         values.replicas += sign
         if (id === leader) values.leaders += sign
       }
-      holder.topics.set(topic, (holder.topics.get(topic) ?? 0) + sign)
+      topic.replicas.add(id, sign)
+      if (id === leader) topic.leaders.add(id, sign)
       this.loads.add(id, sign * (id === leader ? cost.replica + cost.leader : cost.replica))
     }
   }
@@ -427,10 +449,6 @@ function negligibleOf(values: readonly number[]): number {
   return (NEGLIGIBLE_SHARE * values.reduce((sum, value) => sum + value, 0)) / Math.max(1, values.length)
 }
 
-function excessOf(values: readonly number[], { least, most }: Bounds): number {
-  return values.reduce((sum, value) => sum + Math.max(0, value - most, least - value) ** 2, 0)
-}
-
 function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
   const disks = new Map<string | number, Holder['disk']>()
   return new Map(
@@ -444,7 +462,6 @@ function holdersOf(brokers: readonly BalancedBroker[]): Map<number, Holder> {
           disk: getOrInsert(disks, disk ?? id, () => ({ capacity })),
           version: 0,
           held: [],
-          topics: new Map(),
         },
       ],
     ),

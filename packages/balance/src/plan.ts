@@ -2,18 +2,19 @@
  * Decides which replicas should move so that racks, traffic, bytes, replicas and leaders are balanced, while
  * copying few bytes. The planner is a pure function that takes the cluster state and returns a list of moves.
  *
- * The steps, each of which preserves the result of the earlier ones:
+ * The steps:
  * 1. Move all replicas off the drained brokers, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
  * 2. Spread each partition as evenly as possible over the hosts and racks.
  * 3. Balance the traffic: by reordering replicas, and if a broker is still overloaded after the other steps, by moving
- *    replicas.
- * 4. Balance the bytes, by moving and swapping replicas.
+ *    and swapping replicas.
+ * 4. Balance the bytes, by moving and swapping replicas. They are chosen so that each topic spreads too.
  * 5. Balance the number of replicas, by moving the smallest.
- * 6. Balance the leaders: by reordering replicas, and if that is not enough, by moving the smallest.
+ * 6. Balance the leaders, in total and of each major topic: by reordering replicas, and if that is not enough for the
+ *    total, by moving the smallest.
  *
- * As in Cruise Control, each goal has its own measure and vetoes the moves of later ones. Two exceptions keep a hundred
- * replicas from being traded for a few bytes (tolerances.ts): small and light partitions are placed by count alone, and
- * the limit for replicas outranks the aim for bytes, though not their limit.
+ * As in Cruise Control, each goal has its own measure, and vetoes the moves of the goals below it. goals.ts has their
+ * ranks. Small and light partitions (tolerances.ts) are placed by count alone, so that a hundred replicas are not traded
+ * for a few bytes.
  *
  * These remain unchanged:
  * - the replication factor, and the position of a moved replica in the replica list;
@@ -26,7 +27,7 @@
  */
 import { assert, bytesText } from '@ottla/base'
 import type { BalancedPartition, ClusterState } from './cluster-state.ts'
-import { evenBytes } from './even-bytes.ts'
+import { enforceBytesLimit, evenBytes } from './even-bytes.ts'
 import { evenReplicas, moveLeaders } from './even-counts.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from './even-traffic.ts'
 import { Placement } from './placement.ts'
@@ -118,17 +119,20 @@ interface EvenOptions {
    * and leaders change by the minute, and a count alone is not worth large copies that nobody has asked for.
    */
   readonly isThorough: boolean
+  /** Whether the number of leaders may cause the first copy of a plan. By default it may. */
+  readonly mayCopyForLeaders?: boolean
 }
 
 /** Repeats the steps until nothing changes, because each may make moves of the others possible. */
-export function even(placement: Placement, { bytesTrigger, isThorough }: EvenOptions): void {
+export function even(placement: Placement, { bytesTrigger, isThorough, mayCopyForLeaders = true }: EvenOptions): void {
   for (let round = 0; round < ROUNDS_MAX; round++) {
     const { changes } = placement
     evenTrafficByLeaders(placement)
     evenBytes(placement, bytesTrigger)
     evenReplicas(placement, { isThorough })
     evenLeaders(placement)
-    moveLeaders(placement, { isThorough })
+    if (mayCopyForLeaders || placement.hasCopies) moveLeaders(placement, { isThorough })
+    if (placement.changes === changes) enforceBytesLimit(placement, bytesTrigger)
     if (isThorough && placement.changes === changes) evenTrafficByCopies(placement)
     if (placement.changes === changes) return
   }

@@ -17,6 +17,9 @@ export const COUNT_LIMIT = 0.2
  */
 export const NEGLIGIBLE_SHARE = 0.1
 
+/** A topic with at least this fraction of the cluster's bytes is major. Every broker should have a part of it. */
+export const MAJOR_SHARE = 0.05
+
 export interface Bounds {
   readonly least: number
   readonly most: number

@@ -1,7 +1,8 @@
 /** Describes the brokers that are beyond a limit, for the balancer's status and the verdict of a plan. */
 import { bytesText } from '@ottla/base'
 import type { ClusterState } from './cluster-state.ts'
-import { type Measure, Placement } from './placement.ts'
+import type { Measure } from './goals.ts'
+import { Placement } from './placement.ts'
 import { BYTES_LIMIT, COUNT_LIMIT, countBounds, isWithin } from './tolerances.ts'
 
 /**
@@ -38,4 +39,15 @@ export function unevenTraffic(state: ClusterState): string | null {
   const [id] = state.brokers.map(({ id }) => id).sort((a, b) => loads.of(b) - loads.of(a))
   if (id === undefined || !loads.isOverloaded(id)) return null
   return `broker ${id} has ${Math.round(100 * loads.shareOf(id))}% of the mean load`
+}
+
+/** Describes a broker that has no replica of a major topic, although its share is at least two. Otherwise returns null. */
+export function unevenTopic(state: ClusterState): string | null {
+  const { topics } = new Placement(state)
+  for (const [name, { isMajor, replicas }] of topics) {
+    if (!isMajor || replicas.mean < 2) continue
+    const skipped = state.brokers.find(({ id, freeBytes = 0 }) => freeBytes >= 0 && replicas.on(id) === 0)
+    if (skipped !== undefined) return `broker ${skipped.id} has no replica of topic "${name}"`
+  }
+  return null
 }

@@ -9,8 +9,8 @@ import { withAdded } from '../moves.ts'
 import { Placement } from '../placement.ts'
 import { even, type Move, movesOf } from '../plan.ts'
 import { evenLeaders } from '../preferred-leaders.ts'
-import { NO_CAPACITY, RESERVE_SHARE, replicaLimitOf } from '../snapshot.ts'
-import { BYTES_LIMIT } from '../tolerances.ts'
+import { cordonedBrokers, NO_CAPACITY, RESERVE_SHARE, replicaLimitOf } from '../snapshot.ts'
+import { BYTES_LIMIT, COUNT_LIMIT, countBounds, isWithin } from '../tolerances.ts'
 import type { Unevenness } from '../unevenness.ts'
 import type { ReasonedMove } from './status.ts'
 
@@ -21,6 +21,9 @@ import type { ReasonedMove } from './status.ts'
 const DISK_CEILING = 0.8
 /** A disk is relieved if it is this far above the ceiling. The distance keeps replicas from moving back and forth. */
 const DISK_MARGIN = 0.05
+
+/** Copies for traffic must lower the overload by this fraction of the mean load, which is more than its daily noise. */
+const OVERLOAD_GAIN_MIN = 0.05
 
 const LEADERSHIP = 'evens out traffic and leaders'
 
@@ -112,7 +115,11 @@ export function evenLeadership(state: ClusterState): ReasonedMove[] {
 /** Copies replicas to even out bytes, replicas and leaders. Each move names the measure that it serves. */
 export function evenPlacement(state: ClusterState, uneven: Unevenness): ReasonedMove[] {
   const placement = new Placement(state)
-  even(placement, { bytesTrigger: uneven.bytes === null ? Infinity : BYTES_LIMIT, isThorough: false })
+  even(placement, {
+    bytesTrigger: uneven.bytes === null ? Infinity : BYTES_LIMIT,
+    isThorough: false,
+    mayCopyForLeaders: needsCopiesForLeaders(state),
+  })
   const purposes = new Map(state.partitions.map((one, index) => [keyOf(one), placement.purposeOf(index)]))
   const reasonOf = (move: Move): string => {
     if (!isCopy(move)) return LEADERSHIP
@@ -121,16 +128,63 @@ export function evenPlacement(state: ClusterState, uneven: Unevenness): Reasoned
     return `${makesRoom ? 'makes room for a move that evens' : 'evens'} out ${goal}${why}`
   }
   const moves = movesOf(state, placement)
-  return moves.some(isCopy) ? moves.map((move) => ({ ...move, reason: reasonOf(move) })) : []
+  return moves.some(isCopy) ? interleaved(moves).map((move) => ({ ...move, reason: reasonOf(move) })) : []
 }
 
-/** Copies replicas off the brokers that stay overloaded however the leaders are chosen. */
+/**
+ * Copies replicas off the brokers that stay overloaded however the leaders are chosen. The leaders change by the hour, and
+ * each choice would suggest other copies. So the plan starts from a fixed choice, and must lower the overload of that.
+ */
 export function evenTraffic(state: ClusterState): ReasonedMove[] {
-  const moves = planned(state, 'evens out traffic, for which a change of leaders is not enough', (placement) => {
-    evenTrafficByLeaders(placement)
-    evenTrafficByCopies(placement)
+  const current = withEvenTraffic(state).loads.overload
+  if (current < OVERLOAD_GAIN_MIN) return []
+  const placement = withEvenTraffic(withFixedLeaders(state))
+  const before = Math.min(current, placement.loads.overload)
+  evenTrafficByCopies(placement)
+  const partitions = state.partitions.map((one, index) => ({ ...one, replicas: placement.replicasOf(index) }))
+  const after = withEvenTraffic(withFixedLeaders({ ...state, partitions })).loads.overload
+  if (before - after < OVERLOAD_GAIN_MIN) return []
+  const reason = 'evens out traffic, for which a change of leaders is not enough'
+  return movesOf(state, placement)
+    .filter(isCopy)
+    .map((move) => ({ ...move, reason }))
+}
+
+/** Leaders that are uneven only for the sake of the current traffic are not worth a copy. */
+function needsCopiesForLeaders(state: ClusterState): boolean {
+  const placement = new Placement({ ...state, partitions: state.partitions.map(({ traffic: _, ...one }) => one) })
+  evenLeaders(placement)
+  const limits = countBounds(placement.meanOf('leaders'), COUNT_LIMIT)
+  return placement.brokers.some((id) => !isWithin(placement.amountOn(id, 'leaders'), limits))
+}
+
+function withEvenTraffic(state: ClusterState): Placement {
+  const placement = new Placement(state)
+  evenTrafficByLeaders(placement)
+  return placement
+}
+
+/** Orders the replicas regardless of their current order. Cordoned brokers come last, because they get no leadership. */
+function withFixedLeaders(state: ClusterState): ClusterState {
+  const cordoned = cordonedBrokers(state)
+  const partitions = state.partitions.map((one, index) => {
+    if (one.isMoving) return one
+    const open = one.replicas.filter((id) => !cordoned.includes(id)).sort((a, b) => a - b)
+    const rotated = open.map((_, at) => open[(index + at) % open.length]!)
+    return { ...one, replicas: [...rotated, ...one.replicas.filter((id) => cordoned.includes(id))] }
   })
-  return moves.filter(isCopy)
+  return { ...state, partitions }
+}
+
+/**
+ * Orders the moves so that all topics advance at the same pace. A long plan is replaced before its end, and the next one is
+ * empty once the bytes are within their limit. A topic that had come last would then have had no move.
+ */
+function interleaved(moves: readonly Move[]): Move[] {
+  return [...Map.groupBy(moves, (move) => `${isCopy(move)} ${move.topic}`).values()]
+    .flatMap((own) => own.map((move, at) => ({ move, progress: at / own.length })))
+    .sort((a, b) => a.progress - b.progress)
+    .map(({ move }) => move)
 }
 
 function isCopy(move: Move): boolean {

@@ -10,7 +10,7 @@ import { brokersText, type Move } from '../plan.ts'
 import { harmless } from '../redundancy.ts'
 import { cordonedBrokers, NO_CAPACITY, type Snapshot } from '../snapshot.ts'
 import { type TrafficByPartition, withTraffic } from '../traffic.ts'
-import { unevenness, unevenTraffic } from '../unevenness.ts'
+import { unevenness, unevenTopic, unevenTraffic } from '../unevenness.ts'
 import * as aims from './aims.ts'
 import { FailedLogs, type FailedLogsNow } from './failed-logs.ts'
 import { heal, type IsLost } from './healing.ts'
@@ -20,7 +20,7 @@ import { type Reconsidered, reconsider } from './reconsider.ts'
 import { Room } from './room.ts'
 import { Setbacks } from './setbacks.ts'
 import type { BalancerSettings, BalancerStatus, ReasonedMove } from './status.ts'
-import { TrafficMean } from './traffic-mean.ts'
+import { DailyTraffic, TrafficMean } from './traffic-mean.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -46,11 +46,12 @@ const DELETION_MS = 5 * MINUTE_MS
 
 const PLANNING = 'The moves have ended, and the next plan is due'
 const EVEN = 'The replicas, bytes and traffic are even'
-const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks, traffic and disk space allow'
+const LIMITS_OF_BYTES = 'A partition is copied at most once a day, and only where racks and disk space allow'
 const LIMITS_OF_COUNTS =
   'Only small partitions are copied for a count, and only where racks, traffic and disk space allow. To see whether large ones would help: ottla cluster plan'
 const LIMITS_OF_TRAFFIC =
-  'Leaders change at most every five minutes, and replicas are copied only for the load of the last day'
+  'Leaders change at most every five minutes, and replicas are copied only for the load of the last day, if the bytes stay even'
+const LIMITS_OF_TOPICS = 'Nothing is copied for that alone. To move replicas yourself: ottla cluster reassign'
 
 export interface Observation {
   readonly nowMs: number
@@ -93,7 +94,7 @@ interface View {
 
 export class Policy {
   readonly #recentTraffic = new TrafficMean(LEADERSHIP_MS)
-  readonly #dailyTraffic = new TrafficMean(DAY_MS)
+  readonly #dailyTraffic = new DailyTraffic()
   readonly #others = new OthersMoves()
   readonly #setbacks = new Setbacks()
   readonly #failedLogs = new FailedLogs()
@@ -361,12 +362,14 @@ export class Policy {
       this.#ledMs = nowMs
     } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, measures))) {
       if (this.#dailyTraffic.ageMs >= HOUR_MS)
-        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.byPartition)))
+        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.mean())))
     }
     if (measures.bytes !== null) return `No move is possible now, although ${measures.bytes}. ${LIMITS_OF_BYTES}`
     const overload = unevenTraffic(state)
     if (overload !== null) return `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
-    return uneven === null ? EVEN : `No move is possible now, although ${uneven}. ${LIMITS_OF_COUNTS}`
+    if (uneven !== null) return `No move is possible now, although ${uneven}. ${LIMITS_OF_COUNTS}`
+    const skipped = unevenTopic(state)
+    return skipped === null ? EVEN : `${EVEN}, but ${skipped}. ${LIMITS_OF_TOPICS}`
   }
 
   #adopt(aim: Aim, moves: readonly ReasonedMove[]): boolean {

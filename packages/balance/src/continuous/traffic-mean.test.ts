@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TrafficMean } from './traffic-mean.ts'
+import { DailyTraffic, TrafficMean } from './traffic-mean.ts'
 
 const sampleOf = (bytes: number) => new Map([['t-0', { bytesIn: bytes, bytesOut: 2 * bytes, requests: 3 * bytes }]])
 
@@ -28,4 +28,17 @@ test('a partition without traffic decays until it is forgotten, and an instant s
   assert.deepEqual(mean.byPartition, sampleOf(1 / 256))
   mean.add(new Map(), 100)
   assert.equal(mean.byPartition.size, 0)
+})
+
+test("the day's mean is the same at every hour if the traffic repeats daily, and forgets traffic that has ended", () => {
+  const daily = new DailyTraffic()
+  const busy = new Map([['t-0', { bytesIn: 600, bytesOut: 0, requests: 0 }]])
+  // Samples of 48 minutes do not end with the periods.
+  const means = Array.from({ length: 125 }, (_, sample) => {
+    daily.add(sample < 90 && sample % 30 < 5 ? busy : new Map(), 48 * 60_000)
+    return Math.round(daily.mean().get('t-0')?.bytesIn ?? 0)
+  })
+  assert.deepEqual([means[0], means[9]], [600, 300])
+  assert.deepEqual(new Set(means.slice(29, 90)), new Set([100]))
+  assert.equal(means.at(-1), 0)
 })

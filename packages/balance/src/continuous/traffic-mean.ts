@@ -1,13 +1,15 @@
-/**
- * An exponential moving average of each partition's traffic. Until it is as old as its time constant, it is the plain
- * mean.
- */
+/** Averages each partition's traffic over time. */
+import { DAY_MS } from '@ottla/base/time'
 import type { Traffic } from '../cluster-state.ts'
 import { NO_TRAFFIC, type TrafficByPartition } from '../traffic.ts'
 
 /** A partition is forgotten when its mean has fallen below this many bytes per second. */
 const BYTES_MIN = 0.01
 
+/** The day's mean advances in this many steps. Each keeps one entry for every partition with traffic. */
+const PERIODS_PER_DAY = 8
+
+/** An exponential moving average. Until it is as old as its time constant, it is the plain mean. */
 export class TrafficMean {
   readonly byPartition = new Map<string, Traffic>()
   /** The time that the samples cover. */
@@ -30,5 +32,38 @@ export class TrafficMean {
       if (mean.bytesIn + mean.bytesOut < BYTES_MIN) this.byPartition.delete(key)
       else this.byPartition.set(key, mean)
     }
+  }
+}
+
+/**
+ * The plain mean of the last 24 hours, or of the time so far. Unlike an exponential average, it is the same at every
+ * time of day if the traffic repeats daily.
+ */
+export class DailyTraffic {
+  /** The completed periods, oldest first. */
+  readonly #periods: TrafficMean[] = []
+  #current = new TrafficMean(Number.POSITIVE_INFINITY)
+  /** The time that has been observed. */
+  ageMs = 0
+
+  add(sample: TrafficByPartition, durationMs: number): void {
+    const periodMs = DAY_MS / PERIODS_PER_DAY
+    // A sample that spans the end of a period is divided, so that the periods add up to exactly one day.
+    for (let leftMs = Math.min(durationMs, DAY_MS); leftMs > 0; ) {
+      const partMs = Math.min(leftMs, periodMs - this.#current.ageMs)
+      this.#current.add(sample, partMs)
+      this.ageMs += partMs
+      leftMs -= partMs
+      if (leftMs === 0 && this.#current.ageMs < periodMs) return
+      if (this.#periods.push(this.#current) > PERIODS_PER_DAY) this.#periods.shift()
+      this.#current = new TrafficMean(Number.POSITIVE_INFINITY)
+    }
+  }
+
+  mean(): TrafficByPartition {
+    const periods = this.#periods.length === PERIODS_PER_DAY ? this.#periods : [...this.#periods, this.#current]
+    const whole = new TrafficMean(Number.POSITIVE_INFINITY)
+    for (const { byPartition, ageMs } of periods) whole.add(byPartition, ageMs)
+    return whole.byPartition
   }
 }
