@@ -12,7 +12,7 @@ import type { TopicFilter } from './topic-shares.ts'
  * goes through all pairs of brokers:
  * 1. of a major topic, for a broker that has under half of its share of it;
  * 2. of any topic, from a broker above its share of it to one below;
- * 3. of any topic.
+ * 3. of any topic, which needs no filter.
  */
 const TOPIC_PASSES: readonly TopicFilter[] = [
   ({ isMajor, replicas }, way) => isMajor && replicas.isShort(way.to) && replicas.surplus(way) >= 2,
