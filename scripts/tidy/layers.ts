@@ -106,6 +106,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'cluster security quotas',
     'partition',
     'coordinator share-partition telemetry link audit',
+    'clients',
     'handlers',
     'network metrics conditions',
     'lifecycle',

@@ -70,7 +70,8 @@ const ZSTD_FROM = 7
  */
 const TIMEOUT_MS_MIN = 1000
 
-type Parts = ConstructorParameters<typeof PendingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions' | 'inspector'>
+type Parts = ConstructorParameters<typeof PendingPartitions>[0] &
+  Pick<BrokerParts, 'leaderTransactions' | 'inspector' | 'clients'>
 type Request = RequestOf<typeof Produce>
 
 /** The state of one request in flight. */
@@ -184,10 +185,23 @@ function produceBatch(
     (isFound ? holdsBatches(partition, requested) : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const whenUsable = mayWait ? pendingPartitions.whenUsable(requested, records.length) : null
   if (whenUsable !== null) return produceWhenUsable(operation, requested, whenUsable)
-  if (!isFound) return failedEntry(index, partition)
-  const batch = checkBatch(operation, topic as TopicImage, partition, records)
+  const outcome = isFound
+    ? checkAndAppend(operation, topic as TopicImage, partition, records)
+    : failedEntry(index, partition)
+  const code = outcome instanceof Promise ? 0 : outcome.errorCode
+  operation.parts.clients.of(operation.context)?.wrote(topic, requested, code)
+  return outcome
+}
+
+function checkAndAppend(
+  operation: ProduceOperation,
+  topic: TopicImage,
+  partition: Partition,
+  records: Buffer,
+): BatchOutcome {
+  const batch = checkBatch(operation, topic, partition, records)
   return 'error' in batch
-    ? failedEntry(index, batch.error, batch.message)
+    ? failedEntry(partition.index, batch.error, batch.message)
     : inspectAndAppend(operation, partition, batch)
 }
 

@@ -32,7 +32,7 @@ import { fetchBurstOf } from './request/quota-entity.ts'
 
 type Parts = Pick<
   BrokerParts,
-  'image' | 'partitions' | 'fetchSessions' | 'replyBytes' | 'config' | 'timers' | 'clock' | 'quotas'
+  'image' | 'partitions' | 'fetchSessions' | 'replyBytes' | 'config' | 'timers' | 'clock' | 'quotas' | 'clients'
 >
 type Request = RequestOf<typeof Fetch>
 
@@ -60,6 +60,7 @@ export function fetch(parts: Parts): ServedApi<typeof Fetch> {
       return { errorCode: errorCode(session.error), sessionId: 0, responses: [] }
     }
     const follower = followerOf(request)
+    if (follower === null) parts.clients.of(context)?.fetches(session.partitions, requested.usesTopicIds)
     const operation = new FetchOperation(parts, {
       context,
       session,

@@ -35,7 +35,7 @@ import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
 type Parts = Pick<
   BrokerParts,
-  'image' | 'shareDelivery' | 'partitions' | 'replyBytes' | 'config' | 'clock' | 'timers' | 'quotas'
+  'image' | 'shareDelivery' | 'partitions' | 'replyBytes' | 'config' | 'clock' | 'timers' | 'quotas' | 'clients'
 >
 type Request = RequestOf<typeof ShareFetch>
 type Response = ResponseInputOf<typeof ShareFetch>
@@ -90,6 +90,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const onlyLoads = epoch === 0 && request.maxRecords === 0 && request.maxWaitMs > 0
   const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()
+  parts.clients.of(context)?.fetchesShared(groupId, targets.found)
   const operation = operationOf(parts, { context, request, partitions: targets.found })
   const respond = async (): Promise<Response> => {
     if (onlyLoads) await Promise.all(targets.found.map(({ loaded }) => loaded))
@@ -103,6 +104,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
       row: emptyRow(id.partition, onlyLoads ? error : null),
     }))
     const rows = withAcknowledgements([...targets.failed, ...fetched.map(fetchedRow), ...emptyRows], results)
+    parts.clients.of(context)?.readShared(rows)
     const { lockMs: acquisitionLockTimeoutMs, deliveriesMax } = shareDelivery.settings(groupId)
     const deliveryCountLimit = request.wantsDeliveryCountLimit ? deliveriesMax : -1
     return { errorCode: 0, acquisitionLockTimeoutMs, deliveryCountLimit, ...replyOf(parts, context, rows) }

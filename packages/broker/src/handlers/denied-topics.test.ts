@@ -5,6 +5,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { errorName, type RequestInputOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { ClientActivity } from '../clients/client-activity.ts'
 import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
@@ -41,7 +42,10 @@ async function produced(
   const leaderTransactions = agreeingTransactions(time)
   const clocks = { clock: time, timers: time }
   const parts = { brokerId: 1, image, newestImage: async () => image(), partitions, ...clocks, leaderTransactions }
-  const reply = await call(produce({ ...parts, inspector: memoryInspector(time) }), requested)
+  const reply = await call(
+    produce({ ...parts, inspector: memoryInspector(time), clients: new ClientActivity({ clock: time, image }) }),
+    requested,
+  )
   return errorName(reply.responses[0]!.partitionResponses[0]!.errorCode)
 }
 
@@ -53,6 +57,7 @@ async function fetched(version: number, topic: { topic?: string; topicId?: strin
     clock: time,
     timers: time,
     config: () => brokerConfig(),
+    clients: new ClientActivity({ clock: time, image }),
     replyBytes: new ByteBudget('r', 1),
     quotas: new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) }),
     fetchSessions: new FetchSessions({ clock: time, random: seededRandom(1), slotsMax: 0, clusterPartitions: () => 0 }),

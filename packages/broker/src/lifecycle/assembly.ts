@@ -20,6 +20,7 @@ import {
   ProducerBudget,
   type TailBudget,
 } from '@ottla/storage'
+import { ClientActivity } from '../clients/client-activity.ts'
 import { ClockExchange } from '../cluster/clock/clock-exchange.ts'
 import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
@@ -71,7 +72,13 @@ import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import type { ListenerChanges, ListenerChangesOptions } from './listener-changes.ts'
 import { BrokerListeners } from './listeners.ts'
-import { guardedProducersMax, idleProducerLimits, memoryPools, rejectedBatchesMax } from './memory-pools.ts'
+import {
+  clientEntriesMax,
+  guardedProducersMax,
+  idleProducerLimits,
+  memoryPools,
+  rejectedBatchesMax,
+} from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 import { previousReplicas } from './previous-replicas.ts'
 
@@ -121,6 +128,7 @@ interface Handling {
   readonly links: BrokerLinks
   readonly fetchSessions: FetchSessions
   readonly deletedTopics: DeletedTopics
+  readonly clients: ClientActivity
   readonly late: LazyParts
   readonly frames: ByteBudget
   /** Null without `audit.enable`, and while the cluster is on hold. */
@@ -309,7 +317,14 @@ export async function assemble(
       ...[listeners, partitions, groups, transactions.coordinator, shares],
       ...(remoteStorage === null ? [] : [remoteStorage]),
       ...(handling.audit === null ? [] : [handling.audit.trail]),
-      ...[linksOfServing, unresponsiveLeaders, controllerWatch, handling.deletedTopics, ...aclReceivers],
+      ...[
+        linksOfServing,
+        unresponsiveLeaders,
+        controllerWatch,
+        handling.deletedTopics,
+        handling.clients,
+        ...aclReceivers,
+      ],
     ],
   }
 }
@@ -550,6 +565,12 @@ function makeHandling(
     shareCapacity,
   })
   const deletedTopics = new DeletedTopics()
+  const clients = new ClientActivity({
+    clock: ports.clock,
+    image,
+    entriesMax: clientEntriesMax(ports.memoryBytesMax()),
+    controlsAccess: authorizer !== allowAll,
+  })
   const connect = (clientId: string): BrokerConnections =>
     new BrokerConnections({
       ...ports,
@@ -621,6 +642,7 @@ function makeHandling(
     replyBytes,
     fetchSessions,
     deletedTopics,
+    clients,
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
     electionOutlooks: () => localController.electionOutlooks(),
@@ -652,6 +674,7 @@ function makeHandling(
     ...shared,
     served: ports.onResponse === undefined ? offered : withObserver(offered, ports.onResponse),
     audit: audit?.requests,
+    clients,
     clusterPartitions,
     topicName: (id) => image().topicsById.get(id)?.name ?? null,
   })
@@ -666,6 +689,7 @@ function makeHandling(
     links,
     fetchSessions,
     deletedTopics,
+    clients,
     frames,
     late,
     audit,

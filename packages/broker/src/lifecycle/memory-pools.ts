@@ -8,6 +8,7 @@
  */
 import type { BrokerConfig } from '@ottla/config'
 import type { IdleProducerLimits } from '@ottla/storage'
+import { CLIENT_ENTRIES_MAX } from '../clients/client-activity.ts'
 
 const MEBIBYTE = 1_048_576
 const REQUEST_BYTES_DEFAULT = 128 * MEBIBYTE
@@ -31,6 +32,8 @@ const GUARDS_MAX = 2_000_000
 const REJECTED_BATCHES_PER_GIBIBYTE = 250_000
 /** They are on V8's heap too. */
 const REJECTED_BATCHES_MAX = 1_000_000
+/** With the longest names, they take about a tenth of the memory. */
+const CLIENT_ENTRIES_PER_GIBIBYTE = 40_000
 /** The rest of the unused memory is for the pools, which may fill at any time, and for the heaps of other threads. */
 const SPARE_HEAP_DIVISOR = 6
 const SPARE_HEAP_BYTES_MAX = 512 * MEBIBYTE
@@ -97,4 +100,9 @@ export function guardedProducersMax(processBytesMax: number): number {
 /** The limit on the rejected batches that await their retry (partition/leader/rejected-batches.ts). */
 export function rejectedBatchesMax(processBytesMax: number): number {
   return Math.min(REJECTED_BATCHES_MAX, Math.floor((processBytesMax / GIBIBYTE) * REJECTED_BATCHES_PER_GIBIBYTE))
+}
+
+/** The limit on what a broker remembers of its clients (clients/client-table.ts). */
+export function clientEntriesMax(processBytesMax: number): number {
+  return Math.min(CLIENT_ENTRIES_MAX, Math.ceil((processBytesMax / GIBIBYTE) * CLIENT_ENTRIES_PER_GIBIBYTE))
 }

@@ -300,6 +300,7 @@ async function serveHttp(
       sends: parts.sends,
       openSegments: parts.openSegments,
       producerBudget: parts.producerBudget,
+      unsafeWrites: parts.clients.unsafeWrites,
       syncs: storage.syncs,
       connections: limits,
       work: ports.timers.scheduler.stats,

@@ -37,6 +37,10 @@ const REQUESTS = {
     labels: { ...API, ...QUANTILE },
   },
   ottla_throttled_requests_total: counter('Requests that were throttled by a quota (throttle-time).', API),
+  ottla_unsafe_writes_total: counter(
+    'Batches that clients wrote to replicated topics with acks=0 or acks=1. `ottla client list` names the clients.',
+    { acks: '0, 1' },
+  ),
   ottla_sendfile_enabled: gauge('1 if fetches send ranges of segment files, 0 if they read all records into memory.'),
   ottla_file_range_sent_bytes_total: counter('Bytes of records that were sent from ranges of segment files.', {
     method: 'sendfile, copy (from the page cache, as with TLS), disk (evicted before they were sent)',

@@ -58,6 +58,8 @@ export interface MetricSources {
   }
   readonly openSegments: OpenSegments
   readonly producerBudget: ProducerBudget
+  /** At the index `acks`. */
+  readonly unsafeWrites: readonly Counter[]
   readonly syncs: SyncQueue
   /** The event loop delay in milliseconds, measured by how late timers fire. */
   readonly loopDelay: Histogram
@@ -226,8 +228,12 @@ function segmentMetrics({ openSegments }: MetricSources): string {
   ].join('')
 }
 
-function producerMetrics({ producerBudget }: MetricSources): string {
+function producerMetrics({ producerBudget, unsafeWrites }: MetricSources): string {
   return [
+    metric(
+      'ottla_unsafe_writes_total',
+      unsafeWrites.map(({ value }, acks) => [{ acks: String(acks) }, value]),
+    ),
     metric('ottla_producer_states', producerBudget.count),
     metric('ottla_producer_state_bytes', producerBudget.memoryBytes),
     metric('ottla_producer_states_expired_early_total', producerBudget.earlyExpirations.value),

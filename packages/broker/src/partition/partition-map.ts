@@ -27,6 +27,11 @@ export class PartitionMap<Value> {
     if (partitions.size === 0) this.#topics.delete(topic)
   }
 
+  /** Unlike an iterator, this allocates nothing. */
+  forEachTopic(visit: (partitions: ReadonlyMap<number, Value>, topic: string) => void): void {
+    this.#topics.forEach(visit)
+  }
+
   /** The values, grouped by topic. */
   *values(): IterableIterator<Value> {
     for (const partitions of this.#topics.values()) yield* partitions.values()

@@ -15,6 +15,7 @@ import { type ErrorName, errorName, type RequestOf, ZERO_UUID } from '@ottla/pro
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { assignOffset } from '@ottla/protocol/records'
 import { LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { ClientActivity } from '../clients/client-activity.ts'
 import { fetch } from '../handlers/01-fetch.ts'
 import type { FetchResponse } from '../handlers/fetch/partition-result.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
@@ -106,7 +107,15 @@ export class FetchFixture {
   /** The components of this broker that other handlers need. */
   readonly parts: Pick<
     BrokerParts,
-    'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers' | 'leaderTransactions' | 'inspector'
+    | 'brokerId'
+    | 'image'
+    | 'newestImage'
+    | 'partitions'
+    | 'clock'
+    | 'timers'
+    | 'leaderTransactions'
+    | 'inspector'
+    | 'clients'
   >
   readonly #options: FixtureOptions
   readonly #config: BrokerConfig
@@ -141,6 +150,7 @@ export class FetchFixture {
       partitions: partitions as unknown as BrokerParts['partitions'],
       leaderTransactions: agreeingTransactions(time),
       inspector: memoryInspector(time),
+      clients: new ClientActivity({ clock: time, image: () => this.#image }),
     }
     this.#fetch = fetch({
       ...this.parts,

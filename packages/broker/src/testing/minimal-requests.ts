@@ -88,6 +88,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_023:
     case 10_040:
     case 10_050:
+    case 10_070:
       return {}
     case 10_060:
       return { brokerId: 2, hungDirectory: null }

@@ -6,6 +6,7 @@ import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } 
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { ClientActivity } from '../clients/client-activity.ts'
 import type { LeaderTransactions } from '../coordinator/transaction/leader-transactions.ts'
 import { produce } from '../handlers/00-produce.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
@@ -118,6 +119,7 @@ export class ProduceFixture {
       timers: time,
       leaderTransactions: this.leaderTransactions,
       inspector: memoryInspector(time),
+      clients: new ClientActivity({ clock: time, image: () => this.#image() }),
     })
   }
 

@@ -15,6 +15,7 @@ import { type AnyApi, errorName, type RequestInputOf, type ResponseOf } from '@o
 import type { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import type { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { ClientActivity } from '../clients/client-activity.ts'
 import { shareFetch } from '../handlers/78-share-fetch.ts'
 import { shareAcknowledge } from '../handlers/79-share-acknowledge.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
@@ -100,6 +101,7 @@ export class ShareFixture {
     const parts = {
       ...ports,
       shareDelivery: this.shares,
+      clients: new ClientActivity(ports),
       replyBytes: this.replyBytes,
       quotas: new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) }),
       partitions,

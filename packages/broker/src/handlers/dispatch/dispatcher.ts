@@ -27,6 +27,8 @@ import {
 } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
+import type { ClientActivity } from '../../clients/client-activity.ts'
+import { GROUP_RECORDERS, recordRejections } from '../../clients/response-facts.ts'
 import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
@@ -94,6 +96,7 @@ interface Route extends RequestCounters {
   /** Whether the API changes cluster state, in which case each successful request is logged. */
   readonly isChange: boolean
   readonly pipelining: Pipelining | null
+  readonly recordGroup: (typeof GROUP_RECORDERS)[string]
   readonly versions: VersionRange
   /** For a lazily loaded API, this is null until its module has been imported. */
   served: ServedApi | null
@@ -134,6 +137,8 @@ export interface DispatcherOptions {
   readonly clusterPartitions: () => number
   /** Resolves topic ids to names for the log of rejected requests. */
   readonly topicName?: TopicNameOf
+  /** Receives the groups, errors and throttling of clients. */
+  readonly clients?: ClientActivity
   /** Set if the broker has an audit trail. */
   readonly audit?: Pick<AuditedRequests, 'served' | 'denied'> | undefined
 }
@@ -149,6 +154,7 @@ export class RequestDispatcher {
   readonly #outdated: OutdatedClients
   readonly #changes: ChangeLog
   readonly #audit: DispatcherOptions['audit']
+  readonly #clients: ClientActivity | undefined
   /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
   readonly #splitter: RequestSplitter
@@ -169,6 +175,7 @@ export class RequestDispatcher {
     this.#splitter = new RequestSplitter(options)
     this.#clusterPartitions = options.clusterPartitions
     this.#audit = options.audit
+    this.#clients = options.clients
     for (const given of options.served) {
       const served = options.audit?.served(given) ?? given
       const { api, versions } = served
@@ -177,6 +184,7 @@ export class RequestDispatcher {
         api,
         isChange: isChange(api.name),
         pipelining: PIPELINED[api.name] ?? null,
+        recordGroup: GROUP_RECORDERS[api.name],
         versions,
         served: isLazy ? null : served,
         loading: null,
@@ -396,8 +404,11 @@ export class RequestDispatcher {
     }
     if (context.denials !== null) this.#audit?.denied(route.api.name, context, reply)
     if (!call.isLogged && (context.denials !== null || route.served.mayHaveRejections(reply))) {
-      this.#rejections.note(route.api.name, client, reply)
+      const rejections = this.#rejections.note(route.api.name, client, reply)
+      if (this.#clients && rejections.length > 0)
+        recordRejections(this.#clients, { api: route.api.name, context, rejections })
     }
+    if (this.#clients) route.recordGroup?.(this.#clients, call, reply)
     if (route.isChange) this.#changes.note(route.api.name, client, { request: call.request, reply })
     try {
       const parts = this.#partsOf(call, reply)
@@ -453,6 +464,7 @@ export class RequestDispatcher {
     const pauseMs = this.#quotas.charge(client, completed, nowMs)
     if (pauseMs === 0) return 0
     route.throttled.add()
+    this.#clients?.of(context)?.throttled(pauseMs)
     client.pause?.(pauseMs)
     return pauseMs
   }

@@ -80,9 +80,10 @@ export class RejectionLog {
     this.#topicName = topicName ?? (() => null)
   }
 
-  note(api: string, client: ClientIdentity, reply: object): void {
+  /** Returns the first errors in the response. */
+  note(api: string, client: ClientIdentity, reply: object): readonly Rejection[] {
     const rejections = rejectionsIn(reply, this.#topicName)
-    if (rejections.length === 0) return
+    if (rejections.length === 0) return rejections
     const notable = rejections.find((one) => !isRoutine(api, errorName(one.code)))
     const { subject, code, message } = notable ?? rejections[0]!
     const about = subject === '' ? api : `${api} for "${shortened(subject, NAME_LENGTH_MAX)}"`
@@ -92,6 +93,7 @@ export class RejectionLog {
     const fields = { event: 'request.rejected', ...fieldsOf(client), ...others }
     if (notable === undefined) this.#logger.debug(line, fields)
     else this.#lines.info(line, fields)
+    return rejections
   }
 }
 

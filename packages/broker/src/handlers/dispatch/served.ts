@@ -76,6 +76,7 @@ import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import { DescribeBalancer } from '@ottla/protocol/apis/10040-describe-balancer.ts'
 import { DescribeStrays } from '@ottla/protocol/apis/10050-describe-strays.ts'
 import { RemoveStrays } from '@ottla/protocol/apis/10051-remove-strays.ts'
+import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -259,6 +260,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(DescribeListener, async () => (await import('../10024-describe-listener.ts')).describeListener(parts)),
     lazy(DescribeStrays, async () => (await import('../10050-describe-strays.ts')).describeStrays(parts)),
     lazy(RemoveStrays, async () => (await import('../10051-remove-strays.ts')).removeStrays(parts)),
+    lazy(DescribeClients, async () => (await import('../10070-describe-clients.ts')).describeClients(parts)),
     probeDisks(parts),
     probeReplica(parts),
   ]

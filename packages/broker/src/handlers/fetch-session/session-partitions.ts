@@ -291,6 +291,11 @@ export class SessionPartitions {
     return this.#all.get(topicOf(name), name.partition)
   }
 
+  /** Visits each topic by its name, or by its id if the requests have ids. */
+  forEachTopic(visit: (partitions: unknown, nameOrId: string) => void): void {
+    this.#all.forEachTopic(visit)
+  }
+
   /** Called when a fetch begins. Every call must be followed by `end`. */
   begin(fetch: Fetching, { reader, nowMs }: { reader: FetchReader; nowMs: number }): void {
     this.#fetching.push(fetch)

@@ -40,7 +40,7 @@ import {
 } from './partition-result.ts'
 import { SendingThrottle } from './sending-throttle.ts'
 
-type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config'>
+type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config' | 'clients'>
 
 /** A fetch uses at most a quarter of the free response budget, so that memory remains for other fetches. */
 const GRANT_DIVISOR = 4
@@ -510,6 +510,8 @@ export class FetchOperation implements PartitionFetch {
     // includes the value again.
     target.highWatermark = response.divergingEpoch ? -1 : response.highWatermark
     target.logStartOffset = response.logStartOffset ?? -1
+    if (!this.isFollower)
+      this.parts.clients.of(this.request.context)?.read(target.requested, lease.bytes, response.errorCode)
     if (lease.bytes === 0) return
     if (!this.isFollower) {
       partition!.traffic.outBytes += lease.bytes

@@ -8,6 +8,7 @@ import type { Clock, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import type { DeletedTopics, MetadataImage, SupportedFeature } from '@ottla/metadata'
 import type { ProtocolError } from '@ottla/protocol'
+import type { ClientActivity } from '../../clients/client-activity.ts'
 import type { AlterConfig, ControllerClient, Outcome } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { ElectionOutlook } from '../../cluster/controller/leader-election-plans.ts'
@@ -79,6 +80,8 @@ export interface BrokerParts {
   readonly fetchSessions: FetchSessions
   /** Delivers records to share groups from the partitions that this broker leads. */
   readonly shareDelivery: ShareDelivery
+  /** Remembers which clients write and read which topics. */
+  readonly clients: ClientActivity
   /** The metrics that clients push. */
   readonly clientTelemetry: ClientTelemetry
   /** The mirror partitions that this broker leads. */

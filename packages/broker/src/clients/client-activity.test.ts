@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import { errorCode } from '@ottla/protocol'
+import { PartitionMap } from '../partition/partition-map.ts'
+import { contextOf } from '../testing/admin-fixture.ts'
+import { batchOf } from '../testing/broker-fixture.ts'
+import { CLIENT_ENTRIES_MAX, ClientActivity } from './client-activity.ts'
+import { RETENTION_MS, type Role } from './client-table.ts'
+
+const TOPIC = { name: 't', id: 'id', partitions: [{ replicas: [1, 2] }, { replicas: [1] }] } as unknown as TopicImage
+const IMAGE = { topicsById: new Map([['id', TOPIC]]) } as unknown as MetadataImage
+const BATCH = { name: 't', index: 0, acks: 1, records: batchOf() }
+
+function start(options = {}) {
+  const clients = new ClientActivity({ clock: new FakeTime(), image: () => IMAGE, ...options })
+  const entries = (nowMs = 0) => [...clients.table.after(0, { nowMs })]
+  const names = () => entries().map(({ client }) => `${client.name.clientId} x${client.connections}`)
+  return { clients, entries, names }
+}
+
+const sender = (fields = {}) => ({ ...contextOf(12), ...fields })
+
+test('counts the open connections of a client, also if one changes its client id or closes during a request', () => {
+  const { clients, names } = start()
+  const closing = new AbortController()
+  const write = (fields: object) => clients.of(sender(fields))!.wrote(TOPIC, BATCH, 0)
+  write({ connectionId: 1, clientId: 'a' })
+  write({ connectionId: 2, clientId: 'a', closed: closing.signal })
+  assert.deepEqual(names(), ['a x2'])
+  write({ connectionId: 2, clientId: 'ab', closed: closing.signal })
+  assert.deepEqual(names(), ['a x1', 'ab x1'])
+  closing.abort()
+  write({ connectionId: 2, clientId: 'c', closed: closing.signal })
+  assert.deepEqual(names(), ['a x1', 'ab x0', 'c x0'])
+})
+
+test('a connected client that was evicted or has expired returns with its next request', () => {
+  const { clients, entries, names } = start({ entriesMax: 1 })
+  const write = (connectionId: number, receivedMs: number) =>
+    clients.of(sender({ connectionId, clientId: `c${connectionId}`, receivedMs }))!.wrote(TOPIC, BATCH, 0)
+  write(1, 10)
+  write(2, 20)
+  write(1, 30)
+  assert.deepEqual([names(), clients.table.evictedMs], [['c1 x1'], 20])
+  assert.deepEqual(entries(31 + RETENTION_MS), [])
+  write(1, 40 + RETENTION_MS)
+  assert.deepEqual([names(), entries()[0]!.bytes, clients.table.evictedMs], [['c1 x1'], BATCH.records.length, 20])
+})
+
+test("leaves out the cluster's own traffic, but no client can hide from a broker that has an authorizer", () => {
+  const isListed = (fields: object, controlsAccess: boolean) =>
+    start({ controlsAccess }).clients.of(sender(fields)) !== null
+  assert.equal(isListed({ brokerId: 2 }, true), false)
+  assert.equal(isListed({ principal: 'Service:health?topic=*' }, true), false)
+  assert.equal(isListed({ clientId: 'broker-2-coordinators' }, false), false)
+  assert.equal(isListed({ clientId: 'broker-2-coordinators' }, true), true)
+})
+
+test('the metric counts accepted batches with acks=0 or acks=1 for replicated partitions', () => {
+  const { clients } = start()
+  const activity = clients.of(sender())!
+  for (const acks of [-1, 0, 1, 1, 2]) for (const index of [0, 1]) activity.wrote(TOPIC, { ...BATCH, acks, index }, 0)
+  activity.wrote(TOPIC, BATCH, errorCode('NOT_LEADER_OR_FOLLOWER'))
+  assert.deepEqual(
+    clients.unsafeWrites.map(({ value }) => value),
+    [1, 2],
+  )
+})
+
+test('a change of leader does not replace the last error, and a rejected batch has no bytes', () => {
+  const { clients, entries } = start()
+  for (const error of ['MESSAGE_TOO_LARGE', 'NOT_LEADER_OR_FOLLOWER'] as const)
+    clients.of(sender())!.wrote(TOPIC, BATCH, errorCode(error))
+  assert.deepEqual(
+    entries().map(({ role, bytes, errorCode: code }) => [(role as Role).kind, bytes, code]),
+    [
+      ['error', 0, errorCode('MESSAGE_TOO_LARGE')],
+      ['write', 0, 0],
+    ],
+  )
+})
+
+test('a request of a known client allocates nothing', (t) => {
+  const { clients, entries } = start()
+  const session = new PartitionMap()
+  session.set('id', 0, null)
+  const idempotent = { ...BATCH, acks: -1, records: batchOf({ producerId: 1e12, producerEpoch: 0, baseSequence: 0 }) }
+  const fetched = { topicId: 'id', topicName: '' }
+  const shared = [{ id: fetched, topicId: 'id', row: { errorCode: 0, records: [BATCH.records] } }]
+  const senders = [1, 2].map((connectionId) => sender({ connectionId, clientId: `c${connectionId}`, receivedMs: 0.5 }))
+  const requests = 100_000
+  const allocatedBytes = (): number => {
+    const before = getHeapStatistics().total_allocated_bytes
+    for (let i = 0; i < requests; i++) {
+      const context = senders[i & 1]!
+      context.receivedMs += 1.25
+      clients.of(context)!.wrote(TOPIC, i & 2 ? BATCH : idempotent, 0)
+      clients.of(context)!.fetches(session, true)
+      clients.of(context)!.read(fetched, 1_000_000, 0)
+      clients.of(context)!.fetchesShared('g', shared)
+      clients.of(context)!.readShared(shared)
+    }
+    return getHeapStatistics().total_allocated_bytes - before
+  }
+  // V8 allocates numbers until it has optimized the code. One allocation for each request would take 1.6 MB.
+  let bytes = allocatedBytes()
+  for (let round = 0; round < 100 && bytes >= requests; round++) bytes = allocatedBytes()
+  t.diagnostic(`${bytes} bytes for ${requests} requests of each kind, with the measurement's own`)
+  assert.ok(bytes < requests, `${bytes} bytes`)
+  assert.equal(entries().length, 10)
+})
+
+test("a flood of the longest names stays within 50 MiB, and leaves another user's entries", (t) => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  setFlagsFromString('--no-expose-gc')
+  const heapBytes = (): number => collect() ?? getHeapStatistics().used_heap_size
+  const { clients, entries } = start()
+  clients.of(sender({ principal: 'User:ann', clientId: 'nightly' }))!.wrote(TOPIC, BATCH, 0)
+  const before = heapBytes()
+  const flooder = sender({ connectionId: 2, principal: `User:${'账'.repeat(300)}` })
+  Object.assign(flooder, { clientSoftwareName: 'n'.repeat(256), clientSoftwareVersion: 'v'.repeat(256) })
+  for (let i = 0; i < CLIENT_ENTRIES_MAX + 1_000; i++) {
+    const long = `${i}`.padEnd(1_000, '账')
+    clients.of({ ...flooder, clientId: long, receivedMs: i })!.readsForGroup(long, long)
+  }
+  const mebibytes = (heapBytes() - before) / 2 ** 20
+  t.diagnostic(`${mebibytes.toFixed(1)} MiB`)
+  assert.ok(mebibytes < 50, `${mebibytes} MiB`)
+  assert.deepEqual([entries().length, entries()[0]!.client.name.clientId], [CLIENT_ENTRIES_MAX, 'nightly'])
+})
