@@ -68,6 +68,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'client-list',
+    path: 'compat/client-list/run.ts',
+    summary:
+      'Compares `ottla client list` with the settings and the bytes of five libraries, on three brokers with ACLs',
+    needs: ['etcd', VENV, KAFKA],
+    least: 'a producer and a consumer of each library',
+    isNightly: true,
+  },
+  {
     name: 'console',
     path: 'compat/console/on-kafka.ts',
     summary: 'Performs the console’s tasks in Chromium on Apache Kafka, as users with and without the permission',

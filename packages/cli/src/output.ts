@@ -20,7 +20,9 @@ export type Cell = string | number | null
  */
 export function table(columns: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const texts = [columns, ...rows.map((row) => row.map(cellText))]
-  const widths = columns.map((_, column) => Math.max(...texts.map((row) => widthOf(row[column] ?? ''))))
+  const widths = columns.map((_, column) =>
+    texts.reduce((width, row) => Math.max(width, widthOf(row[column] ?? '')), 0),
+  )
   const toTheRight = columns.map((_, column) => rows.length > 0 && rows.every((row) => isNumeric(row[column] ?? null)))
   const lines = texts.map((row) =>
     row
@@ -53,6 +55,14 @@ export function countText(count: number): string {
 /** Formats a count with its noun, for example `1 record` or `2,000 records`. */
 export function countOf(count: number, what: string): string {
   return `${countText(count)} ${what}${count === 1 ? '' : 's'}`
+}
+
+/** Formats a duration, for example as `12 s`, `4 min`, `2.5 h` or `3 days`. */
+export function spanText(ms: number): string {
+  const seconds = ms / 1000
+  if (seconds < 90) return `${Math.floor(seconds)} s`
+  if (seconds < 5_400) return `${Math.round(seconds / 60)} min`
+  return seconds < 172_800 ? `${(seconds / 3_600).toFixed(1)} h` : `${Math.floor(seconds / 86_400)} days`
 }
 
 /** The minimum interval between updates, in ms. */

@@ -31,6 +31,7 @@ import { addAcl } from './program-acl.ts'
 import { addApply } from './program-apply.ts'
 import { addBackup } from './program-backup.ts'
 import { addBucket } from './program-bucket.ts'
+import { addClient } from './program-client.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addGateway } from './program-gateway.ts'
 import { addLink } from './program-link.ts'
@@ -97,6 +98,7 @@ export function buildProgram(runner: Runner, typed: readonly string[] = []): Com
   addQueue(program, run)
   addStreams(program, run)
   addTransaction(program, run)
+  addClient(program, run)
   addCluster(program, run)
   addBroker(program, run)
   addLink(program, run)

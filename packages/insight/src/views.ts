@@ -550,3 +550,83 @@ export interface AuditAcl {
   readonly prefixed: boolean
   readonly host: string
 }
+
+/** The clients that have recently written or read records, or were denied, as the brokers remember them. */
+export interface ClientList {
+  /** False for Apache Kafka and for Ottla before 1.1, which do not report their clients. */
+  readonly isReported: boolean
+  /** Sorted by principal, client id and address. */
+  readonly clients: readonly ClientSummary[]
+  /** Each client that was active after this time is listed. Null if a broker has not reported its clients. */
+  readonly completeSinceMs: number | null
+  /** Why the list reaches back less than a week, or is incomplete. The most severe reason is first. */
+  readonly gaps: readonly ClientGap[]
+  /** Whether the list omits topics that the caller may not describe. */
+  readonly hasHiddenTopics: boolean
+}
+
+export interface ClientGap {
+  readonly broker: number
+  /**
+   * With `stopped`, `no-response` and `unsupported`, all clients of the broker are unknown. With `started`, `evicted`
+   * (it had too many) and `removed` (it was unregistered), those before `untilMs` may be missing.
+   */
+  readonly reason: 'stopped' | 'no-response' | 'unsupported' | 'started' | 'evicted' | 'removed'
+  readonly untilMs: number | null
+}
+
+export interface ClientSummary {
+  readonly principal: string
+  /** At most its first 256 characters. */
+  readonly clientId: string
+  readonly address: string
+  /** As the client names it. Null if it does not. */
+  readonly library: { readonly name: string; readonly version: string } | null
+  /** The open connections that it has used for what is listed, with any topic. */
+  readonly connections: number
+  /** The brokers that remember it. */
+  readonly brokers: readonly number[]
+  readonly lastSeenMs: number
+  /** One for each way in which it writes or reads. The most recent is first. */
+  readonly activities: readonly ClientActivity[]
+  /** The last error for each topic. The most recent is first. */
+  readonly errors: readonly ClientError[]
+  /** Null if no quota has delayed it. `lastMs` is the time of the last delay, and `delayMs` its length. */
+  readonly throttling: { readonly requests: number; readonly lastMs: number; readonly delayMs: number } | null
+}
+
+export interface ClientActivity extends ClientTotals {
+  readonly kind: 'write' | 'read' | 'share-read'
+  /** Null for reads. */
+  readonly acks: 'all' | '1' | '0' | null
+  /** A transactional producer is also idempotent. */
+  readonly isIdempotent: boolean
+  readonly isTransactional: boolean
+  /** The groups that have assigned these topics to the client, or for which it has committed offsets. */
+  readonly groups: readonly string[]
+  /** Sorted by name. */
+  readonly topics: readonly ClientTopic[]
+}
+
+export interface ClientTopic extends ClientTotals {
+  readonly name: string
+  readonly isReplicated: boolean
+}
+
+export interface ClientTotals {
+  /** The size of the accepted or served batches since `firstSeenMs`, compressed as on the wire. */
+  readonly bytes: number
+  /** The average of the last 10 to 20 seconds. */
+  readonly bytesPerSecond: number
+  readonly firstSeenMs: number
+  readonly lastSeenMs: number
+}
+
+export interface ClientError {
+  /** Kafka's name, such as TOPIC_AUTHORIZATION_FAILED. */
+  readonly error: string
+  /** The API of the request, such as Produce. */
+  readonly api: string
+  readonly topic: string | null
+  readonly atMs: number
+}

@@ -72,6 +72,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'schema mode': [''],
   'schema compare': ['http://$BROKER/registry'],
   sql: ['from"orders"'],
+  'client list': ['', '--topic orders', '! --topic typo'],
   'group list': [''],
   'group describe': ['billing', '! typo'],
   'group members': ['billing'],

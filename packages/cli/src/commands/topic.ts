@@ -302,7 +302,9 @@ async function previewRemoval(
 ): Promise<void> {
   await describe(context, names, options)
   await using client = await context.openClient(options.bootstrap)
+  const { producersText } = await import('./client.ts')
   for (const name of names) {
+    context.streams.writeError(await producersText(context, client, name))
     const { refusal, cautions } = await checkDeletion(client, name, { of: 'topic', signal: context.signal })
     for (const text of refusal === null ? cautions : [refusal.message]) context.streams.writeError(`${text}\n`)
   }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Content, GroupSummary } from '@ottla/insight/views'
-import { pageOf, recordPage, spanText } from './pages.ts'
+import { spanText } from '../output.ts'
+import { pageOf, recordPage } from './pages.ts'
 
 function linesOf(value: Pick<Content, 'as' | 'text'>, columns = 80): string[] {
   const content = { bytes: 1, cut: false, ...value }

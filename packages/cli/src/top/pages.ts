@@ -15,7 +15,7 @@ import type {
   Verdict,
 } from '@ottla/insight/views'
 import { missingCoordinatorsText, ONLY_VISIBLE_TOPICS } from '../omissions.ts'
-import { bytesText, countOf, countText } from '../output.ts'
+import { bytesText, countOf, countText, spanText } from '../output.ts'
 import { brokerSection } from './broker-section.ts'
 import { type Column, type Page, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
 import type { ClusterStats, Overview, PageLocation, Reading, TopicStats } from './readings.ts'
@@ -372,14 +372,6 @@ function contentSpan({ as, text }: RecordRow['key']): Span {
 
 function healthSpan(verdict: Verdict | null): Span {
   return verdict === null ? { text: UNKNOWN, style: 'dim' } : { text: verdict, style: HEALTH_STYLES[verdict] }
-}
-
-/** Formats a duration, for example as `12 s`, `4 min`, `2.5 h` or `3 days`. */
-export function spanText(ms: number): string {
-  const seconds = ms / 1000
-  if (seconds < 90) return `${Math.floor(seconds)} s`
-  if (seconds < 5_400) return `${Math.round(seconds / 60)} min`
-  return seconds < 172_800 ? `${(seconds / 3_600).toFixed(1)} h` : `${Math.floor(seconds / 86_400)} days`
 }
 
 /** Formats the incoming rates as the suffix of a summary line. Returns an empty string until the rates are known. */

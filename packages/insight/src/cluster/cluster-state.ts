@@ -115,7 +115,7 @@ async function minimumsOfUnderReplicated(
  * The client forgets a broker while it is down. One that has returned would seem unresponsive until the next periodic
  * refresh.
  */
-async function learnAddresses(client: Client, brokers: ClusterDescription['brokers']): Promise<void> {
+export async function learnAddresses(client: Client, brokers: ClusterDescription['brokers']): Promise<void> {
   const isKnown = brokers.every(({ nodeId, host, port }) => {
     const known = client.connections.brokers.get(nodeId)
     return known?.host === host && known.port === port

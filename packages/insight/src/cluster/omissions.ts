@@ -84,7 +84,7 @@ export async function mayOmitCoordinators({ client, memory }: Asker, listed: key
 /** Kafka before 4.0 lists only the running brokers. */
 export async function withStoppedBrokers(
   client: Client,
-  bound: { readonly timeoutMs: number },
+  bound: { readonly timeoutMs: number; readonly signal?: AbortSignal },
 ): Promise<ClusterDescription> {
   try {
     return await describeCluster(client, { ...bound, includeFenced: true })

@@ -1,0 +1,166 @@
+/** Implements `ottla client list`, and names a topic's producers for the preview of its deletion. */
+import { bytesText, errorMessageOf, printable } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { listClients } from '@ottla/insight/clients'
+import { ClusterMemory } from '@ottla/insight/cluster'
+import type { ClientActivity, ClientGap, ClientList, ClientSummary } from '@ottla/insight/views'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
+import { ONLY_VISIBLE_TOPICS } from '../omissions.ts'
+import { type Cell, json, spanText, table } from '../output.ts'
+
+export interface ListOptions extends BrokerOptions {
+  readonly topic?: string
+  readonly json?: boolean
+}
+
+const NOT_REPORTED = 'This cluster does not report its clients. That needs the brokers of Ottla 1.1 or later'
+/** A connected client counts as active for this long, because an idle consumer is noted only every few seconds. */
+const NOW_MS = 30_000
+/** A cell lists this many topics or groups. */
+const NAMES_MAX = 3
+const PREVIEWED_PRODUCERS_MAX = 20
+
+export async function list(context: CommandContext, options: ListOptions): Promise<void> {
+  const { signal } = context
+  const { topic } = options
+  await using client = await context.openClient(options.bootstrap)
+  const found = await listClients(client, { topic, signal })
+  if (!found.isReported) throw new CommandError(NOT_REPORTED)
+  // A mistyped name must not read as "nobody". A deleted topic may still have clients.
+  if (topic !== undefined && found.clients.length === 0) {
+    const [described] = await describeTopics(client, [topic], { signal })
+    if (described!.error !== null) throw described!.error
+  }
+  if (options.json === true) return await print(context, json(found))
+  const nowMs = client.ports.clock.wallMs()
+  const nobody = found.completeSinceMs === null ? 'The brokers that answered know no client.' : 'No client was seen.'
+  const rows = found.clients.length === 0 ? `${nobody}\n` : tableOf(found.clients, { nowMs, topic })
+  await print(context, rows + linesOf([...warningsOf(found.clients), ...completenessOf(found, nowMs)]))
+}
+
+/** Says who has recently written the topic, or why that is unknown. Rejects only if the command is interrupted. */
+export async function producersText({ signal, clock }: CommandContext, client: Client, topic: string): Promise<string> {
+  const unknown = (cause: string): string => linesOf([`Could not check who writes "${topic}". ${cause}.`])
+  // Ask for the permission first, because a denied request would be in the audit trail.
+  if (!(await new ClusterMemory(clock).permissions.allowsOnCluster(client, 'describe')))
+    return unknown('That needs Describe on the cluster')
+  try {
+    const found = await listClients(client, { topic, signal })
+    return found.isReported ? previewOf(found, { topic, nowMs: client.ports.clock.wallMs() }) : unknown(NOT_REPORTED)
+  } catch (error) {
+    signal.throwIfAborted()
+    return unknown(errorMessageOf(error))
+  }
+}
+
+interface View {
+  readonly nowMs: number
+  /** Without it, the table has a column of topics. */
+  readonly topic: string | undefined
+}
+
+function previewOf(found: ClientList, view: View): string {
+  const producers = found.clients
+    .map((one) => ({ ...one, activities: one.activities.filter(({ kind }) => kind === 'write') }))
+    .filter(({ activities }) => activities.length > 0)
+    .sort((a, b) => b.activities[0]!.lastSeenMs - a.activities[0]!.lastSeenMs)
+  const completeness = completenessOf(found, view.nowMs)
+  const seenBy = found.completeSinceMs === null ? ' by the brokers that answered' : ''
+  if (producers.length === 0) return linesOf([`No producer of "${view.topic}" was seen${seenBy}.`, ...completeness])
+  const shown = producers.slice(0, PREVIEWED_PRODUCERS_MAX)
+  const omitted = producers.length - shown.length
+  const more = omitted === 0 ? [] : [`ottla client list --topic ${view.topic} shows ${omitted} more.`]
+  const notes = linesOf([...more, ...warningsOf(shown), ...completeness])
+  return `Recent producers of "${view.topic}":\n${tableOf(shown, view)}${notes}`
+}
+
+function tableOf(clients: readonly ClientSummary[], view: View): string {
+  const topics = view.topic === undefined ? ['TOPICS'] : []
+  const titles = ['USER', 'CLIENT', 'ADDRESS', 'LIBRARY', 'DOES', ...topics, 'RATE', 'LAST SEEN']
+  return table(
+    titles,
+    clients.flatMap((one) => rowsOf(one, view)),
+  )
+}
+
+/** Returns a row for each way in which the client writes or reads, and one for its last error. */
+function rowsOf(client: ClientSummary, { nowMs, topic }: View): Cell[][] {
+  const { principal, clientId, address, library, connections, throttling } = client
+  const row = (does: string, shown: { topics: readonly string[]; rate: number; atMs: number }): Cell[] => [
+    principal.replace(/^User:/, ''),
+    clientId === '' ? null : clientId,
+    address,
+    library && `${library.name} ${library.version}`.trimEnd(),
+    does,
+    ...(topic === undefined ? [shown.topics.length === 0 ? null : namesText(shown.topics)] : []),
+    shown.rate === 0 ? null : `${bytesText(shown.rate)}/s`,
+    connections > 0 && nowMs - shown.atMs < NOW_MS ? 'now' : `${spanText(nowMs - shown.atMs)} ago`,
+  ]
+  const rows = client.activities.map((activity) => {
+    const { topics, bytesPerSecond: rate, lastSeenMs: atMs } = activity
+    const isThrottled = throttling !== null && Math.abs(atMs - throttling.lastMs) < NOW_MS + throttling.delayMs
+    return row(activityText(activity, isThrottled), { topics: topics.map(({ name }) => name), rate, atMs })
+  })
+  const errors = client.errors
+    .slice(0, 1)
+    .map(({ error, topic: name, atMs }) => row(`gets ${error}`, { topics: name === null ? [] : [name], rate: 0, atMs }))
+  return [...rows, ...errors]
+}
+
+function activityText(activity: ClientActivity, isThrottled: boolean): string {
+  const { kind, acks, isIdempotent, isTransactional, groups } = activity
+  const words = kind === 'write' ? ['writes', `acks=${acks}${isUnsafe(activity) ? ' (!)' : ''}`] : ['reads']
+  if (isIdempotent) words.push(isTransactional ? 'transactional' : 'idempotent')
+  if (groups.length > 0) words.push(`${kind === 'share-read' ? 'share group' : 'group'} ${namesText(groups)}`)
+  if (isThrottled) words.push('throttled')
+  return words.join(', ')
+}
+
+function namesText(names: readonly string[]): string {
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+  return names.slice(0, NAMES_MAX).join(',') + more
+}
+
+function isUnsafe({ acks }: ClientActivity): boolean {
+  return acks === '0' || acks === '1'
+}
+
+function warningsOf(clients: readonly ClientSummary[]): string[] {
+  const topics = clients.flatMap(({ activities }) => activities.filter(isUnsafe).flatMap((one) => one.topics))
+  if (topics.length === 0) return []
+  const when = topics.some(({ isReplicated }) => isReplicated) ? 'a leader changes' : "the broker's machine fails"
+  return [`(!) These writes can be lost when ${when}. Set acks=all.`]
+}
+
+function completenessOf({ completeSinceMs, gaps, hasHiddenTopics }: ClientList, nowMs: number): string[] {
+  const since = (ms: number): string =>
+    `${new Date(ms).toISOString().replace(/\.\d+/, '')} (${spanText(nowMs - ms)} ago)`
+  // The brokers of a cluster often start together, and then share a line.
+  const alike = Map.groupBy(gaps, (gap) => gapText(gap, { nowMs, brokers: '' }))
+  return [
+    completeSinceMs === null ? 'This list is incomplete.' : `This list is complete since ${since(completeSinceMs)}.`,
+    ...Array.from(alike.values(), (same) => {
+      const ids = same.map(({ broker }) => broker).sort((a, b) => a - b)
+      return gapText(same[0]!, { nowMs, brokers: `${ids.length === 1 ? 'Broker' : 'Brokers'} ${ids.join(', ')}` })
+    }),
+    ...(hasHiddenTopics ? [ONLY_VISIBLE_TOPICS] : []),
+  ]
+}
+
+function gapText({ reason, untilMs }: ClientGap, { nowMs, brokers }: { nowMs: number; brokers: string }): string {
+  const ago = `${spanText(nowMs - (untilMs ?? nowMs))} ago`
+  return {
+    stopped: `${brokers} stopped, so the clients there are unknown.`,
+    'no-response': `${brokers} did not answer, so the clients there are unknown.`,
+    unsupported: `${brokers} must be upgraded to report clients, so the clients there are unknown.`,
+    started: `${brokers} started ${ago}, so earlier clients there are unknown.`,
+    evicted: `${brokers} had too many clients, and forgot some that were last seen ${ago} or earlier.`,
+    removed: `${brokers} left the cluster ${ago}, so earlier clients there are unknown.`,
+  }[reason]
+}
+
+function linesOf(texts: readonly string[]): string {
+  return texts.map((text) => `${printable(text)}\n`).join('')
+}
