@@ -35,7 +35,7 @@ export interface ClusterOverview {
    */
   readonly locked?: readonly string[]
   /**
-   * What the caller may not see: `brokers` (their disks and load, moves, mirrors, ACLs and users), `settings` (those of
+   * What the caller may not see: `brokers` (their disks and load, moves, mirrors, clients, ACLs and users), `settings` (those of
    * the brokers, and quotas), `commits` (the history of groups) and `audit`. Absent if nothing is known to be hidden.
    */
   readonly hidden?: readonly string[]

@@ -40,7 +40,16 @@ const PACKAGES: Readonly<Record<string, string>> = {
 
 const ASSETS = '/assets/'
 /** The first path segment of each page, which app.ts uses to select the page. */
-const SECTIONS: ReadonlySet<string> = new Set(['', 'topics', 'groups', 'schemas', 'brokers', 'access', 'audit'])
+const SECTIONS: ReadonlySet<string> = new Set([
+  '',
+  'topics',
+  'groups',
+  'clients',
+  'schemas',
+  'brokers',
+  'access',
+  'audit',
+])
 
 export class PageFiles {
   readonly #disk: Pick<Disk, 'readFile'>

@@ -6,6 +6,7 @@ import { AccessPage } from './access.ts'
 import { AuditPage } from './audit.ts'
 import { BrokerPage, BrokersPage } from './brokers.ts'
 import { after, remember, remembered } from './browser.ts'
+import { ClientsPage } from './clients.ts'
 import { ConsoleContext, type ConsoleState, type Route, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { Format } from './format.ts'
@@ -85,6 +86,7 @@ function Frame({ state, preferences, change }: FrameProps): JSX.Element {
 function Menu({ section }: { section: string }): JSX.Element {
   const { t, cluster } = useConsole()
   const hidesAudit = useIsHidden('audit') && section !== 'audit'
+  const hidesClients = useIsHidden('brokers') && section !== 'clients'
   const item = (name: IconName, title: string, count?: number | null): JSX.Element => {
     const href = name === 'overview' ? './' : name
     const current = name === section ? { 'aria-current': 'page' as const } : {}
@@ -108,6 +110,7 @@ function Menu({ section }: { section: string }): JSX.Element {
     item('overview', t.overview),
     item('topics', t.topics, cluster?.applicationTopics),
     item('groups', t.groups, cluster?.groups),
+    hidesClients ? null : item('clients', t.clients.title),
     item('schemas', t.schemas),
     item('brokers', t.brokers, cluster === null ? undefined : cluster.brokers.length + missingBrokers(cluster).length),
     item('access', t.access),
@@ -127,6 +130,7 @@ function Page(): JSX.Element {
   if (section === 'schemas') return name === undefined ? h(SubjectsPage, {}) : h(SubjectPage, { name })
   if (section === 'brokers' && name === 'plan') return h(MovePlanPage, {})
   if (section === 'brokers') return name === undefined ? h(BrokersPage, {}) : h(BrokerPage, { id: name })
+  if (section === 'clients') return h(ClientsPage, {})
   if (section === 'access') return h(AccessPage, {})
   if (section === 'audit') return h(AuditPage, {})
   return h('div', { class: 'page' }, h('h1', null, t.noPage), h('a', { href: './' }, t.overview))

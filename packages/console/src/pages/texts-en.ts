@@ -1,5 +1,6 @@
 import type { GroupProblemCode, ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 import { englishAccess } from './texts-access-en.ts'
+import { englishClients } from './texts-clients-en.ts'
 
 /**
  * The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already
@@ -627,6 +628,8 @@ export const english = {
     `This soft-deletes ${versionsText(versions)}. Producers that look the schema up will fail. Existing records can still be decoded.`,
   permanentDeleteExplained: (versions: readonly number[]) =>
     `This permanently deletes ${versionsText(versions)}. Existing records can no longer be decoded, unless another subject has the same schema.`,
+
+  clients: englishClients,
 
   // Access
   ...englishAccess,

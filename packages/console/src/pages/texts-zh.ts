@@ -3,6 +3,7 @@
 import type { ProblemValues } from '../api.ts'
 import { CHINESE_SETTINGS } from './settings-zh.ts'
 import { chineseAccess } from './texts-access-zh.ts'
+import { chineseClients } from './texts-clients-zh.ts'
 import type { Texts } from './texts-en.ts'
 
 const ALL_RUNNING =
@@ -680,6 +681,8 @@ export const chinese: Texts = {
     `此操作会软删除${versionsText(versions)}。查找该 schema 的生产者将会失败。已有记录仍可解码。`,
   permanentDeleteExplained: (versions) =>
     `此操作会永久删除${versionsText(versions)}。除非其他 subject 有相同的 schema，否则已有记录将无法解码。`,
+
+  clients: chineseClients,
 
   // Access
   ...chineseAccess,

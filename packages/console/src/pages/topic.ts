@@ -1,10 +1,11 @@
-/** The page of a topic, which shows its records, partitions, groups and settings. */
+/** The page of a topic, which shows its records, partitions, groups, clients and settings. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { OldestRecord, Partition, Topic, TopicFigures, TopicGroup } from '../api.ts'
 import { fetchJson } from './api-client.ts'
 import { nowMs } from './browser.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
+import { ClientsTab, RecentProducers } from './clients.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DeleteRecordsDialog } from './delete-records.ts'
@@ -31,13 +32,15 @@ export function TopicPage({ name }: { name: string }): JSX.Element {
   const noWrite = useRefusal({ operation: 'write', on: 'topic', name })
   const noDelete = useRefusal({ operation: 'delete', on: 'topic', name })
   const hidesSettings = useDenial({ operation: 'describeConfigs', on: 'topic', name }) !== null && tab !== 'settings'
+  const hidesClients = useIsHidden('brokers') && tab !== 'clients'
   usePageTitle(name)
   const tabs = [
     { id: 'records', title: t.records, href: addressOf(['topics', name]) },
     { id: 'partitions', title: t.partitions, href: addressOf(['topics', name], { tab: 'partitions' }) },
     { id: 'groups', title: t.groups, href: addressOf(['topics', name], { tab: 'groups' }) },
+    { id: 'clients', title: t.clients.title, href: addressOf(['topics', name], { tab: 'clients' }) },
     { id: 'settings', title: t.settings, href: addressOf(['topics', name], { tab: 'settings' }) },
-  ].filter(({ id }) => id !== 'settings' || !hidesSettings)
+  ].filter(({ id }) => (id !== 'settings' || !hidesSettings) && (id !== 'clients' || !hidesClients))
   const close = (): void => setOpen(null)
   const [sent, setSent] = useState(0)
   const isMissing = topic === null && failure !== null
@@ -78,6 +81,7 @@ function Tab({ tab, name, topic, sent, reload }: TabProps): JSX.Element {
   if (tab === 'groups') return h('div', null, h(MissingGroupsNote, {}), h(GroupsTab, { name }))
   if (tab === 'partitions')
     return topic === null ? h(Waiting, { failure: null, retry: reload }) : h(PartitionsTab, { topic, reload })
+  if (tab === 'clients') return h(ClientsTab, { topic: name })
   if (tab === 'settings') return h(SettingsList, { of: 'topic', name })
   const records = h(RecordsTab, { name, partitions: topic?.partitions ?? 0, sent })
   return h(Permitted, { need: { operation: 'read', on: 'topic', name } }, records)
@@ -326,7 +330,7 @@ function GroupsTab({ name }: { name: string }): JSX.Element {
   })
 }
 
-/** The dialog that deletes a topic. It lists the groups that consume the topic. */
+/** The dialog that deletes a topic. It lists the groups that consume the topic, and its recent producers. */
 function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
   const { t, go } = useConsole()
   const { data: readers, failure } = useData<readonly TopicGroup[]>(groupsPath(name))
@@ -357,5 +361,6 @@ function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => voi
                 readers.map((group) => (group.unconfirmed ? t.unconfirmedReader(group.name) : group.name)).join(', '),
               ),
         ),
+    h(RecentProducers, { topic: name }),
   )
 }

@@ -12,6 +12,7 @@ import type { SharedChanges } from '../shared-changes.ts'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { ACL_ROUTES } from './acl-routes.ts'
 import { AUDIT_ROUTES } from './audit-routes.ts'
+import { CLIENT_ROUTES } from './client-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
 import { GROUP_ROUTES } from './group-routes.ts'
 import { MOVE_ROUTES } from './move-routes.ts'
@@ -44,6 +45,7 @@ export const ROUTES: readonly Route[] = [
   ...TOPIC_ROUTES,
   ...RECORD_ROUTES,
   ...GROUP_ROUTES,
+  ...CLIENT_ROUTES,
   ...SCHEMA_ROUTES,
   ...ACL_ROUTES,
   ...ACCESS_ROUTES,
