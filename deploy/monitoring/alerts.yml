@@ -82,7 +82,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} is far slower than other disks: an fsync takes {{ $value | humanizeDuration }}"
-          action: Check the disk and its I/O limits, or replace it. If all producers are idempotent, slow.disk.demotion.enable=true lets writes continue without it.
+          action: Check the disk and its I/O limits, or replace it. If ottla client list shows that all producers are idempotent, slow.disk.demotion.enable=true lets writes continue without it.
           runbook: docs/operate/storage.md#slow-disks
       - alert: OttlaSyncFailed
         expr: increase(ottla_log_sync_failures_total[5m]) > 0 unless on (instance, broker) max_over_time(ottla_disk_sync_seconds{state="failed"}[5m])

@@ -293,7 +293,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'share.coordinator.state.topic.segment.bytes': 'The segment size of __share_group_state.',
   'share.coordinator.write.timeout.ms': 'How long the share coordinator waits for a write to be committed.',
   'slow.disk.demotion.enable':
-    'Whether the replicas on a disk that is far slower than those of other brokers hand over their leaderships and leave the ISR, where enough other replicas stay in sync. Enable it only if all producers are idempotent, because others may store a record twice. A slow disk is reported in either case.',
+    'Whether the replicas on a disk that is far slower than those of other brokers hand over their leaderships and leave the ISR, where enough other replicas stay in sync. Enable it only if all producers are idempotent, because others may store a record twice. `ottla client list` shows whether they are. A slow disk is reported in either case.',
   'socket.listen.backlog.size':
     'The maximum number of connections in the accept queue, and of connections that are delayed by max.connection.creation.rate.',
   'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',

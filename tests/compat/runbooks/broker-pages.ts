@@ -2,7 +2,10 @@
 import { appendFileSync, copyFileSync, globSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { TestProvider } from '@ottla/broker/testing/identity-provider.ts'
+import { openClient } from '@ottla/client'
 import { setUserCredential } from '@ottla/client/admin'
+import { GroupConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { ON_EMPTY_DISK } from '../../support/empty-disk.ts'
@@ -109,6 +112,31 @@ export async function monitoring(page: ManualPage): Promise<void> {
   maskEach(page, /[\d,]+(?= records per second$)|(?<=^orders .* )[\d,]+$|\d+%|[\d,.]+(?: \w+)?\/s/g)
   await page.runUntilShown('top --once')
   await host.stop()
+}
+
+export async function clients(page: ManualPage): Promise<void> {
+  const args = ['--brokers', '2', ...setArguments([...STEADY, 'offsets.topic.num.partitions=1'])]
+  await using host = await BrokerProcess.start({ dataDir: page.directory.of('data'), args, wrapper: ON_EMPTY_DISK })
+  page.env['OTTLA_BOOTSTRAP'] = host.bootstrap
+  await createTopic(host, { name: 'orders', assignments: [[1, 2]] })
+  const connect = (clientId: string) => openClient({ bootstrap: host.bootstrap, clientId })
+  const record = { value: 'x'.repeat(5_000) }
+  {
+    await using importer = await connect('importer')
+    await using producer = new Producer(importer, { acks: 1 })
+    await producer.send('orders', record)
+  }
+  await using billing = await connect('billing')
+  await using consumer = await GroupConsumer.join(billing, { group: 'billing', topics: ['orders'], from: 'beginning' })
+  await consumer.records()[Symbol.asyncIterator]().next()
+  await using checkout = await connect('checkout')
+  await using producer = new Producer(checkout)
+  await producer.send('orders', record)
+  // Rates and ages depend on the machine, and so does whether the brokers share the line of their start.
+  maskEach(page, /(?<=ottla-client )\S+|(?:-|\S+ \S+\/s|SIZE\/s) (?:now|\d+ \w+ ago)$|\d+ \w+ ago/g)
+  page.mask((lines) => [...new Set(lines.map((line) => line.replace(/^Brokers? [\d, ]+/, 'Brokers ')))])
+  await page.run('client list')
+  await consumer[Symbol.asyncDispose]()
 }
 
 export async function storage(page: ManualPage): Promise<void> {

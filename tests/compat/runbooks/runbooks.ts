@@ -31,6 +31,7 @@ export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   'recover-from-bucket': [recovery.recoverFromBucket],
   audit: [broker.audit, 'python3'],
   monitoring: [broker.monitoring],
+  clients: [broker.clients],
   'schema-registry': [broker.schemaRegistry],
   apply: [broker.apply],
   'command-line': [broker.commandLine],
