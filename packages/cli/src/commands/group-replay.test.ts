@@ -155,6 +155,20 @@ test('replays no dead letter of an aborted transaction, and deletes none of an o
   assert.deepEqual(await values(), { sent: 'ab', dead: 'c' })
 })
 
+test("each of a group's dead-letter topics has a progress of its own", async (t) => {
+  const { kafka, time, run, add, values } = await withLetters(t, 'ab')
+  await time.until((await time.until(kafka.admin())).createTopics([{ name: 'second' }]))
+  for (const value of 'cde') await time.until(kafka.send('second', letterOf(value, 0)))
+  const second = 'group replay-dead-letters g --topic second'
+  await run(REPLAY)
+  await run(second)
+  assert.equal((await values()).sent, 'abcde')
+  await add('f')
+  await run(second)
+  await run(REPLAY)
+  assert.equal((await values()).sent, 'abcdef')
+})
+
 test('each run renews the progress, and one after its expiry warns of each partition that it may repeat', async (t) => {
   const { run, values, pass } = await withLetters(t, 'ab', 'Xc')
   for (let runs = 0; runs < 4; runs++) {

@@ -183,6 +183,25 @@ scenario('concurrent commits take effect in order, and each caller gets its own 
   assert.deepEqual(await stage.committed(), ['2', '4'])
 })
 
+scenario('after a rejected commit, no earlier commit overtakes a later one', async (stage) => {
+  await stage.filled(1, 2)
+  const { consumer, row } = await manual(stage)
+  // The first commit is sent alone. The others wait for it, share a request, and are sent again in parts if that fails.
+  for (const rejected of [1, 2, 3, 4, 5]) {
+    const rows = range(6).map((n) => (n === rejected ? row(2, 1) : row(0, 10 * rejected + n)))
+    const outcomes = await Promise.allSettled(rows.map((one) => consumer.commitOffsets([one])))
+    assert.deepEqual(
+      outcomes.map(({ status }) => status === 'rejected'),
+      range(6).map((n) => n === rejected),
+    )
+    assert.equal((await stage.committed())[0], rows.findLast(({ partition }) => partition === 0)!.offset)
+  }
+  // The newest commit is requested while the parts of the failed request are still being sent.
+  const calls = [row(0, 61), row(0, 62), row(2, 1), row(0, 63)].map((one) => consumer.commitOffsets([one]))
+  await Promise.allSettled([...calls, calls[1]!.then(() => consumer.commitOffsets([row(0, 64)]))])
+  assert.equal((await stage.committed())[0], '64')
+})
+
 scenario('a commit that is retried does not overwrite a later one', async (stage) => {
   await stage.filled(5)
   const { consumer, row } = await manual(stage)
