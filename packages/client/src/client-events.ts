@@ -22,9 +22,9 @@ const CHANNEL = channel('ottla:client')
 const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
 /** The number of different ignored options that a client reports. An application might generate names. */
 const IGNORED_OPTIONS_MAX = 100
-/** The minimum time between two warnings with the same code and group, in ms. */
+/** The minimum time between two warnings with the same code and key, in ms. */
 const WARNING_INTERVAL_MS = 60_000
-const GROUP_WARNINGS_MAX = 1_000
+const LIMITED_WARNINGS_MAX = 1_000
 
 /** Duplicated from consumer/group/membership.ts to avoid a circular dependency. */
 interface GroupPartition {
@@ -174,7 +174,7 @@ export class ClientEvents {
     'consumer-failed': 0,
   }
   readonly #ignoredOptions = new Set<string>()
-  readonly #groupWarnings = new BoundedMap<string, { readonly atMs: number; omitted: number }>(GROUP_WARNINGS_MAX)
+  readonly #limitedWarnings = new BoundedMap<string, { readonly atMs: number; omitted: number }>(LIMITED_WARNINGS_MAX)
 
   constructor(clientId: string, listener: Listener | undefined) {
     this.#clientId = clientId
@@ -191,17 +191,22 @@ export class ClientEvents {
     process.emitWarning(message, 'OttlaWarning', code)
   }
 
-  /** Like `warn`, but rate-limited. Each warning says how many were omitted before it. */
-  warnOfGroup(code: string, { group, nowMs, message }: { group: string; nowMs: number; message: () => string }): void {
-    const key = `${code} ${group}`
-    const last = this.#groupWarnings.get(key)
+  /** Like `warn`, but rate-limited for each code and key. Each warning says how many were omitted before it. */
+  warnAtTimes(code: string, { key, nowMs, message }: { key: string; nowMs: number; message: () => string }): void {
+    const name = `${code} ${key}`
+    const last = this.#limitedWarnings.get(name)
     if (last !== undefined && nowMs - last.atMs < WARNING_INTERVAL_MS) {
       last.omitted++
       return
     }
-    this.#groupWarnings.set(key, { atMs: nowMs, omitted: 0 })
+    this.#limitedWarnings.set(name, { atMs: nowMs, omitted: 0 })
     const others = last?.omitted ? ` (${last.omitted} more since the last warning)` : ''
-    this.warn(code, `Group "${group}": ${message()}${others}`)
+    this.warn(code, `${message()}${others}`)
+  }
+
+  /** Like `warnAtTimes`, with a limit for each group. */
+  warnOfGroup(code: string, { group, nowMs, message }: { group: string; nowMs: number; message: () => string }): void {
+    this.warnAtTimes(code, { key: group, nowMs, message: () => `Group "${group}": ${message()}` })
   }
 
   /** Warns once for each key. */

@@ -17,12 +17,14 @@ import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from './ignored-opti
 import { checkKerberos, type KerberosOptions, type KerberosPorts, KerberosSasl } from './kerberos.ts'
 import { Metadata } from './metadata.ts'
 import { MissingTopics } from './missing-topics.ts'
+import { completeBackoff, durationOr } from './nested-options.ts'
 import { checkOptions } from './option-names.ts'
 import type { NewCompress } from './producer/compressor.ts'
 import type { RequestReport } from './request-reports.ts'
 import { type Backoff, DEFAULT_BACKOFF, retryRequest } from './retry.ts'
-import type { CustomSaslOptions, SaslOptions, SaslTokenOptions } from './sasl.ts'
+import type { AnySasl, CustomSaslOptions, SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
+import { retriableToken } from './token-function.ts'
 import type { Tracing } from './tracing.ts'
 
 export interface ClientOptions {
@@ -50,6 +52,8 @@ export interface ClientOptions {
   readonly customSasl?: CustomSaslOptions
   /** Authenticates with Kerberos (SASL GSSAPI), instead of `sasl`. */
   readonly kerberos?: KerberosOptions
+  /** Whether a failure of `sasl.token` is retried. The kafkajs adapter applies kafkajs's rule. Default: true. @internal */
+  readonly retriesToken?: boolean
   /** The principal on whose behalf a broker-hosted service connects. @internal */
   readonly caller?: Caller
   /** The timeout for a response, in ms. Default: 30,000. */
@@ -168,14 +172,14 @@ export class Client {
     const { connectTimeoutMs, requestTimeoutMs, metadataAgeMsMax, caller, clientId = 'ottla-client' } = options
     const { bootstrap, findBrokers, onRequest, requestsInFlightMax: inFlightMax } = options
     this.#kerberos = options.kerberos && new KerberosSasl(options.kerberos, ports)
-    const { sasl = options.customSasl ?? this.#kerberos } = options
     this.ports = ports
     const activeTime = new ActiveTime(ports)
     this.activeTime = activeTime
     this.tracing = options.tracing ?? null
     this.adminRequestTimeoutMs = options.adminRequestTimeoutMs ?? null
-    this.backoff = options.backoff ?? DEFAULT_BACKOFF
     this.events = new ClientEvents(clientId, options.onEvent)
+    this.backoff = completeBackoff(this, { of: 'openClient', given: options.backoff, defaults: DEFAULT_BACKOFF })
+    const sasl = this.#saslOf(options)
     this.connections = new Connections({
       ...ports,
       activeTime,
@@ -218,6 +222,26 @@ export class Client {
     await this.connections[Symbol.asyncDispose]()
     await this.#kerberos?.[Symbol.asyncDispose]()
     this.activeTime.rest()
+  }
+
+  #saslOf({ sasl, customSasl, retriesToken = true }: ClientOptions): AnySasl | undefined {
+    if (sasl === undefined) return customSasl ?? this.#kerberos
+    if (!('token' in sasl)) return sasl
+    const warn = (error: Error): void => {
+      const message = (): string => `${error.message}. The client retries until it gets a token`
+      this.events.warnAtTimes('OTTLA_TOKEN_FAILED', { key: '', nowMs: this.ports.clock.monotonicMs(), message })
+    }
+    const timeout = { of: '"sasl" of openClient', name: 'tokenTimeoutMs', byDefault: Number.POSITIVE_INFINITY }
+    const token = (): string | Promise<string> => sasl.token()
+    return {
+      mechanism: sasl.mechanism,
+      token: retriesToken ? retriableToken(token, warn) : token,
+      tokenTimeoutMs: durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs ?? timeout.byDefault }),
+      // A token function may set the extensions of its token.
+      get extensions() {
+        return sasl.extensions ?? {}
+      },
+    }
   }
 }
 

@@ -23,6 +23,7 @@ const CLIENT = {
   onEvent: true,
   onRequest: true,
   tracing: true,
+  retriesToken: true,
   caller: true,
   ports: true,
 }
@@ -168,6 +169,7 @@ export const OPTION_NAMES = {
 
 /** Options that only Ottla's own tools and tests use. */
 export const INTERNAL: readonly string[] = [
+  'retriesToken',
   'caller',
   'ports',
   'isRelay',

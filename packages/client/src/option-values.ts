@@ -142,7 +142,8 @@ function pathsTo(
   })
 }
 
-function shown(value: unknown): string {
+/** Formats a value for a message. */
+export function shown(value: unknown): string {
   if (typeof value === 'string') return `'${value}'`
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'object' && isInconvertible(value)) return '[object Object]'

@@ -26,7 +26,9 @@ export interface SaslOptions {
 export interface SaslTokenOptions {
   readonly mechanism: 'oauthbearer' | 'OAUTHBEARER'
   /**
-   * Called for each authentication and re-authentication, so cache the token while it is valid. Use it only with `ssl`.
+   * Called for each authentication and re-authentication, so cache the token while it is valid, as `clientCredentials`
+   * does. Use it only with `ssl`. Once the function has returned a token, the client retries its failures like a lost
+   * connection, with the warning `OTTLA_TOKEN_FAILED`. To end the retries, throw AuthenticationError.
    */
   readonly token: () => string | Promise<string>
   /** How long to wait for `token` before the connection fails with a retriable error. Default: no limit. */

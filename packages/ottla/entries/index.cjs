@@ -37,6 +37,7 @@ try {
   exports.alterPartitionReassignments = undefined
   exports.alterQuotas = undefined
   exports.blameOf = undefined
+  exports.clientCredentials = undefined
   exports.createAcls = undefined
   exports.createPartitions = undefined
   exports.createTopics = undefined

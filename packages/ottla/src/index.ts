@@ -51,6 +51,7 @@ export {
   TypedTopic,
 } from '@ottla/client'
 export * from '@ottla/client/admin.ts'
+export { type ClientCredentialsOptions, clientCredentials } from '@ottla/client/client-credentials'
 export type {
   AssignorName,
   BulkConsumerOptions,
@@ -123,6 +124,7 @@ export type {
   JobCounts,
   Priority,
   Queue,
+  QueueHealth,
   QueueOptions,
   RateLimit,
   ResultOptions,

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { openClient } from '@ottla/client'
 import { createTopics, listTopics } from '@ottla/client/admin'
+import { type ClientCredentialsOptions, clientCredentials } from '@ottla/client/client-credentials'
 import { AuthenticationError } from '@ottla/client/errors'
 import kafkajs from 'kafkajs'
 import { kafkaJars, kafkaObstacle } from '../../support/apache-kafka.ts'
@@ -57,6 +58,20 @@ test('OAUTHBEARER works with Ottla, Java, librdkafka and kafkajs clients, and re
       await listTopics(client).then((topics) => topics.map(({ name }) => name)),
     )
     await other.disconnect()
+  })
+
+  await t.test('clientCredentials fetches a token from a provider with a private CA', async () => {
+    const account = { url: provider.urlOf('token'), clientId: PROVIDER_CLIENT.id, clientSecret: PROVIDER_CLIENT.secret }
+    const openWith = (more: Partial<ClientCredentialsOptions>) =>
+      openClient({
+        bootstrap,
+        ssl,
+        sasl: { mechanism: 'oauthbearer', token: clientCredentials({ ...account, ...more }) },
+      })
+    await using client = await openWith({ ssl })
+    assert.equal((await listTopics(client))[0]?.name, 'caves')
+    await assert.rejects(openWith({ ssl, clientSecret: 'wrong' }), /AuthenticationError: .*status 401, invalid_client/)
+    await assert.rejects(openWith({}), /certificate/)
   })
 
   await t.test('a rejected token is reported to the client, and the reason is logged', async () => {

@@ -12,9 +12,8 @@ import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { NO_OPTIONS, SIGNAL, warnOfOption, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { createMissing } from '../missing-topics.ts'
-import { checkOptions, withDefaults } from '../option-names.ts'
+import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
-import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
 import type { Merging } from './group/deliveries.ts'
@@ -36,16 +35,15 @@ import type { OwnedPartition } from './group/owned-partition.ts'
 import { PartitionsAtStart } from './group/partitions-at-start.ts'
 import type { PendingCommit, SendOffsets } from './group/pending-commit.ts'
 import { untilAssigned } from './group/readiness.ts'
-import { Retries } from './group/retries.ts'
+import { Retries, warningsPrinted } from './group/retries.ts'
 import { Workers } from './group/workers.ts'
 import {
   type ForEachOptions,
-  fetchOptions,
   type GroupConsumerOptions,
   type SeekTarget,
   subscriptionOf,
 } from './group-consumer-options.ts'
-import { type ConsumerHealth, healthOf, lagOf, type PartitionLag } from './probes.ts'
+import { type ConsumerHealth, healthOf, type PartitionLag } from './probes.ts'
 import { RecordIterator } from './record-iterator.ts'
 
 /** The maximum number of records in a merged batch. Matches the Java consumer's default `max.poll.records`. */
@@ -68,6 +66,11 @@ export type { GroupConsumerOptions } from './group-consumer-options.ts'
  */
 const KEYED_BATCH_RECORDS = 500
 
+interface Processing {
+  readonly merging: () => Merging
+  readonly process: (delivery: Delivery, handlers: Handlers) => Promise<void>
+}
+
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
 export class GroupConsumer {
   readonly #client: Client
@@ -80,6 +83,8 @@ export class GroupConsumer {
    */
   #subscribing: Promise<void> = Promise.resolve()
   #hasLeft = false
+  /** Whether `forEach` or `forEachBatch` has rejected, and the application has not read since. */
+  #hasRejected = false
   readonly #batchSize: BatchSize
 
   /**
@@ -148,14 +153,23 @@ export class GroupConsumer {
 
   /** Returns whether the consumer is a working member of its group. Sends no request. */
   health(): ConsumerHealth {
+    const health = this.memberHealth
+    return { ...health, isReady: health.isReady && !this.#hasRejected }
+  }
+
+  /** Like `health`, whether or not the application reads. @internal */
+  get memberHealth(): ConsumerHealth {
     return healthOf(this.#member)
   }
 
-  /** Returns the lag of each assigned partition. Sends no request. */
+  /**
+   * Returns the lag of each assigned partition, without waiting for a request. From the first call on, the consumer asks
+   * the brokers every few seconds for the end offsets of the partitions that it is not fetching.
+   */
   lag(): PartitionLag[] {
-    const { isolation, fetchWaitMs } = withDefaults(FETCH_DEFAULTS, fetchOptions(this.#joining.options))
-    const nowMs = this.#nowMs
-    return this.#member.partitions.all.map((owned) => lagOf(owned, { isolation, fetchWaitMs, nowMs }))
+    const { partitions, ends } = this.#member
+    ends.follow()
+    return partitions.all.map((owned) => ({ topic: owned.topic, partition: owned.partition, lag: ends.lagOf(owned) }))
   }
 
   /**
@@ -207,8 +221,9 @@ export class GroupConsumer {
    * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has
    * returned, unless the handler was signaled to stop: see `HandlerContext.signal`. If the handler throws, the call
    * rejects with that error, and the record is redelivered: to the next read on this consumer, after the other
-   * partitions, or to the partition's next owner. Other errors are the same as for `batches`. The signal is checked
-   * between records. Resolves when the consumer has left because of `leave` or `kafka.close`.
+   * partitions, or to the partition's next owner. The warning `OTTLA_HANDLER_FAILED` names that record. Other errors are
+   * the same as for `batches`. The signal is checked between records. Resolves when the consumer has left because of
+   * `leave` or `kafka.close`.
    *
    * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The
    * only permanent errors are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
@@ -427,6 +442,7 @@ export class GroupConsumer {
     if (this.#member !== last || this.#hasLeft) return this.#member
     this.#member = new GroupMember(this.#joining)
     this.#member.partitions.inherit(last.partitions)
+    if (last.ends.isFollowing) this.#member.ends.follow()
     return this.#member
   }
 
@@ -453,11 +469,20 @@ export class GroupConsumer {
     return this.#client.ports.clock.monotonicMs()
   }
 
+  async #process(options: ForEachOptions, how: Processing): Promise<void> {
+    this.#hasRejected = false
+    try {
+      await this.#runWorkers(options, how)
+    } catch (error) {
+      // A call that overlaps another reader rejects too, but that reader continues.
+      this.#hasRejected = !this.#member.deliveries.areRead
+      if (error !== options?.signal?.reason) await warningsPrinted(this.#client)
+      throw error
+    }
+  }
+
   /** Processes batches of up to `concurrency` partitions at the same time. */
-  async #process(
-    options: ForEachOptions,
-    how: { merging: () => Merging; process: (delivery: Delivery, handlers: Handlers) => Promise<void> },
-  ): Promise<void> {
+  async #runWorkers(options: ForEachOptions, how: Processing): Promise<void> {
     checkOptions('forEach', options)
     warnOfOptions(this.#client, 'forEach', options)
     const { signal, concurrency: requested = 1, ...ofRetries } = options
@@ -533,6 +558,7 @@ export class GroupConsumer {
     { signal = new AbortController().signal }: { signal?: AbortSignal },
     recordsMax: () => number,
   ): AsyncGenerator<Delivery, void, void> {
+    this.#hasRejected = false
     const wasClosed = this.#isClosed
     const member = await this.#present()
     const { deliveries } = member

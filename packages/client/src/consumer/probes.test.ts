@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { ProcessingTimeoutError } from '../errors.ts'
+import { Intercepts } from '../testing/intercepts.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
-import type { OwnedPartition } from './group/owned-partition.ts'
+import { onTwoBrokers } from '../testing/two-brokers.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { lagOf } from './probes.ts'
 
 async function fixture({ open }: Application, options: Partial<GroupConsumerOptions>) {
   const own = open()
@@ -40,7 +41,7 @@ for (const protocol of ['consumer', 'classic'] as const) {
       await time.sleep(100_000)
       assert.deepEqual([state(), lags()], ['true true', [0, 0]])
       network.cut('broker', 'process-1')
-      await time.sleep(6000)
+      await time.sleep(10_001)
       assert.deepEqual([state(), lags()], ['true true', [null, null]])
       await time.sleep(400_000)
       assert.deepEqual([state(), lags()], ['true false', [null, null]])
@@ -63,7 +64,7 @@ test('a hung handler ends the liveness', () =>
     assert.ok(consumer.health().error instanceof ProcessingTimeoutError)
   }))
 
-test('a paused partition has no known lag, and transactions add none with read_committed', () =>
+test('the lag of a paused partition is current, and an open transaction adds none with read_committed', () =>
   runApplication(async (application) => {
     const { time } = application
     const { own, consumer, lags } = await fixture(application, { isolation: 'read_committed' })
@@ -71,30 +72,107 @@ test('a paused partition has no known lag, and transactions add none with read_c
     await consumer.ready()
     await time.sleep(1000)
     consumer.pause([{ topic: 't', partition: 1 }])
+    await time.sleep(20_000)
+    assert.deepEqual(lags(), [0, null])
     const producer = await own.producer({ transactionalId: 'x' })
     await producer.transaction(async (transaction) => {
-      await transaction.send('t', { partition: 0, value: 'v' })
+      for (const partition of [0, 1]) await transaction.send('t', { partition, value: 'v' })
       await time.sleep(10_000)
-      assert.deepEqual(lags(), [0, null])
+      assert.deepEqual(lags(), [0, 0])
     })
-    await time.sleep(2000)
-    assert.deepEqual(lags(), [0, null])
+    await time.sleep(6000)
+    assert.deepEqual(lags(), [0, 2], 'The record and its marker')
   }))
 
-const FETCHED = { highWatermark: 9, lastStableOffset: 7, failures: 0, respondedMs: 4500 }
+for (const kind of ['consumer', 'bulkConsumer'] as const) {
+  test(`${kind}: the lag follows the log while the handler fails, and is null without the broker`, (t) =>
+    runApplication(async ({ open, time, network }) => {
+      t.mock.method(process, 'emitWarning', () => {})
+      const own = open()
+      await (await own.admin()).createTopics([{ name: 't', partitions: 2 }])
+      const producer = await own.producer()
+      const limits = { bufferBytesMax: 2000, ...(kind === 'bulkConsumer' && { recordsMax: 5 }) }
+      const consumer = await open()[kind]({ group: 'g', topics: ['t'], from: 'beginning', ...limits })
+      const lags = () => consumer.lag().map(({ lag }) => lag)
+      const insert = () => Promise.reject(Object.assign(new Error('down'), { blame: 'transient' }))
+      void consumer.forEach(insert, { attempts: 2 })
+      await consumer.ready()
+      let listings = 0
+      new Intercepts(t).on(ListOffsets, (_request, send) => {
+        listings++
+        return send()
+      })
+      const records = Array.from({ length: 20 }, (_, n) => ({ partition: n % 2, value: 'v'.repeat(500) }))
+      for (let round = 1; round <= 8; round++) {
+        await producer.sendBatch('t', records)
+        await time.sleep(15_000)
+        if (round === 3) assert.deepEqual([listings, lags().length], [0, 2], 'Only lag() causes requests')
+        if (round > 3) assert.deepEqual(lags(), [10 * round, 10 * round])
+      }
+      assert.ok(listings <= (5 * 15) / 2, `${listings}`)
+      network.cut('broker', 'process-1')
+      await time.sleep(10_001)
+      assert.deepEqual(lags(), [null, null])
+      network.heal('broker', 'process-1')
+      await time.sleep(40_000)
+      assert.deepEqual(lags(), [80, 80])
+    }))
 
-for (const [name, position, offset, isolation, lag] of [
-  ['without a position', null, 3, 'read_uncommitted', null],
-  ['without an offset', FETCHED, null, 'read_uncommitted', null],
-  ['before the first fetch', { ...FETCHED, highWatermark: -1 }, 3, 'read_uncommitted', null],
-  ['up to the high watermark', FETCHED, 3, 'read_uncommitted', 6],
-  ['up to the last stable offset', FETCHED, 3, 'read_committed', 4],
-  ['at the end', FETCHED, 9, 'read_uncommitted', 0],
-  ['at the end after a failed fetch', { ...FETCHED, failures: 1 }, 9, 'read_uncommitted', null],
-  ['at the end of an old response', { ...FETCHED, respondedMs: 4499 }, 9, 'read_uncommitted', null],
-] as const) {
-  test(`the lag ${name} is ${lag}`, () => {
-    const owned = { topic: 't', partition: 1, position, nextOffset: () => offset } as unknown as OwnedPartition
-    assert.deepEqual(lagOf(owned, { isolation, fetchWaitMs: 500, nowMs: 10_000 }), { topic: 't', partition: 1, lag })
-  })
+  test(`${kind}: after forEach has rejected, the consumer is not ready until the next call`, (t) =>
+    runApplication(async ({ open, time }) => {
+      t.mock.method(process, 'emitWarning', () => {})
+      const kafka = open()
+      await kafka.send('t', { value: 'v' })
+      const consumer = await kafka[kind]({ group: 'g', topics: ['t'], from: 'beginning' })
+      await assert.rejects(consumer.forEach(async () => assert.fail()))
+      await time.sleep(10_000)
+      assert.deepEqual(consumer.health(), { isLive: true, isReady: false, error: null })
+      const stop = new AbortController()
+      const second = consumer.forEach(() => {}, { signal: stop.signal })
+      assert.equal(consumer.health().isReady, true)
+      await time.sleep(1000)
+      await assert.rejects(consumer.forEach(() => {}))
+      assert.equal(consumer.health().isReady, true, 'The second call still runs')
+      stop.abort()
+      await assert.rejects(second)
+      assert.equal(consumer.health().isReady, false)
+    }))
 }
+
+test('a consumer that rejoins keeps its lag current, and a loop makes it ready again', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { consumer, lags, state } = await fixture(application, { processingTimeoutMs: 30_000 })
+    lags()
+    await assert.rejects(
+      consumer.forEach(async () => await time.sleep(50_000)),
+      ProcessingTimeoutError,
+    )
+    consumer.pause()
+    void consumer.records().next()
+    await time.sleep(20_000)
+    assert.equal(state(), 'true true')
+    assert.ok(lags().length === 2 && !lags().includes(null), `${lags()}`)
+  }))
+
+test(
+  'a leader that does not respond hides only its own lag, and a recreated topic has none before its first fetch',
+  onTwoBrokers(async ({ fill, join, append, recreate, network, time }) => {
+    await fill('a')
+    const consumer = await join('g', 'a')
+    const lags = () => consumer.lag().map(({ partition, lag }) => `${partition}=${lag}`)
+    consumer.pause()
+    lags()
+    await append('a', [5000])
+    network.cut('client', 'other')
+    await time.sleep(15_000)
+    assert.deepEqual(lags().sort(), ['0=1', '1=null'])
+    network.heal('client', 'other')
+    await time.sleep(40_000)
+    assert.deepEqual(lags().sort(), ['0=1', '1=1'])
+    await recreate('a')
+    await append('a', [5000, 6000, 7000])
+    await time.sleep(6000)
+    for (const lag of lags()) assert.doesNotMatch(lag, /=3/, 'The offset of the deleted topic is 4, and the new end 7')
+  }),
+)

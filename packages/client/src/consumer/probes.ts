@@ -1,11 +1,6 @@
-/** Derives a group member's health and lag from what it already knows, without a request. */
-import type { Isolation } from '../offsets.ts'
+/** The health and the lag of a group member. group/partition-ends.ts computes the lag. */
 import type { GroupMember } from './group/group-member.ts'
 import type { GroupPartition } from './group/membership.ts'
-import type { OwnedPartition } from './group/owned-partition.ts'
-
-/** For how long after its fetch wait a response proves that a partition has no new records, in ms. */
-const CAUGHT_UP_MS_MAX = 5_000
 
 /** The state of a group member, for liveness and readiness probes. */
 export interface ConsumerHealth {
@@ -17,7 +12,8 @@ export interface ConsumerHealth {
   readonly isLive: boolean
   /**
    * Whether the consumer is live, and the coordinator has confirmed its membership within the session timeout. A member
-   * without partitions is ready too. With an eager assignor, it is false during a rebalance.
+   * without partitions is ready too. With an eager assignor, it is false during a rebalance. It is also false
+   * after `forEach` has rejected, until the application reads again.
    */
   readonly isReady: boolean
   /** Why the consumer is not live, or null. */
@@ -27,27 +23,13 @@ export interface ConsumerHealth {
 /** The lag of one assigned partition. */
 export interface PartitionLag extends GroupPartition {
   /**
-   * The number of offsets from the first unprocessed record to the partition's end, as of the latest fetch. With
-   * `read_committed`, the end is the last stable offset. While the consumer does not fetch, as in a pause or an outage,
-   * or with a full buffer, the real lag may be higher. So this is 0 only if a fetch of the last seconds has shown that,
-   * and otherwise null, as it is before the first fetch.
+   * The number of offsets from the first unprocessed record to the partition's end. With `read_committed`, the end is
+   * the last stable offset. The end is at most 10 seconds old, also while the partition is paused or its handler is
+   * stuck. Otherwise the lag is null: while the partition's leader is unreachable, and possibly at the first call.
    */
   readonly lag: number | null
 }
 
 export function healthOf({ end, session }: GroupMember): ConsumerHealth {
   return { isLive: end === null, isReady: end === null && session.isHeld, error: end }
-}
-
-export function lagOf(
-  owned: OwnedPartition,
-  { isolation, fetchWaitMs, nowMs }: { isolation: Isolation; fetchWaitMs: number; nowMs: number },
-): PartitionLag {
-  const { topic, partition, position } = owned
-  const offset = owned.nextOffset()
-  if (position === null || offset === null || position.highWatermark < 0) return { topic, partition, lag: null }
-  const lag = (isolation === 'read_committed' ? position.lastStableOffset : position.highWatermark) - offset
-  if (lag > 0) return { topic, partition, lag }
-  const isCurrent = position.failures === 0 && nowMs - position.respondedMs <= fetchWaitMs + CAUGHT_UP_MS_MAX
-  return { topic, partition, lag: isCurrent ? 0 : null }
 }

@@ -175,6 +175,11 @@ export class ShareConsumer {
     return this.#ready.hasFailed
   }
 
+  /** @internal Whether the member is in its group, as far as its recent heartbeats show. */
+  get isConfirmed(): boolean {
+    return !this.hasEnded && this.#membership.isConfirmed
+  }
+
   /**
    * @internal Resolves when the group has start offsets, when the member has failed or left, or after START_MS_MAX. The
    * application must not read records before then.

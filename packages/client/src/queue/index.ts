@@ -11,3 +11,4 @@ export { moveDeadJobs, type RetriedJobs, type RetryDeadOptions } from './retry-d
 export type { Schedule, ScheduleOptions } from './schedule.ts'
 export { type ClockFollower, TEST_CLOCK_CHANNEL } from './test-clock-channel.ts'
 export type { WorkOptions } from './work-options.ts'
+export type { QueueHealth } from './worker-health.ts'

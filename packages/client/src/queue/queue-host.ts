@@ -11,6 +11,7 @@ import { withDefaults } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerOptions } from '../producer/producer-options.ts'
 import { UnsentCalls } from '../unsent-calls.ts'
+import type { WorkCalls } from './worker-health.ts'
 
 export interface QueueHostOptions {
   readonly client: () => Promise<Client>
@@ -44,6 +45,8 @@ export class QueueHost {
   readonly unsent: UnsentCalls
   /** The number of calls of `schedule` so far. */
   scheduleCount = 0
+  /** By queue, for the queues whose `work` has been called. */
+  readonly workCalls = new Map<string, WorkCalls>()
   readonly #options: QueueHostOptions
   #connection: QueueConnection | null = null
 

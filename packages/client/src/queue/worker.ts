@@ -110,6 +110,10 @@ export class Worker<Value> {
     this.ended = this.#run()
   }
 
+  get isReady(): boolean {
+    return !this.#stopping.aborted && this.#consumer.isConfirmed
+  }
+
   async closeBy(deadline: AbortSignal): Promise<void> {
     if (!this.#closing.signal.aborted) this.#closing.abort(new DisposedError('consumer'))
     const { reason } = this.#closing.signal

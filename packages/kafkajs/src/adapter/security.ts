@@ -32,13 +32,13 @@ export function checkSasl(sasl: Sasl): void {
   )
 }
 
-export function saslOptions(given: Sasl, logger: Logger): Pick<ClientOptions, 'sasl' | 'customSasl'> {
+export function saslOptions(given: Sasl, logger: Logger): Pick<ClientOptions, 'sasl' | 'customSasl' | 'retriesToken'> {
   if (hasProvider(given)) return { customSasl: provided(given, logger) }
   const sasl = { ...given, mechanism: required(given, 'mechanism').toLowerCase() } as SASLOptions
   const { mechanism } = sasl
   if (mechanism === 'oauthbearer') {
     const provide = required(sasl, 'oauthBearerProvider')
-    return clientOptions({ sasl: { oauthBearerProvider: () => retriably(provide) } })
+    return { ...clientOptions({ sasl: { oauthBearerProvider: () => retriably(provide) } }), retriesToken: false }
   }
   if (mechanism !== 'aws') {
     return clientOptions({

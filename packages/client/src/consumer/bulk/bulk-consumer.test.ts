@@ -118,6 +118,8 @@ scenario('a slow call stops the fetching, and its records stay valid', async (fi
   await fixture.time.sleep(20_000)
   assert.ok((await kafka.client()).metrics().bytesFetched < 400_000)
   assert.ok(decoded.callCount() <= 10)
+  consumer.lag()
+  await fixture.time.sleep(100)
   assert.deepEqual(
     consumer.lag().map(({ lag }) => lag),
     [100, 100],

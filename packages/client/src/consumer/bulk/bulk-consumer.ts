@@ -13,6 +13,7 @@ import { checkOptions, withDefaults } from '../../option-names.ts'
 import { errorText } from '../group/dead-letters.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
+import { warningsPrinted } from '../group/retries.ts'
 import { GroupConsumer } from '../group-consumer.ts'
 import type { ConsumerHealth, PartitionLag } from '../probes.ts'
 import { BulkCommits } from './bulk-commits.ts'
@@ -80,6 +81,8 @@ export class BulkConsumer {
   #call: Call | null = null
   #isRevoking = false
   #isClosed = false
+  /** Whether `forEach` has rejected, and has not been called since. */
+  #hasRejected = false
   /** Abort when `close` no longer waits for the running call, and for the last commit. */
   readonly #callOverdue = new AbortController()
   readonly #commitOverdue = new AbortController()
@@ -124,7 +127,8 @@ export class BulkConsumer {
 
   /** Like `GroupConsumer.health`. */
   health(): ConsumerHealth {
-    return this.#consumer.health()
+    const health = this.#consumer.memberHealth
+    return { ...health, isReady: health.isReady && !this.#hasRejected }
   }
 
   /** Like `GroupConsumer.lag`. A record counts until its call has returned. */
@@ -133,7 +137,7 @@ export class BulkConsumer {
     const read = new Map(this.#consumer.assignment.map((one) => [partitionKey(one), one.offset ?? 0]))
     return this.#consumer.lag().map((one) => {
       const held = read.get(partitionKey(one))! - firstOffsetOf(one)
-      return held > 0 ? { ...one, lag: (one.lag ?? 0) + held } : one
+      return held > 0 && one.lag !== null ? { ...one, lag: one.lag + held } : one
     })
   }
 
@@ -144,7 +148,8 @@ export class BulkConsumer {
    *
    * Rejects with the handler's error after the last attempt, with ProcessingTimeoutError after a call that has exceeded
    * `processingTimeoutMs`, and with the other errors of `GroupConsumer.forEach`. It can then be called again, and
-   * begins with the records that have failed. Resolves after `close` or `kafka.close`, once the running call has ended.
+   * begins with the records that have failed. The warning `OTTLA_HANDLER_FAILED` names their partitions and offsets.
+   * Resolves after `close` or `kafka.close`, once the running call has ended.
    * A call that throws during a stop only causes the warning `OTTLA_FAILED_AT_STOP`, because its database may have been
    * closed.
    *
@@ -152,6 +157,33 @@ export class BulkConsumer {
    * So check the group's offset before you move the group past such a batch.
    */
   async forEach(handler: BulkHandler, options: BulkForEachOptions = {}): Promise<void> {
+    this.#hasRejected = false
+    try {
+      await this.#run(handler, options)
+    } catch (error) {
+      // A call that overlaps another one rejects too, but that one continues.
+      this.#hasRejected = this.#ending === null
+      await warningsPrinted(this.#client)
+      throw error
+    }
+  }
+
+  /**
+   * Waits up to `drainTimeoutMs` for the running call, commits, and leaves the group. No further call begins: the next
+   * owners fetch the waiting records again. The commit and the leave request each have a timeout of 5 seconds.
+   * Idempotent. Within a handler, it returns at once, and the consumer leaves after that call. A handler must not await
+   * `kafka.close`, which would wait for it.
+   */
+  async close(): Promise<void> {
+    const closing = this.#close()
+    if (!this.#scope.isInside) await closing
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  async #run(handler: BulkHandler, options: BulkForEachOptions): Promise<void> {
     checkOptions('BulkConsumer.forEach', options)
     warnOfOptions(this.#client, 'BulkConsumer.forEach', options)
     if (typeof handler !== 'function') throw new TypeError('Cannot consume: the handler must be a function')
@@ -187,21 +219,6 @@ export class BulkConsumer {
     }
   }
 
-  /**
-   * Waits up to `drainTimeoutMs` for the running call, commits, and leaves the group. No further call begins: the next
-   * owners fetch the waiting records again. The commit and the leave request each have a timeout of 5 seconds.
-   * Idempotent. Within a handler, it returns at once, and the consumer leaves after that call. A handler must not await
-   * `kafka.close`, which would wait for it.
-   */
-  async close(): Promise<void> {
-    const closing = this.#close()
-    if (!this.#scope.isInside) await closing
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close()
-  }
-
   async #callUntilEnd(run: Run): Promise<void> {
     while (!run.signal.aborted) {
       const waitMs = this.#untilCallMs(run)
@@ -219,7 +236,7 @@ export class BulkConsumer {
     if (bulk === undefined || this.#isRevoking) return Number.POSITIVE_INFINITY
     const waitMs = retries.dueMsOf(bulk) - this.#client.ports.clock.monotonicMs()
     // Without a session, other members may own the partitions, and old records could overwrite their newer results.
-    return waitMs > 0 || this.#consumer.health().isReady ? waitMs : SESSION_CHECK_MS
+    return waitMs > 0 || this.#consumer.memberHealth.isReady ? waitMs : SESSION_CHECK_MS
   }
 
   async #idle({ intake, signal }: Run, waitMs: number): Promise<void> {
@@ -243,7 +260,7 @@ export class BulkConsumer {
     const timer = this.#client.ports.timers.after(intakeMs, () => run.intake.rest())
     try {
       const isProcessed = await this.#process(call, run)
-      const { error } = this.#consumer.health()
+      const { error } = this.#consumer.memberHealth
       if (error instanceof ProcessingTimeoutError) throw error
       if (!isProcessed || call.isVoid) return
       this.#bulks.finish(bulk)
@@ -263,7 +280,7 @@ export class BulkConsumer {
       return true
     } catch (error) {
       if (!signal.aborted)
-        return await retries.failed(bulk, { error, isExcused: call.isVoid || !this.#consumer.health().isReady })
+        return await retries.failed(bulk, { error, isExcused: call.isVoid || !this.#consumer.memberHealth.isReady })
       this.#warn('OTTLA_FAILED_AT_STOP', `${FAILED_AT_STOP}: ${errorText(error)}`)
       return false
     }

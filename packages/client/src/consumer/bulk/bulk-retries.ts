@@ -6,10 +6,23 @@ import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
 import { errorText } from '../group/dead-letters.ts'
-import { type Counts, checkAttempts, type RetryOptions, retryBackoffMs, sendDeadLetter } from '../group/retries.ts'
+import { partitionKey } from '../group/membership.ts'
+import {
+  type Counts,
+  checkedRetries,
+  finalError,
+  isUsable,
+  offsetsText,
+  type RetryOptions,
+  retryBackoffMs,
+  sendDeadLetter,
+} from '../group/retries.ts'
 import type { Bulk, Bulks } from './bulks.ts'
 
 type BulkRetriesOptions = RetryOptions & { readonly group: string; readonly bulks: Bulks }
+
+/** The number of partitions that a warning names. */
+const NAMED_PARTITIONS_MAX = 100
 
 export class BulkRetries {
   readonly #client: Client
@@ -21,9 +34,8 @@ export class BulkRetries {
 
   /** Throws RangeError if `attempts` is invalid. */
   constructor(client: Client, options: BulkRetriesOptions) {
-    checkAttempts(options)
     this.#client = client
-    this.#options = options
+    this.#options = checkedRetries(client, 'BulkConsumer.forEach', options)
   }
 
   attemptOf(bulk: Bulk): number {
@@ -42,7 +54,8 @@ export class BulkRetries {
   async failed(bulk: Bulk, { error, isExcused }: { error: unknown; isExcused: boolean }): Promise<boolean> {
     const { attempts = 1, deadLetters, group, bulks } = this.#options
     const blame = blameOf(error)
-    if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
+    const final = (): unknown => finalError(this.#client, { group, where: placeOf(bulk), error })
+    if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw final()
     if (isExcused) return false
     const counts = this.#counts.get(bulk) ?? { record: 0, transient: 0, environment: 0 }
     this.#counts.set(bulk, counts)
@@ -50,12 +63,12 @@ export class BulkRetries {
     const hasAttempts = count < attempts && !isUnrecoverable(error)
     if (blame === 'transient' || (hasAttempts && !(blame === 'record' && this.#halves.has(bulk)))) {
       const describe = (): string =>
-        `the handler has failed ${count} times with ${bulk.recordCount} records, and all partitions wait until a retry succeeds: ${errorText(error)}`
+        `the handler has failed ${count} times with ${bulk.recordCount} records, at ${placeOf(bulk)}, and all partitions wait until a retry succeeds: ${errorText(error)}`
       const waitMs = retryBackoffMs(this.#client, { ...this.#options, count, describe })
       this.#backoff = { bulk, untilMs: this.#client.ports.clock.monotonicMs() + waitMs }
       return false
     }
-    if (blame !== 'record' || deadLetters === undefined) throw error
+    if (blame !== 'record' || !isUsable(deadLetters)) throw final()
     if (bulk.recordCount > 1) for (const half of bulks.halve()) this.#halves.add(half)
     if (bulk.recordCount > 1 || hasAttempts) return false
     const { batch, records } = bulk.chunks[0]!
@@ -63,4 +76,13 @@ export class BulkRetries {
     await sendDeadLetter(this.#client, { record: records[0]!, failure, deadLetters })
     return true
   }
+}
+
+/** Names the first and the last offset of each partition. */
+function placeOf({ chunks }: Bulk): string {
+  const places = Array.from(Map.groupBy(chunks, ({ batch }) => partitionKey(batch)).values(), (own) =>
+    offsetsText(own[0]!.batch, { first: own[0]!.records[0]!.offset, last: own.at(-1)!.records.at(-1)!.offset }),
+  )
+  const omitted = places.splice(NAMED_PARTITIONS_MAX).length
+  return [...places, ...(omitted > 0 ? [`${omitted} more partitions`] : [])].join(', ') || 'partitions that it has lost'
 }

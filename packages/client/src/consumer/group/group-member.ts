@@ -6,15 +6,17 @@
  * after it. Heartbeats continue meanwhile. If the application exceeds the processing timeout, the member leaves.
  */
 
-import { asError, deferred, randomUuid } from '@ottla/base'
+import { asError, deferred, isObject, randomUuid } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
-import { unlessAborted } from '../../abort.ts'
+import { TIMER_MS_MAX, unlessAborted } from '../../abort.ts'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { DisposedError, ProcessingTimeoutError } from '../../errors.ts'
+import { warnOfOption } from '../../ignored-options.ts'
+import { durationOr } from '../../nested-options.ts'
 import { DRAIN_MS_MAX } from '../../option-values.ts'
 import { EventLoopShare } from '../event-loop-share.ts'
 import { Fetcher } from '../fetcher.ts'
@@ -36,6 +38,7 @@ import { isTransientError, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
+import { PartitionEnds } from './partition-ends.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
@@ -67,6 +70,7 @@ export class GroupMember implements CallHost {
   readonly deliveries: Deliveries
   readonly transactionOffsets: TransactionOffsets
   readonly session: SessionLease
+  readonly ends: PartitionEnds
   /** Readers call `next` directly before each record or batch, which also lets the session see the time. */
   readonly share: EventLoopShare
   readonly #client: Client
@@ -118,6 +122,7 @@ export class GroupMember implements CallHost {
       signal,
     })
     const { fetcher, partitions } = this
+    this.ends = new PartitionEnds(client, { partitions, isolation: options.isolation ?? 'read_uncommitted', signal })
     this.deliveries = new Deliveries({
       client,
       fetcher,
@@ -149,7 +154,7 @@ export class GroupMember implements CallHost {
     })
     client.parts.add(this)
     this.#running = this.#membership.run(signal)
-    if (autoCommit !== false) void this.#commitRegularly(autoCommit?.everyMs ?? COMMIT_INTERVAL_MS)
+    if (autoCommit !== false) void this.#commitRegularly(commitIntervalOf(client, autoCommit))
   }
 
   get identity(): MemberIdentity {
@@ -535,6 +540,21 @@ export class GroupMember implements CallHost {
       timer.cancel()
     }
   }
+}
+
+/** `autoCommit: true` and `{}` ask for the default. */
+function commitIntervalOf(client: Client, autoCommit: unknown): number {
+  const of = 'GroupConsumer.join'
+  if (autoCommit != null && autoCommit !== true && !isObject(autoCommit))
+    warnOfOption(client, { of, name: 'autoCommit', advice: () => 'write { everyMs } or false. The default applies' })
+  const given = (isObject(autoCommit) ? autoCommit['everyMs'] : null) ?? COMMIT_INTERVAL_MS
+  const everyMs = durationOr(client, {
+    of: `"autoCommit" of ${of}`,
+    name: 'everyMs',
+    given,
+    byDefault: COMMIT_INTERVAL_MS,
+  })
+  return Math.min(everyMs, TIMER_MS_MAX)
 }
 
 export function drainTimeoutOf({ drainTimeoutMs, processingTimeoutMs }: GroupConsumerOptions): number {

@@ -115,6 +115,7 @@ export class Handlers {
         call,
         error,
         offset,
+        lastOffset: batch.nextOffset - 1,
         records: () => batch.startingAt(offset).records(),
       }))
     } finally {

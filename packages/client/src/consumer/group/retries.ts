@@ -8,12 +8,14 @@
  * half that fails. A single record then gets all its attempts. None of these has a backoff, because the batch has
  * served them, but the other partitions get their turns in between.
  */
-import { getOrInsert, isError } from '@ottla/base'
+import { deferred, getOrInsert, isError } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
 import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
 import { type Blame, RecordTooLargeError } from '../../errors.ts'
+import { warnOfOption } from '../../ignored-options.ts'
+import { completeBackoff } from '../../nested-options.ts'
 import { isTooLarge } from '../../producer/rejection.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
@@ -35,6 +37,8 @@ export interface FailedCall {
   readonly offset: number
   /** Returns the call's unprocessed records. */
   readonly records: () => readonly ConsumerRecord[]
+  /** The offset of the batch's last record. Default: `offset`. */
+  readonly lastOffset?: number
 }
 
 /**
@@ -60,6 +64,8 @@ interface Failures {
 }
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
+const DEAD_LETTERS_ADVICE =
+  "write { producer: await kafka.producer(), topic: 'NAME' }. Until then, a record that fails makes forEach reject"
 /** A record that is retried after this many failures is reported. */
 const REPORTED_FAILURES_MIN = 3
 /**
@@ -77,10 +83,9 @@ export class Retries {
 
   /** Throws RangeError if `attempts` is invalid. */
   constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
-    checkAttempts(options)
     this.#client = client
     this.#group = group
-    this.#options = options
+    this.#options = checkedRetries(client, 'forEach', options)
   }
 
   /** Returns the number of the next attempt for the record at this offset. */
@@ -113,7 +118,7 @@ export class Retries {
     }
     delivery.hasFailed = true
     const blame = blameOf(error)
-    if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
+    if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw this.#final(failed)
     // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another
     // member.
     if (delivery.lease.state === 'void') return true
@@ -131,7 +136,7 @@ export class Retries {
       this.#backOff(failed, count)
       return true
     }
-    if (blame !== 'record' || deadLetters === undefined) throw error
+    if (blame !== 'record' || !isUsable(deadLetters)) throw this.#final(failed)
     const records = failed.records()
     if (records.length > 1) {
       const ends = [records[(records.length >> 1) - 1]!.offset + 1, records.at(-1)!.offset + 1]
@@ -159,19 +164,74 @@ export class Retries {
     return failures
   }
 
-  #backOff({ call: { delivery }, error, offset }: FailedCall, count: number): void {
-    const where = `offset ${offset} of "${delivery.owned.topic}-${delivery.owned.partition}"`
+  #final(failed: FailedCall): unknown {
+    return finalError(this.#client, { group: this.#group, where: placeOf(failed), error: failed.error })
+  }
+
+  #backOff(failed: FailedCall, count: number): void {
+    const { call, error } = failed
+    const { delivery } = call
     const describe = (): string =>
-      `the handler has failed ${count} times at ${where}, and the partition waits until a retry succeeds: ${errorText(error)}`
+      `the handler has failed ${count} times at ${placeOf(failed)}, and the partition waits until a retry succeeds: ${errorText(error)}`
     const waitMs = retryBackoffMs(this.#client, { ...this.#options, group: this.#group, count, describe })
     delivery.pauseMs = Math.max(delivery.pauseMs, waitMs)
   }
 }
 
-/** Throws RangeError if `attempts` is invalid. */
-export function checkAttempts({ attempts = 1 }: RetryOptions): void {
+function placeOf({ call, offset, lastOffset = offset }: FailedCall): string {
+  return offsetsText(call.delivery.owned, { first: offset, last: lastOffset })
+}
+
+/** Returns a text such as `offsets 5 to 9 of "orders-2"`. */
+export function offsetsText(
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+  { first, last }: { first: number; last: number },
+): string {
+  return `${first < last ? `offsets ${first} to ${last}` : `offset ${first}`} of "${topic}-${partition}"`
+}
+
+/**
+ * Reports where the handler has failed, and returns the error with which `forEach` rejects. The place is not added to
+ * the error, because applications compare their errors, and may throw the same one again.
+ */
+export function finalError(
+  { events, ports }: Client,
+  { group, where, error }: { group: string; where: string; error: unknown },
+): unknown {
+  const message = (): string =>
+    `Group "${group}": the handler has failed at ${where}, so forEach rejects: ${errorText(error)}`
+  events.warnAtTimes('OTTLA_HANDLER_FAILED', { key: `${group} ${where}`, nowMs: ports.clock.monotonicMs(), message })
+  return error
+}
+
+/**
+ * Await this before `forEach` rejects. Node prints a warning in its next tick, which never comes if an unhandled
+ * rejection ends the process first.
+ */
+export function warningsPrinted({ ports }: Client): Promise<void> {
+  const { promise, resolve } = deferred<void>()
+  ports.timers.soon(resolve)
+  return promise
+}
+
+/** Whether dead letters can be sent. Otherwise, a record that has used its attempts makes `forEach` reject. */
+export function isUsable(deadLetters: DeadLetterOptions | undefined): deadLetters is DeadLetterOptions {
+  const topic = deadLetters?.topic
+  const hasTopic = typeof topic === 'function' || (typeof topic === 'string' && topic !== '')
+  return hasTopic && typeof deadLetters?.producer?.send === 'function'
+}
+
+/**
+ * Returns the options with a complete backoff, and warns of `deadLetters` that cannot be sent. Throws RangeError if
+ * `attempts` is invalid.
+ */
+export function checkedRetries<Options extends RetryOptions>(client: Client, of: string, options: Options): Options {
+  const { attempts = 1, backoff, deadLetters } = options
   if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
     throw new RangeError(`Invalid attempts ${attempts}: it must be a positive integer or Infinity`)
+  if (deadLetters != null && !isUsable(deadLetters))
+    warnOfOption(client, { of, name: 'deadLetters', advice: () => DEAD_LETTERS_ADVICE })
+  return { ...options, backoff: completeBackoff(client, { of, given: backoff, defaults: BACKOFF }) }
 }
 
 /** Counts and reports a retry after `count` failures, and returns its backoff. */

@@ -32,6 +32,8 @@ const JOIN_GROUP_MEMBER_EPOCH = 0
 const LEAVE_GROUP_MEMBER_EPOCH = -1
 /** The heartbeat interval that applies until the coordinator specifies an interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
+/** The default of `group.share.session.timeout.ms`. The coordinator does not tell a member its value. */
+const SESSION_TIMEOUT_MS = 45_000
 
 /**
  * These errors mean that the coordinator no longer recognizes the member. The member rejoins, and keeps its acquired
@@ -49,6 +51,8 @@ export class ShareMembership {
   #intervalMs = HEARTBEAT_INTERVAL_MS
   #sendsTopics = true
   #failures = 0
+  /** The monotonic time of the last successful heartbeat. */
+  #confirmedMs = Number.NEGATIVE_INFINITY
   #assigned: readonly SharedPartition[] = []
 
   constructor(options: ShareMembershipOptions) {
@@ -62,6 +66,11 @@ export class ShareMembership {
   /** Whether the group has accepted the member and the member's topics have been looked up. */
   get hasJoined(): boolean {
     return this.#reportedEpoch !== JOIN_GROUP_MEMBER_EPOCH
+  }
+
+  /** Whether the coordinator has accepted a heartbeat within the session timeout. */
+  get isConfirmed(): boolean {
+    return this.#options.client.ports.clock.monotonicMs() - this.#confirmedMs < SESSION_TIMEOUT_MS
   }
 
   /** Whether at least one of the subscribed topics exists. */
@@ -117,6 +126,7 @@ export class ShareMembership {
 
   async #take(response: ResponseOf<typeof ShareGroupHeartbeat>, signal: AbortSignal): Promise<void> {
     this.#failures = 0
+    this.#confirmedMs = this.#options.client.ports.clock.monotonicMs()
     this.#sendsTopics = false
     this.#epoch = response.memberEpoch
     this.#intervalMs = response.heartbeatIntervalMs

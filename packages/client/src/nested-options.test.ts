@@ -1,0 +1,121 @@
+/** Tests incomplete nested options, and what a failed call reports, against a real broker in simulated time. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
+import { completeBackoff } from './nested-options.ts'
+import { Intercepts } from './testing/intercepts.ts'
+import { type Application, runApplication } from './testing/queue-fixture.ts'
+
+const DEFAULTS = { firstMs: 100, maxMs: 1000 }
+
+for (const [given, firstMs, maxMs, ignored] of [
+  [undefined, 100, 1000, []],
+  [null, 100, 1000, []],
+  [{ firstMs: 0, maxMs: 0 }, 0, 0, []],
+  [{ firstMs: '5', maxMs: '50' }, 5, 50, []],
+  [{ firstMs: 5, maxMs: Number.POSITIVE_INFINITY }, 5, 2 ** 30 - 1, []],
+  [{ firstMs: 5 }, 5, 1000, ['maxMs']],
+  [{ firstMs: 2000 }, 2000, 2000, ['maxMs']],
+  [{ maxMs: 500 }, 100, 500, ['firstMs']],
+  [{ firstMs: Number.NaN, maxMs: null }, 100, 1000, ['firstMs', 'maxMs']],
+  [{ firstMs: -1, maxMs: '' }, 100, 1000, ['firstMs', 'maxMs']],
+  [{ firstMs: '2s', maxMs: true }, 100, 1000, ['firstMs', 'maxMs']],
+  [2000, 100, 1000, ['backoff']],
+] as const) {
+  test(`the backoff ${JSON.stringify(given)} goes from ${firstMs} to ${maxMs} ms`, () => {
+    const names: string[] = []
+    const client = { events: { ignoredOption: (key: string) => void names.push(key.split(' ').at(-1)!) } }
+    assert.deepEqual(completeBackoff(client, { of: 'forEach', given, defaults: DEFAULTS }), { firstMs, maxMs })
+    assert.deepEqual(names, ignored)
+  })
+}
+
+/** The topics `a` and `b` each have the values 0 to 2 in their second partition. */
+async function filled(t: TestContext, { open }: Application) {
+  const warnings: string[] = []
+  t.mock.method(process, 'emitWarning', (text: string, _type: string, code: string) => warnings.push(`${code} ${text}`))
+  const kafka = open()
+  await (await kafka.admin()).createTopics(['a', 'b'].map((name) => ({ name, partitions: 2 })))
+  const producer = await kafka.producer()
+  const records = [...'012'].map((value) => ({ partition: 1, value }))
+  for (const topic of ['a', 'b']) await producer.sendBatch(topic, records)
+  return { kafka, warnings, member: { group: 'g', topics: ['a', 'b'], from: 'beginning' } as const }
+}
+
+for (const kind of ['consumer', 'bulkConsumer'] as const) {
+  test(`${kind}: with half a backoff, a short outage makes no dead letter`, (t) =>
+    runApplication(async (application) => {
+      const { time } = application
+      const { kafka, warnings, member } = await filled(t, application)
+      const consumer = await kafka[kind](member)
+      const counts = { stored: 0, dead: 0 }
+      let upAtMs: number | undefined
+      const insert = (records: unknown): void => {
+        upAtMs ??= time.monotonicMs() + 1000
+        assert.ok(time.monotonicMs() >= upAtMs)
+        counts.stored += [records].flat().length
+      }
+      const deadLetters = { producer: { send: async () => counts.dead++ }, topic: 'dead' }
+      void consumer.forEach(insert, { attempts: 2, backoff: { firstMs: 2000 } as never, deadLetters })
+      await time.sleep(10_000)
+      assert.deepEqual(counts, { stored: 6, dead: 0 })
+      assert.match(`${warnings}`, /^OTTLA_IGNORED_OPTION "backoff" .* "maxMs": .* is undefined, .* default of 60000/)
+    }))
+
+  test(`${kind}: unusable deadLetters are reported at the start, and do not hide the handler's error`, (t) =>
+    runApplication(async (application) => {
+      const { kafka, warnings, member } = await filled(t, application)
+      const forms = ['dead', { topic: 'dead' }, { producer: kafka }, { producer: kafka, topic: '' }]
+      for (const deadLetters of [...forms, { producer: kafka.producer(), topic: 'dead' }]) {
+        await using own = application.open()
+        const consumer = await own[kind](member)
+        const error = new Error('no JSON')
+        warnings.length = 0
+        const ended = consumer.forEach(async () => await Promise.reject(error), { deadLetters: deadLetters as never })
+        assert.match(`${warnings}`, /ignores the option "deadLetters": write/)
+        await assert.rejects(ended, (thrown) => thrown === error)
+      }
+    }))
+}
+
+for (const [kind, method, place] of [
+  ['consumer', 'forEach', 'offset 0 of "[ab]-1"'],
+  ['consumer', 'forEachBatch', 'offsets 0 to 2 of "[ab]-1"'],
+  ['bulkConsumer', 'forEach', 'offsets 0 to 2 of "[ab]-1", offsets 0 to 2 of "[ab]-1"'],
+] as const) {
+  for (const attempts of [1, 4]) {
+    test(`${kind}.${method} with ${attempts} attempts names the failed offsets, and leaves the error as it is`, (t) =>
+      runApplication(async (application) => {
+        const { kafka, warnings, member } = await filled(t, application)
+        const consumer = (await kafka[kind](member)) as Awaited<ReturnType<typeof kafka.consumer>>
+        const error = Object.freeze(new Error('no JSON'))
+        await assert.rejects(
+          consumer[method](() => Promise.reject(error), { attempts }),
+          (thrown) => thrown === error,
+        )
+        const codes = attempts === 1 ? ['HANDLER_FAILED'] : ['RETRYING', 'HANDLER_FAILED']
+        assert.equal(warnings.length, codes.length)
+        for (const [index, code] of codes.entries())
+          assert.match(warnings[index]!, new RegExp(`^OTTLA_${code} Group "g": .* at ${place}, .*: no JSON$`))
+      }))
+  }
+}
+
+test('the client completes its own backoff, and an invalid commit interval is the default', (t) =>
+  runApplication(async (application) => {
+    const { warnings, member } = await filled(t, application)
+    const kafka = application.open({ backoff: { maxMs: 500 } as never })
+    assert.deepEqual((await kafka.client()).backoff, { firstMs: 100, maxMs: 500 })
+    let commits = 0
+    new Intercepts(t).on(OffsetCommit, (_request, send) => {
+      commits++
+      return send()
+    })
+    const consumer = await kafka.consumer({ ...member, autoCommit: { everyMs: Number.NaN } })
+    void consumer.forEach(async () => await application.time.sleep(500))
+    await application.time.sleep(4000)
+    assert.equal(commits, 0)
+    await application.time.sleep(2000)
+    assert.equal(commits, 1)
+    assert.match(warnings.join('\n'), /"firstMs".*\n.*"everyMs": .* is NaN, so the default of 5000/)
+  }))

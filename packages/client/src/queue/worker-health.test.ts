@@ -1,0 +1,57 @@
+/** Tests `queue.health()`, against a real broker in simulated time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { formats } from '../formats.ts'
+import type { Kafka } from '../kafka.ts'
+import { runApplication } from '../testing/queue-fixture.ts'
+
+const queueOf = (kafka: Kafka, name = 'mails') => kafka.queue(name, { value: formats.text })
+
+function stateOf(kafka: Kafka, name?: string): string {
+  const { isLive, isReady, error } = queueOf(kafka, name).health()
+  return `${isLive} ${isReady} ${error?.name}`
+}
+
+test('a worker is ready in its group, also in a paused queue, and an outage leaves it live', () =>
+  runApplication(async ({ open, time, network }) => {
+    const kafka = open()
+    assert.equal(stateOf(kafka), 'true false undefined')
+    const working = queueOf(kafka).work(() => {})
+    assert.equal(stateOf(kafka), 'true false undefined')
+    await queueOf(kafka).pause()
+    await time.sleep(60_000)
+    assert.deepEqual([stateOf(kafka), stateOf(kafka, 'other')], ['true true undefined', 'true false undefined'])
+    network.cut('broker', 'process-0')
+    await time.sleep(30_000)
+    assert.equal(stateOf(kafka), 'true true undefined')
+    await time.sleep(30_000)
+    assert.equal(stateOf(kafka), 'true false undefined')
+    network.heal('broker', 'process-0')
+    await time.sleep(40_000)
+    assert.equal(stateOf(kafka), 'true true undefined')
+    await Promise.all([kafka.close(), working])
+    assert.equal(stateOf(kafka), 'false false DisposedError')
+  }))
+
+test('a draining worker is not ready, and the queue is live until its last worker has ended', () =>
+  runApplication(async ({ open, time }) => {
+    const kafka = open()
+    const queue = queueOf(kafka)
+    const [drain, slow] = [new AbortController(), deferred<void>()]
+    await queue.add('slow')
+    const first = queue.work(() => slow.promise, { signal: drain.signal })
+    await time.sleep(5000)
+    const second = queue.work(() => Promise.reject(Object.assign(new RangeError('broken'), { blame: 'fatal' })))
+    await time.sleep(5000)
+    drain.abort()
+    assert.equal(stateOf(kafka), 'true false undefined')
+    slow.resolve()
+    await assert.rejects(first)
+    assert.equal(stateOf(kafka), 'true true undefined')
+    await Promise.all([queue.add('fatal'), assert.rejects(second)])
+    assert.equal(stateOf(kafka), 'false false RangeError')
+    void queue.work(() => {})
+    await time.sleep(5000)
+    assert.equal(stateOf(kafka), 'true true undefined')
+  }))

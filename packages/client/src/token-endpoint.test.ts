@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
+import { NetworkError } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { clientCredentials } from './client-credentials.ts'
+import { AuthenticationError } from './errors.ts'
+import { cachedToken, type TokenRequest } from './token-endpoint.ts'
+
+const REQUEST: TokenRequest = {
+  url: new URL('https://provider/token?x=1'),
+  clientId: 'job:1',
+  clientSecret: 'hush/+',
+  scope: ' kafka.write a&b ',
+  encodes: false,
+}
+
+/** A provider whose clock is `aheadMs` ahead of the client's, and whose tokens are valid for 100 seconds. */
+function provider({ aheadMs = 0, ...more }: Partial<TokenRequest> & { aheadMs?: number } = {}) {
+  const time = new FakeTime({ wallMs: 1_000_000 })
+  const state = { reply: null as HttpReply | Error | null, sent: [] as OutgoingRequest[] }
+  const http = async (request: OutgoingRequest): Promise<HttpReply> => {
+    const n = state.sent.push(request)
+    if (state.reply instanceof Error) throw state.reply
+    const iat = (time.wallMs() + aheadMs) / 1000
+    const claims = Buffer.from(JSON.stringify({ iat, exp: iat + 100, n })).toString('base64url')
+    return state.reply ?? { status: 200, body: JSON.stringify({ access_token: `e30.${claims}.AA`, expires_in: 5 }) }
+  }
+  return { time, state, token: cachedToken({ ...REQUEST, ...more }, { clock: time, http }) }
+}
+
+test('sends the client credentials to the identity provider in the same form as the Java client', async () => {
+  const sentWith = async (more: Partial<TokenRequest>) => {
+    const { state, token } = provider(more)
+    state.reply = { status: 200, body: '{"access_token":" a.b.c ","expires_in":60}' }
+    assert.equal(await token(), 'a.b.c')
+    return [state.sent[0]!.body, atob(state.sent[0]!.headers!['authorization']!.replace('Basic ', ''))]
+  }
+  assert.deepEqual(await sentWith({}), ['grant_type=client_credentials&scope=kafka.write+a%26b', 'job:1:hush/+'])
+  assert.deepEqual(await sentWith({ encodes: true, scope: '' }), [
+    'grant_type=client_credentials',
+    'job%3A1:hush%2F%2B',
+  ])
+})
+
+test('a refusal names its reason', async () => {
+  const { state, token } = provider()
+  state.reply = { status: 401, body: '{"error":"invalid_client","error_description":"who?"}' }
+  const message = 'Cannot get a token from https://provider/token: status 401, invalid_client, who?'
+  await assert.rejects(token(), { name: 'AuthenticationError', message })
+})
+
+for (const [status, atFirst, later] of [
+  [400, AuthenticationError, AuthenticationError],
+  [401, AuthenticationError, AuthenticationError],
+  [403, AuthenticationError, AuthenticationError],
+  [200, AuthenticationError, NetworkError],
+  [404, AuthenticationError, NetworkError],
+  [408, NetworkError, NetworkError],
+  [429, NetworkError, NetworkError],
+  [500, NetworkError, NetworkError],
+] as const) {
+  test(`status ${status} without a token causes ${atFirst.name} at first, and ${later.name} later`, async () => {
+    const { time, state, token } = provider()
+    state.reply = { status, body: 'hello' }
+    await assert.rejects(token(), atFirst)
+    state.reply = null
+    await token()
+    time.advance(100_000)
+    state.reply = { status, body: 'hello' }
+    await assert.rejects(token(), later)
+  })
+}
+
+for (const aheadMs of [0, 600_000]) {
+  test(`a token is reused for most of its lifetime, if the provider’s clock is ${aheadMs} ms ahead`, async () => {
+    const { time, state, token } = provider({ aheadMs })
+    const [one, other] = await Promise.all([token(), token()])
+    time.advance(79_999)
+    assert.deepEqual([other, await token()], [one, one])
+    time.advance(1)
+    assert.notEqual(await token(), one)
+    assert.equal(state.sent.length, 2)
+  })
+}
+
+for (const [lifetime, requestCount] of [
+  [',"expires_in":60', 2],
+  ['', 3],
+] as const) {
+  test(`a token that is no JWT is reused only with expires_in (${requestCount} requests)`, async () => {
+    const { time, state, token } = provider()
+    state.reply = { status: 200, body: `{"access_token":"opaque"${lifetime}}` }
+    for (const _ of [1, 2, 3]) await token().then(() => time.advance(30_000))
+    assert.equal(state.sent.length, requestCount)
+  })
+}
+
+test('falls back to the unexpired cached token while the identity provider is unavailable', async () => {
+  const { time, state, token } = provider()
+  const first = await token()
+  state.reply = new NetworkError('away', 'ECONNREFUSED')
+  time.advance(80_000)
+  assert.deepEqual([await token(), await token(), state.sent.length], [first, first, 2])
+  time.advance(10_000)
+  assert.deepEqual([await token(), state.sent.length], [first, 3])
+  time.advance(10_000)
+  await assert.rejects(token(), /away/)
+  state.reply = null
+  assert.notEqual(await token(), first)
+})
+
+test('stops using the cached token once the identity provider rejects the client', async () => {
+  const { time, state, token } = provider()
+  await token()
+  state.reply = { status: 401, body: '' }
+  time.advance(80_000)
+  await assert.rejects(token(), AuthenticationError)
+})
+
+test('clientCredentials refuses a missing option and an insecure URL before any request', () => {
+  const options = { url: 'https://provider/token', clientId: 'a', clientSecret: 'hush' }
+  for (const name of Object.keys(options))
+    for (const value of [undefined, ''])
+      assert.throws(() => clientCredentials({ ...options, [name]: value }), new RegExp(`TypeError: .*"${name}"`))
+  assert.throws(() => clientCredentials({ ...options, url: 'http://provider/token' }), /insecure: use https/)
+  assert.throws(() => clientCredentials({ ...options, url: 'file:///token' }), /not a file/)
+})
