@@ -55,7 +55,8 @@ const PAGES: readonly Page[] = [
   {
     file: 'consumer.md',
     title: 'Consumers',
-    about: 'How to use them: [consumers.md](../../develop/consumers.md).',
+    about:
+      'How to use them: [consumers.md](../../develop/consumers.md) and [bulk-consumer.md](../../develop/bulk-consumer.md).',
     module: 'ottla',
     holds: ['packages/client/src/consumer/', 'packages/protocol/src/records/'],
   },

@@ -175,3 +175,33 @@ test('import.ts sends each line, topics.ts lists the topics, and orders.test.ts 
   assert.match(output.toString(), /^retention\.ms 2000\n[\s\S]*^events 3\n[\s\S]*^lines 3\n/m)
   await succeed(NODE26, ['--test', 'orders.test.ts'], { cwd: user.path })
 })
+
+test('retry-later.ts lets a partition continue, and retries a record with its key and position after a restart', async () => {
+  await admin.createTopics([{ name: 'invoices', partitions: 2 }])
+  const invoices = [
+    { key: 'ada', value: 'late' },
+    { key: null, value: '' },
+    { key: '', value: null },
+    { key: 'bob', value: 'wrong' },
+    { key: 'ada', value: 'good' },
+  ]
+  await (await kafka.producer()).sendBatch(
+    'invoices',
+    invoices.map((invoice) => ({ ...invoice, partition: 1 })),
+  )
+  const start = () => new Child([NODE26, 'retry-later.ts'], { cwd: user.path, env })
+  await using first = start()
+  await first.untilPrinted(/billed ada=good from invoices-1@4 in attempt 1/)
+  assert.deepEqual(await first.stop(), { exitCode: 0, signal: null })
+  await using second = start()
+  const billed = () => `${first.printed}${second.printed}`.match(/^billed .*/gm)!
+  await waitUntil('the retries', () => billed().length === 4)
+  await waitUntil('the dead job', async () => (await valuesOf('dlq.billing-retries')).length > 0)
+  assert.deepEqual(await second.stop(), { exitCode: 0, signal: null })
+  assert.deepEqual(billed().slice(1).sort(), [
+    'billed =null from invoices-1@2 in attempt 3',
+    'billed ada=late from invoices-1@0 in attempt 3',
+    'billed null= from invoices-1@1 in attempt 3',
+  ])
+  assert.deepEqual(await valuesOf('dlq.billing-retries'), ['wrong'])
+})

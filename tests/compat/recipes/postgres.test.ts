@@ -1,11 +1,12 @@
 /**
- * Runs the examples of an outbox and of stored offsets on the built package and a real PostgreSQL, and stops them at
- * their worst moments.
+ * Runs the examples of an outbox, of stored offsets and of the bulk consumer on the built package and a real PostgreSQL,
+ * and stops them at their worst moments.
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
 import { Child } from '../../support/child.ts'
 import { needs } from '../../support/debian.ts'
+import { manualBlocks } from '../../support/manual-blocks.ts'
 import { ManualPage } from '../../support/manual-page.ts'
 import { NODE26, succeed } from '../../support/processes.ts'
 import { initProject } from '../../support/reader-project.ts'
@@ -43,7 +44,16 @@ async function shopWithPrograms() {
     await act()
     await postgres.launch()
   }
-  return { ...shop, start, order, events, duringOutage }
+  const recreate = async (name: string): Promise<void> => {
+    await shop.admin.deleteTopics([name])
+    await shop.admin.createTopics([{ name, partitions: 2 }])
+  }
+  /** Returns the sorted values of a topic with one partition. */
+  const valuesOf = async (topic: string): Promise<string[]> => {
+    const reader = await kafka.reader({ assignments: [{ topic, partition: 0, from: 'beginning', until: 'end' }] })
+    return (await Array.fromAsync(reader.records(), ({ value }) => `${value}`)).sort()
+  }
+  return { ...shop, start, order, events, duringOutage, recreate, valuesOf }
 }
 
 test(
@@ -207,5 +217,69 @@ test(
       committed.map(({ offset }) => offset >= endOffset),
       [true, true],
     )
+  },
+)
+
+test(
+  'stored-offsets.ts sets an invalid payment aside, and applies those of a recreated topic',
+  await needs('postgresql'),
+  async () => {
+    await using shop = await shopWithPrograms()
+    const producer = await shop.kafka.producer()
+    const pay = (...values: string[]) =>
+      producer.sendBatch(
+        'payments',
+        values.map((value) => ({ partition: 0, key: 'ada', value })),
+      )
+    const untilBalance = (cents: number) => shop.untilSelected('SELECT sum(cents) FROM balances', cents)
+    await using first = await shop.start('stored-offsets.ts')
+    await pay('1', 'many', '2', '4')
+    await untilBalance(7)
+    await shop.recreate('payments')
+    await pay('10', '20')
+    await untilBalance(37)
+    assert.deepEqual(await first.stop(), CLEAN_EXIT)
+    await shop.recreate('payments')
+    await pay('100', '200', '400')
+    await using second = await shop.start('stored-offsets.ts')
+    await untilBalance(737)
+    assert.deepEqual([await second.stop(), await shop.valuesOf('payments-dlt')], [CLEAN_EXIT, ['many']])
+  },
+)
+
+test(
+  "the bulk consumer's example survives an outage, bad records and a recreated topic",
+  await needs('postgresql'),
+  async () => {
+    await using shop = await shopWithPrograms()
+    const { postgres, env } = shop
+    const { code } = manualBlocks().find((block) => block.page === 'docs/develop/bulk-consumer.md')!
+    await postgres.sql(/CREATE TABLE.*/.exec(code)![0])
+    page.directory.write('bulk.ts', [code.replace('kafka1:9092', env.BROKERS)])
+    const { hostname, port } = new URL(env.DATABASE_URL)
+    const database = { PGHOST: hostname, PGPORT: port, PGUSER: 'postgres', PGDATABASE: 'postgres' }
+    await using service = new Child([NODE26, 'bulk.ts'], { cwd, env: database })
+    const producer = await shop.kafka.producer()
+    // Only their values tell the records of the two topics apart.
+    const timestampMs = Date.now()
+    const send = (values: readonly string[]) =>
+      producer.sendBatch(
+        'orders',
+        values.map((value, n) => ({ partition: n % 2, value, timestampMs })),
+      )
+    const orders = (first: number) => Array.from({ length: 600 }, (_, n) => `{"id":${first + n}}`)
+    const untilStored = (count: number) => shop.untilSelected('SELECT count(*) FROM orders', count)
+    const bad = ['"\\u0000"', '['.repeat(100_000), 'no JSON']
+    await send(orders(0).toSpliced(100, 0, ...bad))
+    await untilStored(600)
+    await shop.duringOutage(async () => {
+      await send(orders(600))
+      await service.untilPrinted(/OTTLA_RETRYING.* offsets \d+ to \d+ of "orders-[01]"/)
+    })
+    await untilStored(1200)
+    await shop.recreate('orders')
+    await send(orders(1200))
+    await untilStored(1800)
+    assert.deepEqual([await service.stop(), await shop.valuesOf('orders-dlt')], [CLEAN_EXIT, bad])
   },
 )
