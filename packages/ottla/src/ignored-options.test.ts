@@ -71,6 +71,8 @@ const ENTRIES: Cases = {
   'LocalCluster.start': (odd) => closed(LocalCluster.start({ ...MEMORY, brokers: 1, ...odd })),
   openClient: (odd) => closed(openClient({ bootstrap: brokers, ...odd })),
   gatewayToken: (odd) => ottla.gatewayToken({ secret: 's'.repeat(32), expiresInMs: 1, read: ['t'], ...odd }),
+  clientCredentials: (odd) =>
+    ottla.clientCredentials({ url: 'https://provider/token', clientId: 'a', clientSecret: 'b', ...odd }),
   'new Kafka': opened,
   'kafka.send': (odd) => kafka.send('t', RECORD, odd),
   'kafka.producer': (odd) => kafka.producer(odd),
