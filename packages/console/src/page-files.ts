@@ -35,6 +35,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   preact: 'preact.mjs',
   'preact/hooks': 'hooks.mjs',
   '@ottla/base/json-reader': 'json-reader.ts',
+  '@ottla/insight/csv-cell': 'csv-cell.ts',
   '@ottla/insight/json-text': 'json-text.ts',
 }
 
@@ -115,16 +116,11 @@ function locationOf(name: string): URL | null {
 }
 
 function fileOf(name: string, text: string): PageFile {
-  const body = /\.(ts|mjs)$/.test(name)
-    ? text.replace(
-        /(from\s*|import\s*)(["'])(preact(?:\/hooks)?|@ottla\/(?:base\/json-reader|insight\/json-text))\2/g,
-        asAddress,
-      )
-    : text
+  const body = /\.(ts|mjs)$/.test(name) ? text.replace(/(from\s*|import\s*)(["'])([\w@/-]+)\2/g, asAddress) : text
   const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 22)}"`
   return { contentType: TYPES[name.slice(name.lastIndexOf('.') + 1)]!, body, etag }
 }
 
-function asAddress(_match: string, keyword: string, quote: string, specifier: string): string {
-  return `${keyword}${quote}./${PACKAGES[specifier]}${quote}`
+function asAddress(match: string, keyword: string, quote: string, specifier: string): string {
+  return Object.hasOwn(PACKAGES, specifier) ? `${keyword}${quote}./${PACKAGES[specifier]}${quote}` : match
 }
