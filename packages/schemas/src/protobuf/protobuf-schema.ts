@@ -121,8 +121,8 @@ export interface NamedMessage {
  * includes all enclosing messages takes precedence over a partial match. Throws FormatError if there is no such
  * message.
  */
-export function namedMessage({ messages }: ProtobufSchema, name: string | null): NamedMessage {
-  const all = messages.flatMap((type, index) => withNested({ type, messageIndexes: [index] }))
+export function namedMessage(schema: ProtobufSchema, name: string | null): NamedMessage {
+  const all = allMessages(schema)
   const matches = all.filter(({ type }) => name === null || `.${type.fullName}`.endsWith(`.${name}`))
   const found =
     matches.find(({ messageIndexes }) => messageIndexes.length <= (name ?? '').split('.').length) ?? matches[0]
@@ -131,6 +131,11 @@ export function namedMessage({ messages }: ProtobufSchema, name: string | null):
   throw new FormatError(
     name === null ? 'the schema has no message' : `the schema has no message "${name}"; it defines ${names}`,
   )
+}
+
+/** The messages of the file, each followed by those that are nested in it. */
+export function allMessages({ messages }: ProtobufSchema): NamedMessage[] {
+  return messages.flatMap((type, index) => withNested({ type, messageIndexes: [index] }))
 }
 
 function withNested(message: NamedMessage): NamedMessage[] {
