@@ -184,8 +184,25 @@ export interface NewRecord {
   readonly key: Bytes
   readonly value: Bytes
   readonly headers?: readonly { readonly name: string; readonly value: Bytes }[]
-  /** The parts whose text is JSON, to encode with the latest schema of `TOPIC-key` or `TOPIC-value`. */
+  /** The parts whose text is JSON, to encode with a schema. */
   readonly encode?: readonly ('key' | 'value')[]
+  /** The schemas of those parts. Default: the latest schema of `TOPIC-key` or `TOPIC-value`. */
+  readonly keySchema?: SchemaChoice
+  readonly valueSchema?: SchemaChoice
+  /** Whether the JSON is that of Protobuf's libraries, in which bytes are base64 and not text. */
+  readonly protobufJson?: boolean
+}
+
+/** The schema of a new key or value. At most one of `version`, `id` and `guid` may be set. */
+export interface SchemaChoice {
+  /** With `id` or `guid`, the subject only selects the schema context. Default: `TOPIC-key` or `TOPIC-value`. */
+  readonly subject?: string
+  /** Default: the subject's latest version. */
+  readonly version?: number
+  readonly id?: number
+  readonly guid?: string
+  /** The Protobuf message. Default: the first. */
+  readonly message?: string
 }
 
 export interface RecordPlace {
@@ -427,6 +444,20 @@ export interface SchemaVersion {
   readonly type: string
   readonly schema: string
   readonly references: readonly { readonly name: string; readonly subject: string; readonly version: number }[]
+}
+
+/** The response of `GET /subjects/NAME/sample`. */
+export interface SchemaSample {
+  readonly version: number
+  readonly id: number
+  /** `AVRO`, `JSON` or `PROTOBUF`. */
+  readonly type: string
+  /** JSON with a placeholder for each field. Empty if the schema is too large for a sample. */
+  readonly text: string
+  /** The full name of the sample's Protobuf message. */
+  readonly message: string | null
+  /** The full names of all messages of a Protobuf schema. */
+  readonly messages: readonly string[]
 }
 
 /** An entry in the response of `GET /permissions`. */

@@ -248,6 +248,10 @@ export interface Content {
   /** For four or eight bytes of binary data: their value as an integer, if they represent one. */
   readonly number?: string
   readonly schemaId?: number
+  /** The GUID of the schema, if the record has that instead of an id. */
+  readonly schemaGuid?: string
+  /** The full name of the Protobuf message. */
+  readonly message?: string
   /**
    * The raw bytes in base64, if the text was decoded from them, as with Avro. Absent if the text is truncated, or if
    * values may be masked.

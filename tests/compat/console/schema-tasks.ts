@@ -67,6 +67,45 @@ function assertSent(records: readonly ConsumerRecord[], schemas: { key: string; 
 
 export function schemaTasks(kind: 'built-in' | 'external', started: () => Place): void {
   describe(`with the ${kind} registry`, () => {
+    test('a new record starts from a sample of the chosen message, and a resend keeps its schema and message', async () => {
+      const { console, origin } = started()
+      const topic = `${kind}-refunds`
+      await createTopics(console.client, [{ name: topic, assignments: [[1]] }])
+      await console.addUser(topic, ['write', 'topic', topic], ['read', 'topic', topic])
+      const registry = `--registry ${registryUrlOf(console)}`
+      for (const more of ['', 'string note = 3;']) {
+        const fields = `{ int64 cents = 1; bytes digest = 2; ${more} }`
+        const proto = `syntax = "proto3"; message Created ${fields} message Refunded ${fields}`
+        await console.run(`ottla schema register ${topic}-value o.proto ${registry}`, { 'o.proto': proto })
+      }
+      const page = await console.open(topic, `${origin}/topics/${topic}`)
+      const dialog = await dialogOf(page, 'Send a record')
+      const value = dialog.getByRole('textbox', { name: 'Value', exact: true })
+      const sendTwice = async () => {
+        await console.run((await commandIn(dialog)).replace(/ --registry URL|$/, ` ${registry}`))
+        await confirm(dialog, 'Send')
+      }
+      await dialog.getByRole('combobox', { name: 'Value message' }).selectOption('Refunded')
+      await dialog.getByRole('combobox', { name: 'Value version' }).selectOption('1')
+      await dialog.getByText(/version 1 of .* \(schema \d+\)/).waitFor()
+      assert.deepEqual(JSON.parse(await value.inputValue()), { cents: 0, digest: '' })
+      await value.fill('{"cents": "500", "digest": "AQID"}')
+      await dialog.getByRole('checkbox', { name: 'Bytes are base64' }).check()
+      await sendTwice()
+
+      await page.getByRole('row', { name: '0x010203' }).first().getByRole('link').first().click()
+      await page.getByText('Message Refunded', { exact: true }).waitFor()
+      await dialogOf(page, 'Resend')
+      await dialog.getByText(/like the original: schema \d+, message Refunded/).waitFor()
+      await value.fill((await value.inputValue()).replace('500', '1'))
+      await sendTwice()
+      await page.context().close()
+
+      const values = (await readTopic(console.client, topic)).map((record) => record.value!.toString('hex'))
+      const [sent, edited] = ['08f403', '0801'].map((cents) => `${values[0]!.slice(0, 10)}0202${cents}1203010203`)
+      assert.deepEqual(values, [sent, sent, edited, edited])
+    })
+
     test('"Send a record" encodes JSON with the schemas of the topic, adds headers, and can still send text', async () => {
       const { console, origin } = started()
       const topic = `${kind}-typed`

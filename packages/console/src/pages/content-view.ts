@@ -43,7 +43,7 @@ export interface ContentViewProps {
 
 export function ContentView({ title, content, actions = {} }: ContentViewProps): JSX.Element {
   const { t, format } = useConsole()
-  const { as, text, bytes, schemaId, cut } = content
+  const { as, text, bytes, schemaId = content.schemaGuid, message, cut } = content
   const [chosen, setChosen] = useState<Form | null>(null)
   const tree = useMemo(
     () => (as === 'null' || as === 'text' || as === 'hex' ? null : readJson(text, { isCut: cut })),
@@ -81,6 +81,7 @@ export function ContentView({ title, content, actions = {} }: ContentViewProps):
           }),
       forms.length === 0 ? null : h(Copy, { text }),
     ),
+    message === undefined ? null : h('p', { class: 'dim message-name' }, t.messageNamed(message)),
     h(Reason, { content }),
     form === undefined ? h(ContentLine, { content }) : null,
     form === 'tree' && tree !== null ? h(JsonTree, { node: tree, actions }) : null,

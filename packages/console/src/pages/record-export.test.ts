@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { csvCell } from '@ottla/insight/csv-cell'
 import type { Content, RecordRow } from '../api.ts'
+import { bytesOfContent } from './record-draft.ts'
 import { bytesOfHex, csvOf, hexDump, jsonLine } from './record-export.ts'
-import { bytesOfContent, canSendAgain, ownPartition } from './send-record.ts'
+import { canSendAgain, ownPartition } from './send-record.ts'
 import { wholeRecords } from './whole-records.ts'
 
 function content(text: string | null, as: Content['as'] = 'text'): Content {

@@ -4,27 +4,22 @@
  */
 import { h, type JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import type { Bytes, Content, NewRecord, RecordPlace, RecordRow, SubjectEntry } from '../api.ts'
+import type { Bytes, Content, NewRecord, RecordPlace, RecordRow, SchemaChoice, SubjectEntry } from '../api.ts'
+import { Check } from './access-parts.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand, shellQuote } from './format.ts'
-import { Caution, Choice, Field, Icon, inputOf } from './parts.ts'
+import { Field, Icon, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
-import { base64OfHex, bytesOfBase64, hexOf, type jsonContent } from './record-export.ts'
+import { bytesOf, bytesOfContent, type Draft, draftOf } from './record-draft.ts'
+import type { jsonContent } from './record-export.ts'
+import { PartField, usePart } from './record-part.ts'
 import { useRegistryOption } from './schema-changes.ts'
 
 /** The maximum length of the displayed command. A longer command would fill the dialog. */
 const COMMAND_LENGTH_MAX = 600
-
-/** `schema`: JSON that the server encodes. It is shown and sent as `text` while the topic has no schema. */
-type Form = 'schema' | 'text' | 'null' | 'hex'
-
-interface Draft {
-  readonly form: Form
-  readonly text: string
-}
 
 interface HeaderDraft extends Draft {
   readonly name: string
@@ -32,16 +27,17 @@ interface HeaderDraft extends Draft {
   readonly isNew?: true
 }
 
-const NULL: Draft = { form: 'null', text: '' }
-
 /**
  * Whether the record can be resent. The record's exact bytes must be available, and its transaction must not be
  * aborted.
  */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
-  const isExact = ({ as, cut, masked, original }: Content): boolean =>
-    !cut && masked !== true && (original !== undefined || ['null', 'json', 'text', 'hex'].includes(as))
+  // With masks, JSON that follows a schema id comes without its original bytes, and its text lacks that id.
+  const isPlain = ({ as, schemaId }: Content): boolean =>
+    as === 'json' ? schemaId === undefined : ['null', 'text', 'hex'].includes(as)
+  const isExact = (content: Content): boolean =>
+    !content.cut && content.masked !== true && (content.original !== undefined || isPlain(content))
   return [key, value, ...headers.map((header) => header.value)].every(isExact)
 }
 
@@ -57,31 +53,28 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const [target, setTarget] = useState(topic)
   // The partition that the user has chosen, or null until the user chooses one.
   const [chosen, setChosen] = useState<string | null>(null)
-  const [key, setKey] = useState<Draft>(record === undefined ? NULL : draftOf(record.key))
-  const [value, setValue] = useState<Draft>(record === undefined ? { form: 'schema', text: '' } : draftOf(record.value))
+  const [protobufJson, setProtobufJson] = useState(false)
   const [headers, setHeaders] = useState<readonly HeaderDraft[]>(
     (record?.headers ?? []).map((header) => ({ name: header.name, ...draftOf(header.value) })),
   )
   const refusal = useRefusal({ operation: 'write', on: 'topic', name: target })
   // Unlike a request for one subject, the list causes no denied request.
-  const { data: subjects, failure } = useData<readonly SubjectEntry[]>('subjects')
+  const subjects = useData<readonly SubjectEntry[]>('subjects')
   const registry = useRegistryOption()
-  const [keySubject, valueSubject] = [`${target}-key`, `${target}-value`].map((subject) =>
-    subjects?.some(({ name }) => name === subject) ? subject : null,
-  ) as [string | null, string | null]
-  const encode = [
-    ...(key.form === 'schema' && keySubject !== null ? (['key'] as const) : []),
-    ...(value.form === 'schema' && valueSubject !== null ? (['value'] as const) : []),
-  ]
+  const key = usePart('key', { topic, target, original: record?.key, subjects })
+  const value = usePart('value', { topic, target, original: record?.value, subjects })
+  const encode = (['key', 'value'] as const).filter((name) => ({ key, value })[name].isEncoded)
   // The bytes of a key that the server encodes may differ from the record's.
-  const isPlaced = record !== undefined && !encode.includes('key')
-  const own = isPlaced ? ownPartition(record, { topic, target, key: bytesOf(key) }) : null
+  const own = record === undefined || key.isEncoded ? null : ownPartition(record, { topic, target, key: key.bytes })
   const partition = chosen ?? own ?? ''
   const body: NewRecord = {
     ...(partition === '' ? {} : { partition: Number(partition) }),
-    key: bytesOf(key),
-    value: bytesOf(value),
+    key: key.bytes,
+    value: value.bytes,
     ...(encode.length === 0 ? {} : { encode }),
+    ...(key.isEncoded && key.schema !== null && { keySchema: key.schema }),
+    ...(value.isEncoded && value.schema !== null && { valueSchema: value.schema }),
+    ...(protobufJson && [key, value].some((part) => part.isEncoded && part.isProtobuf) && { protobufJson }),
     ...(headers.length === 0
       ? {}
       : { headers: headers.map((header) => ({ name: header.name, value: bytesOf(header) })) }),
@@ -91,11 +84,10 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     onSent?.()
     return t.recordSent(position.partition, format.count(position.offset))
   }
-  // Until the subjects have loaded, JSON for a topic with a schema would be sent as text.
-  const isLoading = value.form === 'schema' && subjects === null && failure === null
   const isReady =
     target !== '' &&
-    !isLoading &&
+    key.isReady &&
+    value.isReady &&
     [key, value, ...headers].every(({ form, text }) => form !== 'hex' || /^(?:\s*[0-9a-f]{2})*\s*$/i.test(text))
   return h(
     ChangeDialog,
@@ -128,16 +120,11 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
         }),
       ),
     ),
-    h(DraftField, { title: t.key, draft: key, change: setKey, subject: keySubject, original: record?.key, rows: 1 }),
-    h(DraftField, {
-      title: t.value,
-      draft: value,
-      change: setValue,
-      subject: valueSubject,
-      original: record?.value,
-      rows: 6,
-      hint: t.tombstoneExplained,
-    }),
+    h(PartField, { title: t.key, part: key, rows: 1, hint: t.noKey }),
+    h(PartField, { title: t.value, part: value, rows: 6, hint: t.tombstoneExplained }),
+    key.isProtobuf || value.isProtobuf
+      ? h(Check, { label: t.protobufJson, checked: protobufJson, onChange: setProtobufJson })
+      : null,
     h(HeaderFields, { headers, change: setHeaders }),
   )
 }
@@ -153,63 +140,6 @@ export function ownPartition(
 ): string | null {
   const isSame = sent.target === sent.topic && JSON.stringify(sent.key) === JSON.stringify(bytesOfContent(key))
   return isSame ? String(partition) : null
-}
-
-interface DraftFieldProps {
-  readonly title: string
-  readonly draft: Draft
-  readonly change: (draft: Draft) => void
-  /** Null if the topic has no schema for this part. */
-  readonly subject: string | null
-  /** The content that is resent. */
-  readonly original: Content | undefined
-  readonly rows: number
-  readonly hint?: string
-}
-
-function DraftField({ title, draft, change, subject, original, rows, hint }: DraftFieldProps): JSX.Element {
-  const { t } = useConsole()
-  const form = draft.form === 'schema' && subject === null ? 'text' : draft.form
-  return h(
-    'div',
-    { class: 'draft' },
-    h(
-      'header',
-      null,
-      h('span', null, title),
-      h(Choice<Form>, {
-        label: t.formOf(title),
-        value: form,
-        options: [
-          ...(subject === null ? [] : [['schema', t.asSchema] as const]),
-          ['text', t.asText],
-          ['hex', t.asHex],
-          ['null', 'null'],
-        ],
-        onChange: (chosen) => change(withForm(draft, { form: chosen, original })),
-      }),
-    ),
-    draft.form === 'null'
-      ? h('p', { class: 'dim' }, hint ?? t.noKey)
-      : h('textarea', {
-          rows,
-          value: draft.text,
-          spellcheck: false,
-          'aria-label': title,
-          onInput: (event: Event) => change({ ...draft, text: inputOf(event) }),
-        }),
-    subject !== null && form === 'schema' ? h('p', { class: 'dim' }, t.sentWithSchema(subject)) : null,
-    subject !== null && form === 'text' ? h(Caution, {}, t.sentWithoutSchema(subject)) : null,
-  )
-}
-
-/** Until the user edits a record that was decoded, its text follows the form: JSON, or the bytes in hex. */
-function withForm(draft: Draft, { form, original }: { form: Form; original: Content | undefined }): Draft {
-  if (original?.original === undefined) return { ...draft, form }
-  const hex = draftOf(original).text
-  const json = original.scalar === 'string' ? JSON.stringify(original.text) : original.text
-  const isUnchanged = draft.text === hex || draft.text === json
-  return { form, text: isUnchanged ? (form === 'hex' ? hex : json) : draft.text }
 }
 
 function HeaderFields(props: {
@@ -268,25 +198,14 @@ function HeaderFields(props: {
   )
 }
 
-function draftOf({ as, text, original }: Content): Draft {
-  // Use the original bytes, because the displayed text of a format such as Avro differs from the bytes to send.
-  if (original !== undefined) return { form: 'hex', text: hexOf(bytesOfBase64(original)) }
-  return { form: as === 'null' || as === 'hex' ? as : 'text', text }
-}
-
-/** Returns the bytes of the content. They are exact only if `canSendAgain` is true. */
-export function bytesOfContent(content: Content): Bytes {
-  return bytesOf(draftOf(content))
-}
-
-function bytesOf({ form, text }: Draft): Bytes {
-  if (form === 'null') return null
-  return form === 'hex' ? { base64: base64OfHex(text) } : { text }
-}
-
-/** Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`. */
-function commandOf(topic: string, record: NewRecord, registry: readonly string[]): string {
+/**
+ * Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`.
+ * Returns null if a schema has only a GUID, which the command does not take, or has not been chosen yet.
+ */
+function commandOf(topic: string, record: NewRecord, registry: readonly string[]): string | null {
   const { partition, key, headers = [], encode = [] } = record
+  const choices = encode.map((part) => record[`${part}Schema`])
+  if (choices.some((choice) => choice === undefined || choice.guid !== undefined)) return null
   const plain = (bytes: Bytes): ReturnType<typeof jsonContent> =>
     bytes !== null && 'text' in bytes ? bytes.text : bytes
   // JSON is inserted as it was typed, so that its numbers keep all digits.
@@ -303,11 +222,22 @@ function commandOf(topic: string, record: NewRecord, registry: readonly string[]
     ...(partition === undefined ? [] : [`"partition":${JSON.stringify(partition)}`]),
   ]
   const line = `{${members.join(',')}}`
-  const schemas = encode.flatMap((part) => [part === 'key' ? '--key-schema' : '--schema', 'latest'])
+  const schemas = encode.flatMap((part, index) => schemaOptions(choices[index]!, { topic, part }))
+  if (record.protobufJson === true) schemas.push('--protobuf-json')
   if (schemas.length > 0) schemas.push(...registry)
   const produce = (...options: string[]): string => ottlaCommand('produce', topic || 'TOPIC', [...options, ...schemas])
   if (line.length > COMMAND_LENGTH_MAX) return produce('--json', '--file', 'record.json')
   // Use printf if the line contains a backslash, because `echo` interprets backslashes in some shells.
   const print = line.includes('\\') ? "printf '%s\\n'" : 'echo'
   return `${print} ${shellQuote(line)} | ${produce('--json')}`
+}
+
+function schemaOptions(
+  { subject, version, id, message }: SchemaChoice,
+  { topic, part }: { readonly topic: string; readonly part: 'key' | 'value' },
+): string[] {
+  const prefix = part === 'key' ? '--key-' : '--'
+  const isDefault = subject === `${topic}-${part}` && version === undefined
+  const name = id ?? (isDefault ? 'latest' : `${subject}@${version ?? 'latest'}`)
+  return [`${prefix}schema`, String(name), ...(message === undefined ? [] : [`${prefix}message`, message])]
 }

@@ -279,7 +279,7 @@ export const english = {
   asTree: 'Tree',
   asText: 'Text',
   asHex: 'Hex',
-  schema: (id: number) => `schema ${id}`,
+  schema: (id: number | string) => `schema ${id}`,
   // English needs no translations here, because the server sends English.
   reasons: {} as Readonly<Partial<Record<ReasonCode, string>>>,
   findSame: (field: string) => `Find records with ${field}`,
@@ -297,7 +297,28 @@ export const english = {
   tombstoneExplained: 'A record without a value is a tombstone: it deletes its key from a compacted topic.',
   formOf: (title: string) => `${title} format`,
   asSchema: 'Schema',
-  sentWithSchema: (subject: string) => `Type JSON. It is encoded with the latest schema of ${subject}.`,
+  sentWithSchema: ({
+    subject,
+    version,
+    id,
+  }: {
+    subject: string
+    version: number | undefined
+    id: number | undefined
+  }) =>
+    `The JSON is encoded with ${version === undefined ? 'the latest schema' : `version ${version}`} of ${subject}${id === undefined ? '' : ` (schema ${id})`}.`,
+  sentWithOwnSchema: (id: number | string, message: string | undefined) =>
+    `The JSON is encoded like the original: schema ${id}${message === undefined ? '' : `, message ${message}`}.`,
+  sentDecoded:
+    'This text is sent as typed, without the encoding of the original. Its consumers probably cannot read it.',
+  schemaAsBefore: 'Same schema as original',
+  chooseSubject: 'Choose a subject',
+  versionLabel: 'Version',
+  protobufMessage: 'Message',
+  messageNamed: (name: string) => `Message ${name}`,
+  labelOfPart: (title: string, label: string) => `${title} ${label.toLowerCase()}`,
+  useSample: 'Replace with a sample',
+  protobufJson: 'Bytes are base64, as Protobuf’s libraries write them',
   sentWithoutSchema: (subject: string) =>
     `This text is sent as typed, so consumers that expect the schema ${subject} cannot read it. To encode JSON, choose Schema.`,
   addHeader: 'Add a header',

@@ -377,7 +377,19 @@ export const chinese: Texts = {
   tombstoneExplained: '没有值的消息是墓碑消息，会从压缩主题中删除它的键。',
   formOf: (title) => `${title}的格式`,
   asSchema: 'Schema',
-  sentWithSchema: (subject) => `请输入 JSON，它将按 ${subject} 的最新 schema 编码。`,
+  sentWithSchema: ({ subject, version, id }) =>
+    `JSON 将按 ${subject} 的${version === undefined ? '最新 schema' : `版本 ${version}`}${id === undefined ? ' ' : `（schema ${id}）`}编码。`,
+  sentWithOwnSchema: (id, message) =>
+    `JSON 将按原消息的方式编码：schema ${id}${message === undefined ? '' : `，消息类型 ${message}`}。`,
+  sentDecoded: '这段文本将按原样发送，不使用原消息的编码，其消费者很可能无法读取。',
+  schemaAsBefore: '与原消息相同的 schema',
+  chooseSubject: '请选择 subject',
+  versionLabel: '版本',
+  protobufMessage: '消息类型',
+  messageNamed: (name) => `消息类型 ${name}`,
+  labelOfPart: (title, label) => `${title}：${label}`,
+  useSample: '替换为示例',
+  protobufJson: '字节为 base64，与 Protobuf 库写出的 JSON 一致',
   sentWithoutSchema: (subject) =>
     `此文本将原样发送，使用 schema ${subject} 的消费者无法读取。要对 JSON 编码，请选择 Schema。`,
   addHeader: '添加消息头',

@@ -108,7 +108,7 @@ test('selects the Protobuf message type by its message indexes, and resolves imp
     raw: Buffer.from([255]),
     cash: '',
   })
-  const read = await protobufDecoder(schema, [money])
+  const { read } = await protobufDecoder(schema, [money])
   assert.equal(
     read(Buffer.concat([Buffer.from([4, 2, 0]), order.finish()])),
     '{"id":9223372036854775807,"big":18446744073709551615,"price":{"cents":-5},"at":"2026-01-01T00:00:00.000000005Z",' +
@@ -166,7 +166,10 @@ test('immediately rejects a short payload that declares a huge length', async ()
 test('arbitrary bytes are either decoded or rejected, and never crash a decoder', async () => {
   const schema = { type: 'array', items: ['null', 'string', { type: 'map', values: 'double' }] }
   const avro = await avroDecoder(JSON.stringify(schema), [])
-  const proto = await protobufDecoder('syntax="proto3"; message A { repeated A a = 1; map<string, int64> m = 2; }', [])
+  const { read: proto } = await protobufDecoder(
+    'syntax="proto3"; message A { repeated A a = 1; map<string, int64> m = 2; }',
+    [],
+  )
   const bytes = fc.uint8Array({ maxLength: 60 }).map((one) => Buffer.from(one))
   await fc.assert(
     fc.property(bytes, (one) => {

@@ -22,19 +22,18 @@ interface JsonEncoderOptions {
   readonly type: unknown
   /** Selects a Protobuf message. */
   readonly message?: string | undefined
+  /** The subject that selects the schema context of the id. Default: that of the record's topic. */
+  readonly subject?: string | undefined
   /** Converts each parsed value before it is encoded. */
   readonly convert?: ((value: unknown) => unknown) | undefined
 }
 
 export function jsonEncoder(registry: SchemaRegistry, options: JsonEncoderOptions): JsonEncoder {
-  const { id, type, message, convert = (value) => value } = options
-  const protobuf = () => registry.protobuf(id, { input: 'json', ...(message === undefined ? {} : { message }) })
+  const { id, type, message, subject, convert = (value) => value } = options
+  const shared = { input: 'json', ...(subject !== undefined && { subject: () => subject }) } as const
+  const protobuf = () => registry.protobuf(id, { ...shared, ...(message === undefined ? {} : { message }) })
   const format =
-    type === 'JSON'
-      ? registry.json(id, { input: 'json' })
-      : type === 'PROTOBUF'
-        ? protobuf()
-        : registry.avro(id, { input: 'json' })
+    type === 'JSON' ? registry.json(id, shared) : type === 'PROTOBUF' ? protobuf() : registry.avro(id, shared)
   const parse = type === 'JSON' ? parseVerbatim : parseExact
   return async (json, part) => {
     const value = convert(parse(json))

@@ -65,6 +65,8 @@ export interface SchemaDecoder {
    * the rest of that header.
    */
   readonly read: (bytes: Buffer, head?: Buffer) => string
+  /** For Protobuf: returns the full name of the message of bytes that `read` has decoded. */
+  readonly messageOf?: (bytes: Buffer, head?: Buffer) => string
 }
 
 export interface Unreadable {
@@ -265,7 +267,7 @@ export async function decoderOf({ type, text, references }: RegisteredSchema): P
   try {
     if (type === 'JSON') return { as: 'json', read: await jsonDecoder(text) }
     if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references) }
-    if (type === 'PROTOBUF') return { as: 'protobuf', read: await protobufDecoder(text, references) }
+    if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references)) }
     return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
   } catch (error) {
     return unreadable('schema-unreadable', `The schema cannot be parsed: ${(error as Error).message}`)
@@ -320,14 +322,18 @@ export async function avroDecoder(
 export async function protobufDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
-): Promise<SchemaDecoder['read']> {
+): Promise<Required<Omit<SchemaDecoder, 'as'>>> {
   const { parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
   const { MessageReader } = await import('@ottla/schemas/protobuf')
   const parsed = parseProtobuf(schema, references)
   const reader = new MessageReader(jsonMaker, { names: 'proto', showsEmpty: false })
-  return (bytes, head) => {
-    const body = new ByteReader(bytes)
-    const type = readMessageType(parsed, head === undefined ? body : new ByteReader(head), body)
-    return reader.read(type, body.take(body.left))
+  const typeOf = (body: ByteReader, head?: Buffer) =>
+    readMessageType(parsed, head === undefined ? body : new ByteReader(head), body)
+  return {
+    read: (bytes, head) => {
+      const body = new ByteReader(bytes)
+      return reader.read(typeOf(body, head), body.take(body.left))
+    },
+    messageOf: (bytes, head) => typeOf(new ByteReader(bytes), head).fullName.slice(1),
   }
 }

@@ -7,6 +7,7 @@ import { createTopics } from '@ottla/client/admin'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { type MaskRules, RecordReader, Schemas } from '@ottla/insight/records'
 import type { Content, RecordLine, RecordRow } from '../../api.ts'
+import { canSendAgain } from '../../pages/send-record.ts'
 import { isTruncated } from '../../pages/whole-records.ts'
 import { TestConsole } from '../../testing/console-fixture.ts'
 
@@ -19,14 +20,21 @@ const USER = {
   ],
 }
 const ORDER = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message Order { int64 order_id = 1; }' }
+const USER_GUID = '02020202-0202-0202-0202-020202020202'
+const USERS = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message A {} message User { string email = 1; }' }
+const FILES = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message A {} message File { bytes digest = 1; }' }
 const SCHEMAS: Readonly<Record<string, object>> = {
   '/schemas/ids/1': { schema: JSON.stringify(USER) },
   '/schemas/ids/2': { schema: '"string"' },
   '/schemas/guids/01020304-0506-0708-090a-0b0c0d0e0f10': { schema: JSON.stringify(USER) },
-  '/schemas/guids/02020202-0202-0202-0202-020202020202': {
-    schemaType: 'PROTOBUF',
-    schema: 'syntax = "proto3"; message A {} message User { string email = 1; }',
-  },
+  [`/schemas/guids/${USER_GUID}`]: USERS,
+  [`/schemas/guids/${USER_GUID}/ids`]: [
+    { context: '.eu', id: 1 },
+    { context: '.', id: 5 },
+  ],
+  '/schemas/ids/5': USERS,
+  '/schemas/ids/6': FILES,
+  '/subjects/files/versions/2': { ...FILES, id: 6 },
   '/schemas/ids/3': { schemaType: 'JSON', schema: '{"type":"object"}' },
   '/subjects/t-value/versions/latest': { ...ORDER, id: 4 },
   '/schemas/ids/4': ORDER,
@@ -190,6 +198,52 @@ test("encodes the JSON of Protobuf's libraries, as the command does", async () =
   const body = { key: null, value: { text: '{"orderId":"9007199254740993"}' }, encode: ['value'] }
   await one.console.get('/topics/t/records', { body })
   assert.equal((await one.search(''))[0]?.value.text, '{"order_id":9007199254740993}')
+})
+
+test('a record names its schema and message, and is sent with the chosen ones', async () => {
+  const header = Buffer.from(`01${'02'.repeat(16)}0202`, 'hex')
+  await using one = await open([{ value: '\n\x01a', headers: [{ key: '__value_schema_id', value: header }] }])
+  const send = (text: string, more: object) =>
+    one.console.request('/api/v1/topics/t/records', {
+      body: { key: null, value: { text }, encode: ['value'], ...more },
+    })
+  await send('{"email":"b"}', { valueSchema: { guid: USER_GUID, message: 'User' } })
+  await send('{"id":1,"email":"c"}', { valueSchema: { id: 1 } })
+  await send('{"digest":"AQID"}', {
+    valueSchema: { subject: 'files', version: 2, message: 'File' },
+    protobufJson: true,
+  })
+  await send('{"digest":"AQID"}', { valueSchema: { id: 6, message: 'File' } })
+  for (const [more, expected] of [
+    [{ valueSchema: { id: 1, message: 'User' } }, /^400 .*not Protobuf/],
+    [{ valueSchema: { id: 6, message: 'Typo' } }, /^400 .*no message .*Typo.*it defines A, File/],
+    [{ valueSchema: { id: 99 } }, /^404 /],
+    [{ valueSchema: { id: 1, version: 1 } }, /^400 .*only one of/],
+    [{ valueSchema: { guid: '../ids/1' } }, /^400 .*not a GUID/],
+    [{ keySchema: { id: 1 } }, /^400 .*keySchema.* needs/],
+    [{ protobufJson: 'yes' }, /^400 .*true or false/],
+  ] as const) {
+    const { status, text } = await send('{}', more)
+    assert.match(`${status} ${text}`, expected)
+  }
+  assert.deepEqual(
+    (await one.search('')).map(({ value }) => [value.schemaId ?? value.schemaGuid, value.message, value.text]),
+    [
+      [USER_GUID, 'User', '{"email":"a"}'],
+      [5, 'User', '{"email":"b"}'],
+      [1, undefined, '{"id":1,"email":"c"}'],
+      [6, 'File', '{"digest":"0x010203"}'],
+      [6, 'File', '{"digest":"AQID"}'],
+    ],
+  )
+})
+
+test('with masks, JSON that follows a schema id cannot be resent, because its text lacks the id', async () => {
+  const records = ['\0\0\0\0\x03{"id":5}', '{"id":5}'].map((value) => ({ value }))
+  await using masked = await open(records, { hidden: ['email'], shown: [] })
+  assert.deepEqual((await masked.search('')).map(canSendAgain), [false, true])
+  await using plain = await open(records)
+  assert.deepEqual((await plain.search('')).map(canSendAgain), [true, true])
 })
 
 test('truncates a list of thousands of headers, and reports the number omitted', async () => {

@@ -1,20 +1,15 @@
 /** The routes for the records of a topic: search, get and produce. */
 
-import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
-import { SchemaRegistryError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
-import { subjectPath } from '@ottla/client/registry'
 import {
   AFTER_STABLE,
   BEFORE_STABLE,
   cursorLengthMax,
   cursorOf,
   fromOf,
-  type JsonEncoder,
-  jsonEncoder,
   liveLines,
   pathOf,
   planFrom,
@@ -31,7 +26,7 @@ import {
 import { partitionForKey } from '@ottla/protocol/records'
 import { authorizeTopic, HttpError, orThrow } from '@ottla/service'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
-import { readSubject } from '../subject-access.ts'
+import { encodeJson } from '../record-encoding.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const LIMIT_DEFAULT = 50
@@ -263,10 +258,13 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
   const encode = body['encode'] ?? []
   if (!Array.isArray(encode) || encode.some((part) => part !== 'key' && part !== 'value'))
     throw new HttpError(400, '"encode" must be an array of "key" and "value"')
+  for (const part of ['key', 'value'])
+    if (body[`${part}Schema`] !== undefined && !encode.includes(part))
+      throw new HttpError(400, `"${part}Schema" needs "${part}" in "encode"`)
   const contentOf = async (part: 'key' | 'value'): Promise<Buffer | null> => {
     const bytes = bytesOf(body[part] ?? null, part)
     return bytes !== null && encode.includes(part)
-      ? await encoded(`${bytes}`, { context, topic, part, headers })
+      ? await encodeJson(`${bytes}`, { context, body, place: { topic, part, headers } })
       : bytes
   }
   const record = {
@@ -281,23 +279,6 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
   await using producer = new Producer(client)
   const position = await producer.send(topic, record)
   return { partition: position.partition, offset: position.offset }
-}
-
-/** The schema is read with the caller's permissions, as on the schema pages. */
-async function encoded(
-  json: string,
-  { context, ...place }: { readonly context: ApiContext } & Parameters<JsonEncoder>[1],
-): Promise<Buffer | null> {
-  const subject = `${place.topic}-${place.part}`
-  return await readSubject(context, subject, async (registry) => {
-    const { id, schemaType: type } = await registry.requestObject({ path: `${subjectPath(subject)}/versions/latest` })
-    const encode = jsonEncoder(context.formats!, { id: Number(id), type })
-    return await encode(json, place).catch((cause) => {
-      if (cause instanceof SchemaRegistryError) throw cause
-      const problem = cause instanceof SyntaxError ? 'is not JSON' : `does not match the schema "${subject}"`
-      throw new HttpError(400, `The ${place.part} ${problem}: ${errorMessageOf(cause)}`, { cause })
-    })
-  })
 }
 
 function bytesOf(value: unknown, what: string): Buffer | null {

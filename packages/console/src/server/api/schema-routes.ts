@@ -1,4 +1,5 @@
 /** The routes for the subjects and the compatibility settings of the schema registry. */
+import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -13,15 +14,17 @@ import {
   resetCompatibility,
   type SchemaReference,
   type Submission,
+  schemaOf,
   settingPath,
   subjectPath,
   testCompatibility,
 } from '@ottla/client/registry'
-import { NoRegistryError } from '@ottla/insight/records'
+import { NoRegistryError, sampleOf } from '@ottla/insight/records'
 import { HttpError } from '@ottla/service'
 import type {
   RegistrySummary,
   SchemaCheck,
+  SchemaSample,
   SchemaVersion,
   SubjectDetail,
   SubjectEntry,
@@ -164,6 +167,14 @@ export const SCHEMA_ROUTES: readonly Route[] = [
       }),
   },
   {
+    method: 'GET',
+    path: '/subjects/{name}/sample',
+    summary: 'Generate JSON for a record of a subject, with a placeholder for each field',
+    query: { version: 'Default: the latest', message: 'The Protobuf message. Default: the first' },
+    gives: 'SchemaSample',
+    handle: (call, context) => readSubject(context, call.part('name'), (registry) => sample(call, context, registry)),
+  },
+  {
     method: 'DELETE',
     path: '/subjects/{name}/versions/{version}',
     summary: 'Soft-delete a version of a subject',
@@ -229,6 +240,17 @@ async function describeSubject(
     ...(own !== undefined && { inherits: (own?.['compatibilityLevel'] ?? null) === null }),
     ...(live !== null && { deletedVersions: versions.filter((version) => !live.includes(version)) }),
   }
+}
+
+async function sample({ part, query }: ApiCall, { client }: ApiContext, registry: Registry): Promise<SchemaSample> {
+  const version = query.has('version') ? wholeOf(query.get('version')!, 'The version') : 'latest'
+  const found = await registry.requestObject({ path: `${subjectPath(part('name'))}/versions/${version}` })
+  const schema = await schemaOf(registry, found)
+  const options = { message: query.get('message'), nowMs: client.ports.clock.wallMs() }
+  const generated = await sampleOf(schema, options).catch((cause) => {
+    throw new HttpError(400, `Cannot generate a sample: ${errorMessageOf(cause)}`, { cause })
+  })
+  return { version: Number(found['version']), id: schema.id, type: schema.type, ...generated }
 }
 
 /** Errors are ignored, because third-party registries may not reveal the level, and the pages are useful without it. */
