@@ -37,7 +37,7 @@ test('serves only the static files of the console', () => {
 })
 
 test('no module of the pages imports a package by its name, which a browser cannot resolve', () => {
-  const names = Array.from(files.find('/')!.body.matchAll(/modulepreload" href="([^"]+)"/g), ([, name]) => name)
+  const names = Array.from(files.find('/')!.body.matchAll(/modulepreload" href="([^"]+)"/g), ([, name]) => name!)
   assert.ok(names.length > 40)
   for (const name of names)
     assert.equal(/from\s*["'](@ottla|preact).*/.exec(files.find(`/${name}`)!.body)?.[0], undefined, name)
