@@ -1,5 +1,5 @@
 /** Converts stored times to and from ISO 8601 strings, at full precision. */
-import { DAY_MS, formatIsoTime, parseIsoTime } from '@ottla/base/time'
+import { DAY_MS, formatIsoTime, readIsoTime, type WrittenTime } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import type { SecondDigits, StoredTime } from './value-maker.ts'
 
@@ -8,19 +8,12 @@ const END_OF_DAY = '24:00:00'
 const MS_PER_SECOND = 1_000
 /** The range of Date, in days before and after the Unix epoch. */
 const CALENDAR_DAYS_MAX = 100_000_000
-const CYCLE_YEARS = 400
-const CYCLE_MS = 146_097 * DAY_MS
-const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; readonly example: string }>> = {
-  instant: {
-    pattern: /^((?:[+-]\d\d)?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z)$/,
-    example: '2026-05-01T12:00:00.123Z',
-  },
-  local: {
-    pattern: /^((?:[+-]\d\d)?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/,
-    example: '2026-05-01T12:00:00.123',
-  },
-  clock: { pattern: /^((?!24)\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '12:00:00.123' },
-  date: { pattern: /^((?:[+-]\d\d)?\d{4}-\d\d-\d\d)$/, example: '2026-05-01' },
+const PER_SECOND = { 0: 1n, 3: 1_000n, 6: 1_000_000n, 9: 1_000_000_000n } as const
+const EXAMPLES: Readonly<Record<StoredTime['of'], string>> = {
+  instant: '2026-05-01T12:00:00.123Z',
+  local: '2026-05-01T12:00:00.123',
+  clock: '12:00:00.123',
+  date: '2026-05-01',
 }
 
 /**
@@ -31,7 +24,7 @@ export function instantText(time: number | bigint, digits: SecondDigits): string
   // This fast path avoids bigint arithmetic for the common case of milliseconds.
   if (digits === 3 && typeof time === 'number') return formatIsoTime(time)
   const value = BigInt(time)
-  const inSecond = 10n ** BigInt(digits)
+  const inSecond = PER_SECOND[digits]
   const part = ((value % inSecond) + inSecond) % inSecond
   const text = formatIsoTime(Number((value - part) / inSecond) * MS_PER_SECOND)
   if (!text.endsWith('.000Z')) return String(value)
@@ -66,33 +59,33 @@ export function isInRange(value: number | bigint, time: StoredTime): boolean {
 }
 
 /**
- * Parses a string in the format of `timeText` into the stored integer. Throws FormatError if it is invalid, or more
- * precise than the type.
+ * Parses ISO 8601 text, or what `timeText` prints, into the stored integer. An instant may have any offset. Throws
+ * FormatError if the text is invalid, or more precise than the type.
  */
 export function timeFromText(text: string, time: StoredTime): bigint {
   const { of, digits } = time
-  if (time.hasEndOfDay === true && text === END_OF_DAY) return SECONDS_PER_DAY * 10n ** BigInt(digits)
-  if (time.infinities !== undefined && /^-?infinity$/.test(text)) return time.infinities[text === 'infinity' ? 1 : 0]
-  const isTimestamp = of === 'instant' || of === 'local'
-  if (isTimestamp && /^-?\d{1,28}$/.test(text) && !isInRange(BigInt(text), time)) return BigInt(text)
-  const { pattern, example } = TEXTS[of]
-  const [, main, fraction = ''] = pattern.exec(text) ?? []
-  const ms = main === undefined ? null : calendarMs(of === 'clock' ? `1970-01-01T${main}` : main)
-  if (ms === null) throw new FormatError(`"${text}" is not a time like "${example}"`)
-  if (of === 'date') return BigInt(ms / MS_PER_SECOND) / SECONDS_PER_DAY
-  const part = fraction.replace(/0+$/, '')
-  if (part.length > digits) throw new FormatError(`"${text}" has more than ${digits} fractional digits`)
-  return BigInt(ms / MS_PER_SECOND) * 10n ** BigInt(digits) + BigInt(part.padEnd(digits, '0') || 0)
+  const written = readIsoTime(of === 'clock' ? `1970-01-01T${text}` : text)
+  if (written === null || !hasFormOf(written, of)) {
+    const special = specialTime(text, time)
+    if (special !== null) return special
+    const isNumber = (of === 'instant' || of === 'local') && /^-?\d{1,28}$/.test(text)
+    if (isNumber && !isInRange(BigInt(text), time)) return BigInt(text)
+    throw new FormatError(`"${text}" is not a time like "${EXAMPLES[of]}"`)
+  }
+  const { wallMs, offsetMs, fraction } = written
+  if (of === 'date') return BigInt(wallMs / DAY_MS)
+  if (Number(fraction.slice(digits)) > 0) throw new FormatError(`"${text}" has more than ${digits} fractional digits`)
+  const whole = BigInt((wallMs - (offsetMs ?? 0)) / MS_PER_SECOND) * PER_SECOND[digits]
+  return fraction === '' ? whole : whole + BigInt(Number(fraction.slice(0, digits).padEnd(digits, '0')))
 }
 
-/**
- * Also parses the years with a sign and six digits that `timeText` prints. The calendar repeats every 400 years, so the
- * year is moved to the cycle that starts in 2000.
- */
-function calendarMs(text: string): number | null {
-  const [, year, rest] = /^([+-]\d{6})(.*)$/.exec(text) ?? []
-  if (year === undefined) return parseIsoTime(text)
-  const cycles = Math.floor(Number(year) / CYCLE_YEARS) - 5
-  const ms = parseIsoTime(`${Number(year) - cycles * CYCLE_YEARS}${rest}`)
-  return ms === null ? null : ms + cycles * CYCLE_MS
+/** Returns the stored integer of `infinity`, `-infinity` or `24:00:00` if the type has that value, and else null. */
+export function specialTime(text: string, { hasEndOfDay, infinities, digits }: StoredTime): bigint | null {
+  if (hasEndOfDay === true && text === END_OF_DAY) return SECONDS_PER_DAY * PER_SECOND[digits]
+  return infinities !== undefined && /^-?infinity$/.test(text) ? infinities[text === 'infinity' ? 1 : 0] : null
+}
+
+function hasFormOf({ wallMs, hasClock, offsetMs }: WrittenTime, of: StoredTime['of']): boolean {
+  if (of === 'date' || !hasClock) return of === 'date' && !hasClock
+  return (offsetMs !== null) === (of === 'instant') && (of !== 'clock' || (wallMs >= 0 && wallMs < DAY_MS))
 }

@@ -11,7 +11,7 @@ export {
   processCpuMs,
   systemClock,
 } from './clock.ts'
-export { dateOf, formatIsoTime, msOfDate, parseIsoTime } from './iso-time.ts'
+export { dateOf, formatIsoTime, msOfDate, parseIsoTime, readIsoTime, type WrittenTime } from './iso-time.ts'
 export { systemTimers } from './node-timers.ts'
 export { exponentialBackoffMs, retry } from './retry.ts'
 export { type Job, Scheduler, type WorkClass, type WorkStats } from './scheduler.ts'

@@ -130,12 +130,8 @@ export function parsed(text: string, as: 'number' | Time['of']): Value {
     return String(Number(text)) === text && text.length <= SAFE_DIGITS ? Number(text) : new WrittenNumber(text)
   }
   const time = { of: as, digits: as === 'date' ? 0 : 6 } as const
-  const [, local, sign, hours, minutes = 0] =
-    (as === 'instant' && /^(.+:.+)([+-])([01]\d)(?::?([0-5]\d))?$/.exec(text)) || []
-  const offsetMinutes = local === undefined ? 0 : Number(`${sign}1`) * (60 * Number(hours) + Number(minutes))
   try {
-    const value = timeFromText((local === undefined ? text : `${local}Z`).replace(' ', 'T'), time)
-    return new Time(value - BigInt(offsetMinutes) * 60n * MICROS_PER_UNIT[0], time)
+    return new Time(timeFromText(text, time), time)
   } catch {
     return text
   }
