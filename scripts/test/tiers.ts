@@ -283,6 +283,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     { files: ['tests/chaos/crash/librdkafka'], cores: 0.8 },
     { files: ['tests/compat/recipes/postgres'], cores: 0.5 },
+    { files: ['tests/compat/schemas/postgres-exports'], cores: 0.5 },
     { files: ['tests/chaos/objects/azurite'] },
     { files: ['tests/compat/deploy/chart-check'] },
     { files: ['tests/compat/deploy/chart-etcd'], cores: 0.4 },

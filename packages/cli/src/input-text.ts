@@ -3,19 +3,20 @@
  * returns. These are removed or converted before lines become records. All other bytes stay unchanged.
  */
 import { markedEncoding, textEncoding } from '@ottla/base'
-import { UsageError } from './arguments.ts'
+import { type Decoder, decoderOf } from './encodings.ts'
 import { CommandError } from './exit-codes.ts'
+import { unzipped } from './gzip-input.ts'
 import { LINE_BYTES_MAX, splitLines } from './lines.ts'
 
 export interface InputForm {
   /**
-   * A TextDecoder encoding label, or `raw` for no conversion. If undefined, the encoding is detected from the byte
+   * The name of an encoding, or `raw` for no conversion. If undefined, the encoding is detected from the byte
    * order mark.
    */
   readonly encoding: string | undefined
   /**
    * Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order
-   * mark.
+   * mark, and gzip is decompressed.
    */
   readonly isText: boolean
 }
@@ -31,7 +32,9 @@ export function inputLines(chunks: AsyncIterable<Buffer>, form: InputForm): Asyn
   const { encoding } = form
   if (encoding === RAW) return splitLines(chunks)
   const given = encoding === undefined ? null : decoderOf(encoding)
-  return withoutReturns(splitLines(inUtf8(chunks, (start) => given ?? decoderFor(start, form))))
+  return withoutReturns(
+    splitLines(inUtf8(form.isText ? unzipped(chunks) : chunks, (start) => given ?? decoderFor(start, form))),
+  )
 }
 
 /** Yields the whole input as one line. It may be any binary file, so it is converted only if it is known to be text. */
@@ -39,13 +42,13 @@ export function wholeInput(chunks: AsyncIterable<Buffer>, form: InputForm): Asyn
   const { encoding, isText } = form
   if (encoding === RAW || (encoding === undefined && !isText)) return joined(chunks)
   const given = encoding === undefined ? null : decoderOf(encoding)
-  return joined(inUtf8(chunks, (start) => given ?? decoderFor(start, form)))
+  return joined(inUtf8(isText ? unzipped(chunks) : chunks, (start) => given ?? decoderFor(start, form)))
 }
 
 /** Yields text in UTF-8, without validating it. A byte order mark takes precedence over `encoding`. */
 export function textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
   const given = encoding === undefined ? null : decoderOf(encoding)
-  return inUtf8(chunks, (start) => {
+  return inUtf8(unzipped(chunks), (start) => {
     return given === null || markedEncoding(start) !== null ? decoderFor(start, { encoding, isText: true }) : given
   })
 }
@@ -61,30 +64,20 @@ async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> 
   yield [Buffer.concat(pieces)]
 }
 
-function decoderOf(encoding: string): TextDecoder {
-  try {
-    return new TextDecoder(encoding, { fatal: true })
-  } catch {
-    throw new UsageError(
-      `"${encoding}" is not a known encoding: use a name such as windows-1252, utf-16le, shift_jis, or ${RAW}`,
-    )
-  }
-}
-
 /**
  * Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere.
  */
-function decoderFor(start: Buffer, { isText }: InputForm): TextDecoder | null {
+function decoderFor(start: Buffer, { isText }: InputForm): Decoder | null {
   const encoding = isText ? textEncoding(start) : markedEncoding(start)
   return encoding === null || encoding === 'utf-8' ? null : decoderOf(encoding)
 }
 
 async function* inUtf8(
   chunks: AsyncIterable<Buffer>,
-  decoderAt: (start: Buffer) => TextDecoder | null,
+  decoderAt: (start: Buffer) => Decoder | null,
 ): AsyncGenerator<Buffer> {
   let start: Buffer | null = Buffer.alloc(0)
-  let decoder: TextDecoder | null = null
+  let decoder: Decoder | null = null
   for await (const chunk of chunks) {
     if (start === null) {
       yield* decoded(chunk, decoder)
@@ -105,7 +98,7 @@ async function* inUtf8(
   yield* decoded(null, decoder)
 }
 
-function withoutMark(start: Buffer, decoder: TextDecoder | null): Buffer {
+function withoutMark(start: Buffer, decoder: Decoder | null): Buffer {
   return decoder === null && markedEncoding(start) === 'utf-8' ? start.subarray(MARK_BYTES_MAX) : start
 }
 
@@ -113,7 +106,7 @@ function withoutMark(start: Buffer, decoder: TextDecoder | null): Buffer {
  * Decodes one chunk. `bytes` is null at the end of the input. Never yields an empty buffer, which would be treated as a
  * line.
  */
-function* decoded(bytes: Buffer | null, decoder: TextDecoder | null): Generator<Buffer> {
+function* decoded(bytes: Buffer | null, decoder: Decoder | null): Generator<Buffer> {
   if (decoder === null) {
     if (bytes !== null && bytes.length > 0) yield bytes
     return

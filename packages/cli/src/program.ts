@@ -272,7 +272,11 @@ function addProduce(program: Command, run: Runner): void {
       this.setOptionValue('keySeparator', text)
     })
     .option('--key <text>', 'the key of every record that has none of its own')
-    .option('--null-marker <text>', 'a key, value or CSV cell that is exactly this text becomes null')
+    .option(
+      '--null-marker <text>',
+      'a key, value or CSV cell that is exactly this text becomes null; with --csv, may be repeated',
+      collect,
+    )
     .option('-H, --header <name=value>', 'add this header to every record; may be repeated', collect)
     .option('-p, --partition <number>', 'write all records to this partition', wholeUpTo(PARTITIONS_MAX, 0))
     .option('--repartition', "with --json: ignore each line's partition, and choose the partition by the key")
@@ -299,6 +303,12 @@ function addProduce(program: Command, run: Runner): void {
     .option('--message <name>', 'Protobuf message type of the values (default: the first in the schema)')
     .option('--key-message <name>', 'like --message, but for keys')
     .option('--protobuf-json', "the JSON is that of Protobuf's libraries, in which bytes are base64 and not text")
+    .addOption(
+      new Option(
+        '--bytes <form>',
+        'with a schema: how bytes fields are written; escaped is the form of ottla sql (default: as text, or like 0x01ff)',
+      ).choices(['raw', 'hex', 'base64', 'escaped']),
+    )
     .addOption(registryOption())
     .option('-q, --quiet', 'print no summary')
     .addOption(
@@ -320,12 +330,28 @@ function addProduce(program: Command, run: Runner): void {
     .option('--fields <names>', 'with --csv: the names of all columns, for a file without a header', collect)
     .option(
       '--ignore-lines <lines>',
-      'with --csv: the lines to skip, such as a title and a total: 1-2,57',
+      'the lines to skip, such as a title and a total, or those that a failed load has stored: 1-2,57, or @FILE with such a list',
       (lines, before) => (before === undefined ? lines : `${before},${lines}`),
     )
     .option(
       '--delimiter <text>',
       'with --csv: the text between cells (default: the comma, semicolon, tab or | in the header)',
+    )
+    .addOption(
+      new Option(
+        '--quotes <style>',
+        'with --csv: whether a quote within quotes is doubled (the default) or follows a backslash; none: quotes are ordinary text',
+      ).choices(['doubled', 'backslash', 'none']),
+    )
+    .option(
+      '--backslash-escapes',
+      "with --csv: read \\N, \\n, \\t and \\\\ as MySQL, MariaDB and PostgreSQL's text format write them",
+    )
+    .addOption(
+      new Option(
+        '--nulls <form>',
+        'with --csv: whether only an unquoted empty cell or marker is null, or any (default: unquoted if a file has both forms)',
+      ).choices(['unquoted', 'any']),
     )
     .option('--trim', 'with --csv: remove the spaces around text')
     .addOption(new Option('--decimal <mark>', 'with --csv: the decimal mark').choices(['point', 'comma']))
@@ -336,6 +362,12 @@ function addProduce(program: Command, run: Runner): void {
       ).choices(['dmy', 'mdy', 'ymd', 'unix', 'unix-ms']),
     )
     .option('--time-zone <zone>', 'with --csv: the zone of times without an offset, such as UTC or Europe/Berlin')
+    .addOption(
+      new Option(
+        '--repeated-hour <choice>',
+        'with --time-zone: which instant a time means if the clocks show it twice, as in autumn',
+      ).choices(['earlier', 'later']),
+    )
     .option('--dry-run', 'with --csv: check every row and print the first records, but send nothing')
     .addHelpText('after', LINES_HELP)
     .action((topic, options) =>

@@ -10,6 +10,7 @@ import { eachWalk } from '@ottla/base/testing/walk.ts'
 import { DeliveryTimeoutError } from '@ottla/client/errors'
 import { type RecordOutcomes, RejectedBatchError } from '@ottla/client/producer'
 import { ProtocolError } from '@ottla/protocol'
+import { LineRanges } from './line-ranges.ts'
 import { SentLines } from './sent-lines.ts'
 
 const FAILURES = [
@@ -17,6 +18,7 @@ const FAILURES = [
   { name: 'Not stored', error: new RejectedBatchError('INVALID_RECORD') },
   { name: 'possibly stored', error: new ProtocolError('INVALID_RECORD') },
   { name: 'possibly stored', error: new DeliveryTimeoutError('Timed out') },
+  { name: 'Not sent', error: new DeliveryTimeoutError('Timed out') },
 ]
 
 function linesAfter(label: string, message: string): number[] {
@@ -52,12 +54,21 @@ test('the message names exactly the lines that are not stored, and those that ma
           const failure = walk.pick([null, ...FAILURES])
           fates[line] = failure?.name ?? 'stored'
           if (failure === null) outcomes.stored(1)
-          else outcomes.failed(index, failure.error)
+          else outcomes.failed(index, failure.error, failure.name !== 'Not sent')
         },
       },
       () => time.settle(),
     )
-    const { message } = sent.failure({ ended: null, nextLine: null, advice: '' }) as Error
+    const optionsFor = (lines: LineRanges) => `--ignore-lines ${lines}`
+    const rerun = { ignored: LineRanges.parse('100'), invalid: null, optionsFor }
+    const { message } = sent.failure({ ended: null, nextLine: null, advice: '', rerun }) as Error
+    const options = Array.from(message.matchAll(/--ignore-lines (.*)/g), ([, list]) => LineRanges.parse(list))
+    const sentAgain = (ignored: LineRanges) =>
+      fates.filter((fate, line) => line > 0 && fate !== 'empty' && !ignored.has(line))
+    const allBut = (...left: string[]) => fates.slice(1).filter((fate) => !['empty', 'stored', ...left].includes(fate))
+    assert.deepEqual(sentAgain(options[0]!), allBut())
+    assert.deepEqual(sentAgain(options.at(-1)!), allBut('possibly stored'))
+    assert.ok(options.every((ignored) => ignored.has(100)))
     for (const { name } of FAILURES) assert.deepEqual(linesAfter(name, message), linesThatAre(name))
     const first = Math.min(...FAILURES.flatMap(({ name }) => linesThatAre(name)))
     assert.match(message, new RegExp(`^Line ${first}: .*\n(At least )?${linesThatAre('stored').length} of 20 records`))

@@ -15,7 +15,7 @@ test('distinguishes rejected lines from those that may be stored, and blames the
   for (const [index, error] of [...outcomes.entries()].toReversed()) {
     const { stored, failed } = sent.add([index + 1])
     if (error === null) stored(1)
-    else failed(0, error)
+    else failed(0, error, true)
   }
   await sent.settled()
   const { message } = sent.failure({ ended: null, nextLine: 6, advice: '' }) as Error
@@ -31,7 +31,7 @@ test('distinguishes rejected lines from those that may be stored, and blames the
 test('without any acknowledgement, still names a rejected line and those that may be stored', () => {
   const reportOf = (error: Error, nextLine: number | null) => {
     const sent = new SentLines()
-    sent.add([3]).failed(0, error)
+    sent.add([3]).failed(0, error, true)
     return (sent.failure({ ended: null, nextLine, advice: '' }) as Error).message
   }
   assert.match(reportOf(new RangeError('No'), 4), /^Line 3: No\nNo record .*\nNot stored: line 3\n.*before line 4/)

@@ -9,8 +9,11 @@ import type { ProducerRecord } from '@ottla/client/producer'
 
 /** Thrown if an input line is malformed. */
 export class InputError extends Error {
+  readonly line: number
+
   constructor(lineNumber: number, reason: string) {
     super(`Line ${lineNumber}: ${reason}`)
+    this.line = lineNumber
     this.name = 'InputError'
   }
 }

@@ -6,6 +6,7 @@ export { ByteReader, FormatError } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
 export { decimalText } from './decimal-text.ts'
 export { isInstance, tagOf } from './exact-values.ts'
+export type { Input } from './json-input.ts'
 export { type Longs, plainValues } from './plain-values.ts'
 export {
   type Decode,

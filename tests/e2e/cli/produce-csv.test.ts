@@ -14,7 +14,7 @@ let cluster: TestCluster
 let ottla: OttlaCommand
 
 before(async () => {
-  cluster = await TestCluster.start()
+  cluster = await TestCluster.start({ brokers: 2 })
   ottla = ottlaAt(cluster.bootstrap)
 })
 after(() => cluster[Symbol.asyncDispose]())
@@ -35,7 +35,11 @@ async function register(subject: string, schemaType: string, schema: string | ob
   assert.ok(response.ok, await response.text())
 }
 
-async function produceWith(given: Partial<Stdio>, args: string): Promise<{ code: number; text: string }> {
+async function produceWith(
+  given: Partial<Stdio>,
+  args: string,
+  disk = new MemoryDisk(),
+): Promise<{ code: number; text: string }> {
   let text = ''
   const writeError = (more: string): void => {
     text += more
@@ -43,7 +47,7 @@ async function produceWith(given: Partial<Stdio>, args: string): Promise<{ code:
   const streams = fakeStreams({ ...given, writeError })
   const { signal } = new AbortController()
   const open = (bootstrap: string) => openClient({ bootstrap })
-  const context = { streams, clock: systemClock, disk: new MemoryDisk(), signal, openClient: open }
+  const context = { streams, clock: systemClock, disk, signal, openClient: open }
   return { code: await runCommand(`produce ${args} --csv --bootstrap ${cluster.bootstrap}`.split(' '), context), text }
 }
 
@@ -185,11 +189,67 @@ test('a pipe says where it stopped, and a second run continues there', async () 
   const { code, text } = await produceWith({ file: () => pipe, isRegularFile: async () => false }, 'piped --file /pipe')
   assert.equal(code, 1)
   assert.match(text, /^ottla: Line 6: .*\n.*\n2 of 2 records were stored\nThe command stopped before line 5: /)
+  assert.match(text, /skip the row with --ignore-lines 2-4,6\n.*corrected line 6, .* 2-4\n.* --ignore-lines 2-4,6\n$/s)
   await produceWith({ input: () => chunksOf(...chunks) }, 'piped --ignore-lines 2-4,6')
   assert.deepEqual(
     (await linesOf('piped')).map((line) => JSON.parse(line).id),
     ['1', '2', '3', '5'],
   )
+})
+
+test('a long list of stored lines goes into a file, with which a second run sends each other row once', async () => {
+  await ottla(['topic', 'create', 'halved', '--partitions', '2'])
+  const file = `id,note\n${Array.from({ length: 3_000 }, (_, id) => `${id},${['""', '', '"a\nb"'][id % 3]}\n`).join('')}`
+  const disk = new MemoryDisk()
+  const streams = { file: () => chunksOf(file), wholeFile: async (path: string) => disk.readFile(path) }
+  const fault = cluster.failRequests('Produce', { error: 'TOPIC_AUTHORIZATION_FAILED', count: Infinity, broker: 1 })
+  const { text } = await produceWith(streams, 'halved --file /file --key-field id', disk)
+  fault.clear()
+  const [, options] = /again with (--ignore-lines @\S+ --nulls unquoted)\n$/.exec(text) ?? assert.fail(text)
+  const second = await produceWith(streams, `halved --file /file --key-field id ${options}`, disk)
+  assert.deepEqual(second, { code: 0, text: '' })
+  const values = (await linesOf('halved')).map((line) => JSON.parse(line)).toSorted((a, b) => a.id - b.id)
+  assert.deepEqual(
+    values,
+    Array.from({ length: 3_000 }, (_, id) => ({ id: `${id}`, note: ['', null, 'a\nb'][id % 3] })),
+  )
+})
+
+test("a load that contradicts the topic's schemas warns, and one that does not stays silent", async () => {
+  await ottla(['topic', 'create', 'warned', 'free'])
+  await register('warned-value', 'PROTOBUF', 'syntax = "proto3"; message P { int64 id = 1; double amount = 2; }')
+  await register('warned-key', 'AVRO', '"long"')
+  const file = 'id,amount\n7,1.5\n'
+  const cases: [options: string, warning: RegExp][] = [
+    ['', /^Warning: The values are sent without the schema "warned-value".*--schema latest\n$/],
+    ['--schema latest --key-field id', /^Warning: The keys .* "warned-key".*--key-schema latest\n$/],
+    ['--schema latest --key-schema latest --key-field id', /^$/],
+    ['--schema latest --ignore-fields amount', /^$/],
+  ]
+  for (const [options, warning] of cases) assert.match(await load('warned', file, { options }), warning)
+  assert.match(
+    await load('warned', 'id\n7\n', { options: '--schema latest' }),
+    /No column has the value's field "amount"/,
+  )
+  assert.match(
+    await ottla(['produce', 'warned', '--file', '/f.jsonl'], { files: { '/f.jsonl': '{"id":7}' } }),
+    /--schema latest/,
+  )
+  assert.equal(await load('free', file, { options: '--key-field id' }), '')
+  assert.equal(await load('free', file, { options: `--registry ${cluster.registryUrl}/absent` }), '')
+})
+
+test('a quoted marker in a required field is text if a later row has the marker without quotes', async () => {
+  await create('late')
+  await register('late-value', 'AVRO', record({ country: 'string', note: ['null', 'string'] }))
+  const file = () => chunksOf('country,note\n"NA",""\n', 'DE,x\n', 'FR,NA\n')
+  const outcome = await produceWith({ file }, 'late --file /file --schema latest --null-marker NA')
+  assert.deepEqual(outcome, { code: 0, text: '' })
+  assert.deepEqual(await linesOf('late'), [
+    '{"country":"NA","note":""}',
+    '{"country":"DE","note":"x"}',
+    '{"country":"FR","note":null}',
+  ])
 })
 
 test('a file loads nothing if a row is too large for the topic that it would create', async () => {

@@ -137,8 +137,14 @@ test('no line after a record that is too large is sent', async () => {
 test('names each line that the broker has rejected among stored ones', async () => {
   await using cluster = await withTopics({ t: 1 }, { 'cleanup.policy': 'compact' })
   const text = await cluster.ottla(['produce', 't', '-K', ':'], { file: 'a:1\nx\nb:2\ny\nz\nc:3\n', code: 1 })
-  assert.match(text, /Line 2: .*INVALID_RECORD.*\n3 of 6 records were stored\nNot stored: lines 2, 4-5\n$/)
+  assert.match(
+    text,
+    /Line 2: .*INVALID_RECORD.*\n3 of 6 records were stored\nNot stored: lines 2, 4-5\n.* --ignore-lines 1,3,6\n$/,
+  )
   assert.equal(await cluster.ottla(['consume', 't']), '1\n2\n3\n')
+  const corrected = 'a:1\nx:4\nb:2\ny:5\nz:6\nc:3\n'
+  await cluster.ottla(['produce', 't', '-K', ':', '--ignore-lines', '1,3,6'], { file: corrected })
+  assert.equal(await cluster.ottla(['consume', 't']), '1\n2\n3\n4\n5\n6\n')
 })
 
 test('--key is the key of records without one, and a separator that no line has gets a warning', async () => {

@@ -7,7 +7,7 @@ import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeCluster, describeConfigs, describeTopics } from '@ottla/client/admin'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
-import { isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
+import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
 import { retentionOf } from '@ottla/streams/retention'
 import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
@@ -16,10 +16,11 @@ import { CommandError } from '../exit-codes.ts'
 import { type LineParser, type NumberedRecord, parseHeaders, plainLines } from '../input-records.ts'
 import { inputLines, wholeInput } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
+import { LineRanges } from '../line-ranges.ts'
 import { LINE_BYTES_MAX } from '../lines.ts'
 import { countOf, Progress } from '../output.ts'
 import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/record-encoding.ts'
-import { SentLines } from '../sent-lines.ts'
+import { type Rerun, SentLines } from '../sent-lines.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
 export interface ProduceOptions extends EncodingOptions, CsvOptions {
@@ -31,7 +32,8 @@ export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly repartition?: boolean
   readonly key?: string
   readonly keySeparator?: string
-  readonly nullMarker?: string
+  /** For example, `1-2,57`. An item may be `@FILE`. */
+  readonly ignoreLines?: string
   readonly header?: readonly string[]
   readonly partition?: number
   readonly compression?: NonNullable<ProducerOptions['compression']>
@@ -50,6 +52,9 @@ const SPACE = 32
 const USUAL_LINE_BYTES_MAX = 64 * 1024
 /** The maximum number of unacknowledged lines. It also bounds the lines whose outcome a failure leaves unknown. */
 const PENDING_LINES_MAX = 50_000
+/** A longer list of lines is written to a file, because a command line is limited: on Windows to 8,191 characters. */
+const LINES_TEXT_LENGTH_MAX = 2_000
+const JSON_FILE = /\.(json|jsonl|ndjson)$/i
 const REPARTITION_ADVICE = 'To choose the partitions by key instead, add --repartition'
 const CSV_OPTIONS = [
   'keyField',
@@ -57,12 +62,15 @@ const CSV_OPTIONS = [
   'timeFields',
   'ignoreFields',
   'fields',
-  'ignoreLines',
   'delimiter',
+  'quotes',
+  'backslashEscapes',
+  'nulls',
   'trim',
   'decimal',
   'dateFormat',
   'timeZone',
+  'repeatedHour',
   'dryRun',
 ] as const
 
@@ -74,11 +82,14 @@ export async function produce(context: CommandContext, topic: string, options: P
   // The null marker of a CSV file has no escape sequences, because databases write `\N`.
   const parse = options.csv === true ? null : (options.parse ?? parserOf(context, options, leftOut))
   const schemas = await schemasOf(context, topic, options)
-  const input = options.csv === true ? await openCsv(context, options, schemas) : linesOf(context, options, schemas)
+  const ignored = await ignoredLines(context, options)
+  const input =
+    options.csv === true ? await openCsv(context, { ...options, ignored }, schemas) : linesOf(context, options, schemas)
   if ('preview' in input && options.dryRun === true) return await input.preview()
   const { file = '-', json = false, quiet = false, whole = false } = options
   await using client = await context.openClient(options.bootstrap)
   const partitionCount = await checkTopic(context, client, { topic, partition: options.partition, quiet })
+  await checkSchemas(context, client, { topic, options })
   const source =
     'preview' in input
       ? { records: await input.records(await rulesOf(client, { topic, isNew: partitionCount === 0, options, signal })) }
@@ -94,7 +105,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   const sending =
     'records' in source
       ? sender.sendRecords(untilAborted(source.records, signal))
-      : sender.sendLines(untilAborted(source, signal), { parse: parse!, encode: schemas?.encode ?? null })
+      : sender.sendLines(untilAborted(source, signal), { parse: parse!, encode: schemas?.encode ?? null, ignored })
   await sending.catch((error) => {
     ended = error
   })
@@ -112,7 +123,11 @@ export async function produce(context: CommandContext, topic: string, options: P
   if (sent.stored > 0 && !sent.hasFailed) await warnOfRetention(context, client, { topic, oldestMs: sender.oldestMs })
   if (sent.hasFailed || ended !== null) {
     const advice = sender.lacksPartition && json ? `\n${REPARTITION_ADVICE}` : ''
-    throw reportIfInterrupted(context, sent.failure({ ended, nextLine, advice }))
+    const canRerun = !isTyped && !whole && options.parse === undefined
+    const rerun = canRerun
+      ? rerunOf(context, { topic, ignored, ended, csv: 'preview' in input ? input : null })
+      : undefined
+    throw reportIfInterrupted(context, sent.failure({ ended, nextLine, advice, rerun }))
   }
   const verb = options.acks === '0' ? 'sent to' : 'stored in'
   if (!quiet && streams.errorIsTerminal) streams.writeError(`${countOf(sent.stored, 'record')} ${verb} ${topic}\n`)
@@ -135,6 +150,61 @@ async function checkTopic(
   if (known?.error === null && partition !== undefined)
     await resolvePartitions(client, [{ topic, partitions: [partition] }], signal)
   return known?.partitions.length ?? 0
+}
+
+/**
+ * Only a load asks the registry: CSV, a JSON file, or input that has one of the two schemas. Lines of --json may be
+ * a copy of records that are already encoded.
+ */
+async function checkSchemas(
+  context: CommandContext,
+  client: Client,
+  { topic, options }: { topic: string; options: ProduceOptions },
+): Promise<void> {
+  const { csv, file = '-', json, schema, keySchema } = options
+  const isLoad = csv || (schema ?? keySchema) !== undefined || (JSON_FILE.test(file) && !json)
+  const hasKeys = json || (options.keyField ?? options.key ?? options.keySeparator) !== undefined
+  const parts = (['key', 'value'] as const).filter((part) =>
+    part === 'key' ? hasKeys && keySchema === undefined : schema === undefined,
+  )
+  if (!isLoad || parts.length === 0) return
+  const { warnOfForgottenSchemas } = await import('../schemas/forgotten-schemas.ts')
+  await warnOfForgottenSchemas(context, client, { topic, parts, options })
+}
+
+async function ignoredLines({ streams }: CommandContext, { ignoreLines }: ProduceOptions): Promise<LineRanges> {
+  const lists: string[] = []
+  for (const item of ignoreLines?.split(',') ?? [])
+    lists.push(item.startsWith('@') ? String(await streams.wholeFile(item.slice(1))) : item)
+  return LineRanges.parse(ignoreLines === undefined ? undefined : lists.join(','))
+}
+
+function rerunOf(
+  { disk, clock }: CommandContext,
+  { topic, ignored, ended, csv }: { topic: string; ignored: LineRanges; ended: unknown; csv: CsvInput | null },
+): Rerun {
+  let fileCount = 0
+  const listOf = (lines: LineRanges): string => {
+    const text = String(lines)
+    if (text.length <= LINES_TEXT_LENGTH_MAX) return text
+    const path = `${topic}-${clock.wallMs()}-${++fileCount}.lines`
+    try {
+      const file = disk.open(path, { create: true })
+      try {
+        file.write(Buffer.from(`${text}\n`), 0)
+      } finally {
+        file.close()
+      }
+      return `@${path}`
+    } catch {
+      return text
+    }
+  }
+  return {
+    ignored,
+    invalid: ended instanceof InputError ? (csv === null ? [ended.line, ended.line] : csv.invalid) : null,
+    optionsFor: (lines) => `--ignore-lines ${listOf(lines)}${csv?.adoptedOptions ?? ''}`,
+  }
 }
 
 /** The records are already stored, so settings that cannot be read are no error. */
@@ -206,9 +276,10 @@ class LineSender {
   #partitionCount: number
   #acceptedBytes = USUAL_LINE_BYTES_MAX
   #bytes = 0
-  /** The records that are parsed and not sent yet, and the number of the line of each. */
+  /** The records that are parsed and not sent yet, and the first and last line of each. */
   #records: ProducerRecord[] = []
   #lines: number[] = []
+  #lastLines: number[] = []
 
   constructor(options: LineSenderOptions) {
     this.#options = options
@@ -221,13 +292,13 @@ class LineSender {
    */
   sendLines(
     chunks: AsyncIterable<readonly Buffer[]>,
-    { parse, encode }: { readonly parse: LineParser; readonly encode: RecordEncoder | null },
+    { parse, encode, ignored }: { parse: LineParser; encode: RecordEncoder | null; ignored: LineRanges },
   ): Promise<void> {
     return this.#sendAll(chunks, async (lines) => {
       for (const line of lines) {
         if (this.sent.hasFailed) return
         const number = this.nextLine!
-        const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
+        const isSkipped = ignored.has(number) || (encode !== null && line.every((byte) => byte <= SPACE))
         const parsed = isSkipped ? null : parse(line, number)
         const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
         this.nextLine = number + 1
@@ -274,6 +345,7 @@ class LineSender {
     this.#bytes += bytes
     this.#records.push(record)
     this.#lines.push(line)
+    this.#lastLines.push(this.nextLine! - 1)
     return (record.partition ?? -1) >= this.#partitionCount || bytes > this.#acceptedBytes
   }
 
@@ -290,9 +362,10 @@ class LineSender {
 
   #sendParsed(): void {
     const { producer, topic } = this.#options
-    producer.sendEach(topic, this.#records, this.sent.add(this.#lines))
+    producer.sendEach(topic, this.#records, this.sent.add(this.#lines, this.#lastLines))
     this.#records = []
     this.#lines = []
+    this.#lastLines = []
   }
 }
 
@@ -340,7 +413,8 @@ class LeftOutRecords {
 }
 
 function parserOf(context: CommandContext, options: ProduceOptions, leftOut: LeftOutRecords): LineParser {
-  const { json = false, repartition = false, keySeparator, nullMarker, key = null } = options
+  const { json = false, repartition = false, keySeparator, key = null } = options
+  const nullMarker = options.nullMarker?.at(-1)
   const common = { headers: parseHeaders(options.header ?? []), partition: options.partition ?? null }
   if (repartition && (!json || common.partition !== null))
     throw new UsageError('--repartition needs --json, and cannot be used with --partition')
@@ -380,6 +454,9 @@ function checkCsvOptions(options: ProduceOptions): void {
     const given = names.find((name) => options[name] !== undefined)
     if (given !== undefined) throw new UsageError(`--${given.replaceAll(/[A-Z]/g, '-$&').toLowerCase()} ${problem}`)
   }
+  if (options.whole === true) reject(['ignoreLines'], 'cannot be used with --whole')
+  if ((schema ?? keySchema) === undefined) reject(['bytes'], 'needs --schema')
+  if (options.protobufJson === true) reject(['bytes'], 'cannot be used with --protobuf-json, which has base64')
   if (!csv) return reject(CSV_OPTIONS, 'needs --csv')
   reject(['repartition'], 'needs --json')
   if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
@@ -389,6 +466,7 @@ function checkCsvOptions(options: ProduceOptions): void {
   if ((schema ?? keySchema ?? numberFields) === undefined) reject(['decimal'], 'needs --schema or --number-fields')
   if ((schema ?? keySchema ?? timeFields) === undefined)
     reject(['dateFormat', 'timeZone'], 'needs --schema or --time-fields')
+  if (options.timeZone === undefined) reject(['repeatedHour'], 'needs --time-zone')
 }
 
 function linesOf(
@@ -401,11 +479,7 @@ function linesOf(
   return (whole ? wholeInput : inputLines)(chunks, { encoding, isText: json || schemas !== null })
 }
 
-async function openCsv(
-  context: CommandContext,
-  options: ProduceOptions,
-  schemas: RecordSchemas | null,
-): Promise<CsvInput> {
+async function openCsv(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
   return await (await import('../csv/csv-input.ts')).CsvInput.open(context, options, schemas)
 }
 

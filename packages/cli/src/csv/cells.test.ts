@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { FieldType } from '@ottla/schemas/field-types'
 import { type CellOptions, CellReader, type Column } from './cells.ts'
 import { Header } from './header.ts'
+import { jsonText, verbatim } from './json-text.ts'
 
 type Case = [type: Column['type'], cell: string, expected: string | undefined | RegExp]
 
@@ -10,7 +12,10 @@ function assertCases(cases: readonly Case[], options: CellOptions = {}): void {
   const header = new Header({ cells: ['a'], line: null }, assert.fail)
   for (const [type, cell, expected] of cases) {
     const column = { index: 0, name: 'a', type, scope: 0 }
-    const read = () => reader.jsonOf({ cells: [cell], line: 2, nextLine: 3 }, column, header)
+    const read = () => {
+      const value = reader.readerOf(column, { header, parse: verbatim })({ cells: [cell], line: 2, nextLine: 3 })
+      return value === undefined ? value : jsonText(value)
+    }
     if (expected instanceof RegExp) assert.throws(read, expected, cell)
     else assert.equal(read(), expected, cell)
   }
@@ -26,7 +31,7 @@ test('an empty cell is null, absent or empty text, and never a number', () => {
       [{ kind: 'integer', none: 'absent' }, ' ', undefined],
       [{ kind: 'integer' }, '', /the empty cell in column "a" .* make the field optional/],
     ],
-    { nullMarker: 'n/a' },
+    { nullMarker: ['n/a'] },
   )
 })
 
@@ -70,6 +75,8 @@ test('booleans, symbols and JSON are read without their surrounding spaces', () 
   assertCases([
     [{ kind: 'boolean' }, ' t', 'true'],
     [{ kind: 'boolean' }, 'False', 'false'],
+    ...['WAHR', 'VRAI'].map((cell): Case => [{ kind: 'boolean' }, cell, 'true']),
+    ...['FALSCH', 'FAUX'].map((cell): Case => [{ kind: 'boolean' }, cell, 'false']),
     [{ kind: 'boolean' }, 'not', /neither true nor false/],
     [{ kind: 'symbol' }, ' PAID ', '"PAID"'],
     [{ kind: 'json' }, '[1,\n2]', '[1, 2]'],
@@ -96,5 +103,40 @@ test('a time has the form of its field, also when its day has been read before',
     [{ kind: 'clock' }, '9:05', '"09:05:00"'],
     [{ kind: 'clock' }, '13:00 PM', /no valid time of day/],
     [{ kind: 'clock' }, 'noon', /not a time of day/],
+  ])
+})
+
+test('bytes are decoded in the forms that databases export, and other text is left to the encoder', () => {
+  const bytes = { kind: 'text', isBytes: true } as const
+  assertCases([
+    [bytes, '\\x01ff', '"0x01ff"'],
+    [bytes, '\\x', '""'],
+    [bytes, '\\x01\\xFFa', '"0x01ff61"'],
+    [bytes, 'C:\\x41', '"C:\\\\x41"'],
+    [{ kind: 'text' }, '\\x01ff', '"\\\\x01ff"'],
+  ])
+  assertCases([[bytes, '\\x01ff', '"0x016666"']], { bytes: 'escaped' })
+  assertCases([[bytes, '\\x01ff', '"\\\\x01ff"']], { bytes: 'raw' })
+  assertCases(
+    [
+      [bytes, '01FF', '"0x01ff"'],
+      [bytes, '1FF', /expected hex digits/],
+    ],
+    { bytes: 'hex' },
+  )
+})
+
+test("a database's list is read by the type of its items, and a mistake in JSON is not taken for one", () => {
+  const listOf = (items: FieldType): FieldType => ({ kind: 'json', parts: () => ({ items }) })
+  const [texts, integers] = [listOf({ kind: 'text' }), listOf({ kind: 'integer' })]
+  assertCases([
+    [texts, "[1, 'a, \\'b', NULL, 'null']", `["1","a, 'b",null,"null"]`],
+    [texts, '[1, 2]', '["1","2"]'],
+    [listOf({ kind: 'text', isMixed: true }), '[1, 2]', '[1, 2]'],
+    [listOf({ kind: 'text', isMixed: true }), '[1, a]', /allows several types/],
+    [texts, '{a=b,"c\\"",NULL,"NULL"}', '["a=b","c\\"",null,"NULL"]'],
+    [listOf(integers), '{{1,2},{}}', '[[1,2],[]]'],
+    [integers, '[1, x]', /has a part that is not a number/],
+    ...['["a", "b",]', "['a', None]", '[a', '[a]]', '[a,,b]', "['a"].map((cell): Case => [texts, cell, /is not JSON/]),
   ])
 })

@@ -1,67 +1,70 @@
-/** Converts the cells of a column to the JSON of its field's type. */
+/** Gives a cell the value of its field: null by the rule of nulls.ts, or else what `TextReader` makes of its text. */
+import { errorMessageOf } from '@ottla/base'
 import { InputError } from '@ottla/insight/record-json'
-import type { FieldKind, FieldType } from '@ottla/schemas/field-types'
-import { CellError } from './cell-error.ts'
+import { type Destination, TextError, type TextOptions, TextReader, type TextType } from '@ottla/schemas/text'
+import { UsageError } from '../arguments.ts'
+import { DATABASE_NULL } from './escaped-rows.ts'
 import { type Header, shown, type Warn } from './header.ts'
-import { type DecimalMark, readNumber } from './numbers.ts'
-import type { Row } from './rows.ts'
-import { type TimeOptions, TimeReader } from './times.ts'
+import { type NullOptions, NullRule } from './nulls.ts'
+import type { Quotes, Row } from './row.ts'
+import { NOT_UTF8 } from './text-blocks.ts'
 
-export interface CellOptions extends TimeOptions {
-  readonly decimal?: DecimalMark | undefined
-  readonly nullMarker?: string | undefined
+export interface CellOptions extends TextOptions, NullOptions {
   readonly trim?: boolean | undefined
+  readonly quotes?: Quotes | undefined
 }
 
 export interface Column {
   readonly index: number
   readonly name: string
-  /** `any` is the kind of --time-fields. */
-  readonly type: Omit<FieldType, 'kind'> & { readonly kind: FieldKind | 'any' }
-  /** Whether an empty cell is the empty string, although the field can be null. */
+  readonly type: TextType
+  /** Whether a blank cell is the empty string, although the field can be null. */
   readonly keepsEmpty?: boolean
   /** The columns that have the same `scope` have the same decimal mark. */
   readonly scope: number
 }
 
-/** Testing for these characters is much faster than `JSON.stringify`. */
-const NEEDS_ESCAPE = /[^ !#-[\]-\uffff]/
-const TRUE = /^(true|t|yes|y|1)$/i
-const FALSE = /^(false|f|no|n|0)$/i
+/** Returns undefined if the field is to be omitted. Throws InputError. */
+export type ReadCell = (row: Row) => unknown
+
+const AMBIGUOUS_MARK = 'may have a decimal mark or a thousands separator. Add --decimal point or --decimal comma'
+const REMEDIES = {
+  spaces: 'To remove them, add --trim',
+  quotes: 'If the file encloses cells in quotes, add --quotes backslash. Otherwise, add --quotes none',
+  backslashes:
+    "For an export of MySQL or MariaDB, or PostgreSQL's text format, add --backslash-escapes. If only \\N has a meaning, add --null-marker '\\N' --quotes doubled",
+}
 
 export class CellReader {
+  readonly nulls: NullRule
   readonly #options: CellOptions
   readonly #warn: Warn
-  readonly #times: TimeReader
+  readonly #texts: TextReader
   /** For each scope: that its decimal mark is a point, or else the error of the first cell that depends on that. */
   readonly #points = new Map<number, 'proven' | InputError>()
 
   constructor(options: CellOptions, warn: Warn) {
+    this.nulls = new NullRule(options)
     this.#options = options
     this.#warn = warn
-    this.#times = new TimeReader(options)
+    try {
+      this.#texts = new TextReader(options)
+    } catch (cause) {
+      throw new UsageError(errorMessageOf(cause), { cause })
+    }
   }
 
-  /** Returns undefined if the field is to be omitted. Throws InputError. */
-  jsonOf(row: Row, column: Column, header: Header): string | undefined {
-    const { cells, line } = row
-    const cell = cells[column.index]!
-    const { kind, none } = column.type
-    const trimmed = cell.trim()
-    try {
-      const isMarked = trimmed === this.#options.nullMarker
-      const text = kind === 'text' && this.#options.trim !== true ? cell : trimmed
-      if (!isMarked && text !== '') {
-        if (text !== trimmed) this.#warnOfSpaces(line, column)
-        return this.#converted(text, { column, line })
+  readerOf(column: Column, { header, parse, convert }: { header: Header } & Destination): ReadCell {
+    let current: Row
+    const to: Destination = { parse, convert, onPoint: (point) => this.#notePoint(point, { row: current, column }) }
+    return (row) => {
+      current = row
+      try {
+        return this.#valueOf(row, column, to)
+      } catch (error) {
+        if (!(error instanceof TextError)) throw error
+        throw cellError(error.message + header.adviceFor(row), { row, column })
       }
-      if (!isMarked && kind === 'text' && (none === undefined || column.keepsEmpty === true)) return '""'
-      if (none === undefined)
-        throw new CellError('is no value, but the schema requires one. Fill the cell, or make the field optional')
-      return none === 'null' ? 'null' : undefined
-    } catch (error) {
-      if (!(error instanceof CellError)) throw error
-      throw cellError(error.message + header.adviceFor(row), { cell, column, line })
     }
   }
 
@@ -70,99 +73,69 @@ export class CellReader {
     for (const state of this.#points.values()) if (state !== 'proven') throw state
   }
 
-  #converted(text: string, place: { column: Column; line: number }): string {
-    const { kind, scale } = place.column.type
-    switch (kind) {
-      case 'text':
-      case 'symbol':
-        return NEEDS_ESCAPE.test(text) ? JSON.stringify(text) : `"${text}"`
-      case 'boolean':
-        if (TRUE.test(text) || FALSE.test(text)) return String(TRUE.test(text))
-        throw new CellError('is neither true nor false')
-      case 'null':
-      case 'json':
-        return checkedJson(text)
-      case 'decimal':
-        return `"${withinScale(this.#number(text, place), scale)}"`
-      case 'integer':
-        return wholeNumber(this.#number(text, place))
-      case 'number':
-        return this.#number(text, place)
-      case 'float':
-      case 'double':
-        return nonFinite(text) ?? floatingPoint(this.#number(text, place), kind)
-      default:
-        return `"${withinScale(this.#times.read(text, kind), scale)}"`
+  #valueOf(row: Row, column: Column, to: Destination): unknown {
+    const { index, type } = column
+    const binary = row.binary?.get(index)
+    if (binary !== undefined && type.isBytes !== true) throw new TextError(NOT_UTF8)
+    if (binary !== undefined) return type.parts === undefined ? binary : to.convert?.(binary)
+    const cell = row.cells[index]!
+    if (type.kind !== 'text') {
+      const text = cell.trim()
+      return text === '' || this.nulls.isMarker(text) ? noValue(type) : this.#texts.read(text, type, to)
     }
+    const text = this.#options.trim === true ? cell.trim() : cell
+    const isQuoted = row.quoted?.[index] === true
+    const meaning = this.nulls.meaningOf(text, isQuoted)
+    if (meaning === 'value') this.#warnOfText(text, row, column)
+    else if (meaning === 'marker' || (type.none !== undefined && !(meaning === 'blank' && column.keepsEmpty))) {
+      if (isQuoted) this.nulls.noteQuotedNull()
+      return noValue(type)
+    } else if (meaning === 'null') {
+      const problem = 'is null, but the schema requires a value, so it becomes the empty string'
+      this.#warn(`null ${index}`, cellError(problem, { row, column }).message)
+    }
+    return this.#texts.read(text, type, to)
   }
 
-  #number(cell: string, { column, line }: { column: Column; line: number }): string {
-    const { scope, type } = column
-    const isExact = type.kind === 'integer' || type.kind === 'decimal'
-    const { text, point } = readNumber(cell, { mark: this.#options.decimal, isExact })
+  #notePoint(point: 'proven' | 'assumed', place: { row: Row; column: Column }): void {
+    const { scope, type, index } = place.column
     if (point === 'proven') this.#points.set(scope, point)
-    if (point !== 'assumed' || this.#points.has(scope)) return text
-    const reason = 'may have a decimal mark or a thousands separator. Add --decimal point or --decimal comma'
+    if (this.#points.has(scope)) return
     // If the English reading does not fit the type, a message about its decimal places would hide the remedy.
-    if (cell.includes('.') && (type.kind === 'integer' || (type.scale ?? 3) < 3)) throw new CellError(reason)
-    this.#points.set(scope, cellError(reason, { cell, column, line }))
-    return text
+    const isTooFine = type.kind === 'integer' || (type.scale ?? 3) < 3
+    if (isTooFine && place.row.cells[index]!.includes('.')) throw new TextError(AMBIGUOUS_MARK)
+    this.#points.set(scope, cellError(AMBIGUOUS_MARK, place))
   }
 
-  #warnOfSpaces(line: number, { name }: Column): void {
-    this.#warn(
-      'spaces',
-      `Line ${line}: the spaces around the text in column ${shown(name)} are kept. To remove them, add --trim`,
-    )
+  #warnOfText(text: string, row: Row, column: Column): void {
+    const { quotes, backslashEscapes = false } = this.#options
+    if (text.length !== text.trim().length && !backslashEscapes) this.#warnOfKept('spaces', row, column)
+    if (quotes !== undefined || column.type.isBytes === true) return
+    if (backslashEscapes) {
+      if (row.quoted?.[column.index] !== true && /^".*"$/s.test(text)) this.#warnOfKept('quotes', row, column)
+    } else if (text.includes('\\') && this.#looksEscaped(text)) this.#warnOfKept('backslashes', row, column)
+  }
+
+  #warnOfKept(what: keyof typeof REMEDIES, { line }: Row, { name }: Column): void {
+    const subject = what === 'backslashes' ? what : `${what} around the text`
+    this.#warn(what, `Line ${line}: the ${subject} in column ${shown(name)} are kept. ${REMEDIES[what]}`)
+  }
+
+  /** JSON has escapes of its own. */
+  #looksEscaped(text: string): boolean {
+    if (this.nulls.isMarker(DATABASE_NULL)) return !this.nulls.quotesDecide || text !== DATABASE_NULL
+    return text === DATABASE_NULL || (text.includes('\\"') && !/^[[{"]/.test(text))
   }
 }
 
-function cellError(reason: string, { cell, column, line }: { cell: string; column: Column; line: number }): InputError {
-  return new InputError(
-    line,
-    `${cell.trim() === '' ? 'the empty cell' : shown(cell)} in column ${shown(column.name)} ${reason}`,
-  )
+function noValue({ none }: TextType): null | undefined {
+  if (none === undefined)
+    throw new TextError('is no value, but the schema requires one. Fill the cell, or make the field optional')
+  return none === 'null' ? null : undefined
 }
 
-function checkedJson(text: string): string {
-  try {
-    JSON.parse(text)
-  } catch {
-    throw new CellError('is not JSON, which its field needs')
-  }
-  // In valid JSON, a line break is only whitespace.
-  return text.replaceAll(/[\r\n]/g, ' ')
-}
-
-function withinScale(text: string, scale: number | undefined): string {
-  const places = /\.(\d*[1-9])/.exec(text)?.[1]?.length ?? 0
-  if (scale !== undefined && places > scale)
-    throw new CellError(`has more than the ${scale} decimal places of its field`)
-  return text
-}
-
-function wholeNumber(text: string): string {
-  const whole = text.replace(/\.0+$/, '')
-  if (/[.e]/.test(whole)) throw new CellError('is not a whole number')
-  return whole === '-0' ? '0' : whole
-}
-
-function nonFinite(text: string): string | null {
-  const [, sign, name] = /^([-+]?)(nan|inf|infinity)$/i.exec(text) ?? []
-  if (name === undefined) return null
-  return name.toLowerCase() === 'nan' ? '"NaN"' : sign === '-' ? '"-Infinity"' : '"Infinity"'
-}
-
-/** A fraction is rounded to the type's precision. A whole number may be an id, so it must be exact. */
-function floatingPoint(text: string, kind: 'float' | 'double'): string {
-  const stored = kind === 'float' ? Math.fround(Number(text)) : Number(text)
-  const isLost = !Number.isFinite(stored) || (stored === 0 && /^[^e]*[1-9]/.test(text))
-  if (isLost || (/^-?\d+$/.test(text) && !hasDigits(stored, text))) throw new CellError(`does not fit into a ${kind}`)
-  return text
-}
-
-/** Zeros at the end only give the magnitude, as in 1e23, which no double equals. */
-function hasDigits(stored: number, whole: string): boolean {
-  const digits = whole.replaceAll(/^-|(?<=[1-9])0+$/g, '')
-  return stored.toExponential(Math.min(digits.length - 1, 100)).replaceAll(/[-.]|e.*/g, '') === digits
+function cellError(reason: string, { row, column }: { row: Row; column: Column }): InputError {
+  const cell = row.cells[column.index]!
+  const subject = cell.trim() === '' ? 'the empty cell' : shown(cell)
+  return new InputError(row.line, `${subject} in column ${shown(column.name)} ${reason}`)
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { MemoryDisk } from '@ottla/base/disk'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { systemClock } from '@ottla/base/time'
@@ -18,6 +19,7 @@ async function dryRun(file: string | Buffer, options = '', chunkBytes?: number) 
   let err = ''
   const streams = fakeStreams({
     input: () => inChunks(file, chunkBytes),
+    file: () => inChunks(file, chunkBytes),
     write: (text) => {
       out += text
       return null
@@ -81,6 +83,12 @@ test('files as spreadsheets save them give the records of the clean file, wherev
     [CLEAN.replace('id,item\n', ''), '--fields id,item'],
     [CLEAN.replace('item', 'id'), '--fields id,item --ignore-lines 1'],
     [CLEAN.replace('007', ' 007 '), '--trim'],
+    [gzipSync(CLEAN)],
+    [gzipSync(Buffer.from(`\ufeff${CLEAN}`, 'utf16le'))],
+    [`\ufeff${CLEAN}`, '--encoding utf-8-sig'],
+    [CLEAN.replaceAll('""c""', '\\"c\\"'), '--quotes backslash'],
+    ['id,item\n"007","5\\" disk"\n9007199254740993,"€ a,b;\\\n\\"c\\""', '--backslash-escapes'],
+    ['id\titem\r\n007\t5" disk\r\n\r\n9007199254740993\t€ a,b;\\n"c"\r\n', '--backslash-escapes'],
   ]
   for (const [file, options] of files)
     for (const size of [1, 7, undefined]) assert.deepEqual(await valuesOf(file, options, size), RECORDS, String(file))
@@ -97,11 +105,12 @@ test('any table that is written as RFC 4180 says is read back, with the line of 
     const expected = [['a', 'b', 'c'], ...rows].map((cells) => {
       const line = file.split(/\r\n|\r|\n/).length
       file += cells.map(quoted).join(delimiter) + end
-      return { cells: [...cells], line, nextLine: file.split(/\r\n|\r|\n/).length }
+      const marks = cells.map((text) => quoted(text) !== text)
+      return { cells: [...cells], quoted: marks, line, nextLine: file.split(/\r\n|\r|\n/).length }
     })
     const blocks = await Array.fromAsync(csvRows(inChunks(file, size + 1), {}))
     assert.deepEqual(
-      blocks.flatMap((block) => block.rows),
+      blocks.flatMap((block) => block.rows).map((row) => ({ ...row, quoted: row.quoted ?? [false, false, false] })),
       expected,
     )
   })
@@ -159,6 +168,10 @@ test('a file that is no table is rejected with the line and the remedy', async (
     ['name;price, net\nx;1,5\n', /Line 1: the delimiter may be "," or ";".*--delimiter/],
     ['price\n1,5\n', /Line 2: .*one column.*--delimiter/s],
     [Buffer.from('a,b\r1,2\r3,\xe9\r', 'latin1'), /Line 3: the text is not UTF-8.*--encoding windows-1252/],
+    [String.raw`a,b${'\n'}1,"27\" disk"`, /--quotes backslash.*--backslash-escapes.*--quotes none/],
+    ['a\tb\n1\tx\\\ty\n', /has 2. If the file escapes with backslashes/],
+    ['a,b\n1,2\n"x\ny"\n', /skip the row with --ignore-lines 3-4\n/],
+    [gzipSync(CLEAN).subarray(0, -9), /gzip input is damaged/],
     [Buffer.from('504b03041400', 'hex'), /workbook or an archive/],
   ]
   for (const [file, message] of cases) assert.match(await errorOf(file), message)
@@ -249,6 +262,7 @@ test('another column proves the decimal point only in a file with commas', async
 
 test('times become ISO 8601, and neither their order nor their zone is guessed', async () => {
   const berlin = '--time-zone Europe/Berlin'
+  const auckland = '--time-zone Pacific/Auckland'
   const cases: [cell: string, options: string, expected: string | RegExp][] = [
     ['2024-03-01T23:30:00.123456789Z', '', '2024-03-01T23:30:00.123456789Z'],
     ['2024-03-02 05:00+05:30', berlin, '2024-03-01T23:30:00Z'],
@@ -275,10 +289,21 @@ test('times become ISO 8601, and neither their order nor their zone is guessed',
     ['45352', '', /is a number.*--date-format unix/],
     ['2024-03-01 23:30', '', /has no time zone.*--time-zone/],
     ['2024-03-31 02:30', berlin, /does not exist in Europe\/Berlin/],
-    ['2024-10-27 02:30', berlin, /occurs twice/],
+    ['2024-10-27 02:30', berlin, /occurs twice.*--repeated-hour/],
+    ['2024-10-27 02:30', `${berlin} --repeated-hour earlier`, '2024-10-27T00:30:00Z'],
+    ['2024-10-27 02:30', `${berlin} --repeated-hour later`, '2024-10-27T01:30:00Z'],
+    ['2024-03-31 02:30', `${berlin} --repeated-hour later`, /does not exist/],
+    // Auckland's clocks change on the day before in UTC, and those of Nuuk on the day after.
+    ['2024-09-29 01:59', auckland, '2024-09-28T13:59:00Z'],
+    ['2024-09-29 03:00', auckland, '2024-09-28T14:00:00Z'],
+    ['2024-09-29 02:30', auckland, /does not exist/],
+    ['2024-04-07 01:59', auckland, '2024-04-06T12:59:00Z'],
+    ['2024-04-07 02:30', `${auckland} --repeated-hour later`, '2024-04-06T14:30:00Z'],
+    ['2021-03-27 23:00', '--time-zone America/Nuuk', '2021-03-28T01:00:00Z'],
     ['2023-02-29', '', /not a day of the calendar/],
     ['13/01/2024', '--date-format mdy', /not a day of the calendar/],
-    ['2024-03-01 24:00Z', '', /no valid time of day/],
+    ['2024-03-01 24:00Z', '', '2024-03-02T00:00:00Z'],
+    ['2024-03-01 24:01Z', '', /no valid time of day/],
     ['2024-03-01 10:00 EST', berlin, /is not a date or time/],
   ]
   for (const [cell, options, expected] of cases) {
@@ -302,6 +327,85 @@ test('an option that would have no effect is rejected', async () => {
     '--key-field id,item',
     '--time-fields id --time-zone Mars',
     '--protobuf-json',
+    '--bytes hex',
+    '--time-fields id --repeated-hour later',
   ])
     await errorOf(CLEAN, options, 2)
+})
+
+/** Returns the cells of the column `s`, and what was printed as a warning. */
+async function textsOf(file: string | Buffer, options: string, chunkBytes?: number) {
+  const { out, err } = await dryRun(file, options, chunkBytes)
+  return {
+    texts: out
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line).value.s),
+    err,
+  }
+}
+
+test('the quotes decide what is null if a file has both forms, however late the second comes', async () => {
+  const cases: [rows: string, options: string, texts: unknown[]][] = [
+    ['1,\n2,x\n3,""', '', [null, 'x', '']],
+    ['1,""\n,x\n,', '', ['', 'x', null]],
+    ['1,\n2,x\n,', '', ['', 'x']],
+    ['"1","",\n"2","x",', '', ['', 'x']],
+    ['1,\n2,""', '--nulls any', ['', '']],
+    ['1,\n2,x', '--nulls unquoted', [null, 'x']],
+    ['1,"NA"\n2,\n3,NA', '--null-marker NA', ['NA', '', null]],
+    ['1,"NA"\n2,\n3,NA\n4,""', '--null-marker NA', ['NA', null, null, '']],
+    ['"1","NA"\n"2","x"', '--null-marker NA', [null, 'x']],
+    ['1,NULL\n2,n/a', '--null-marker NULL --null-marker n/a', [null, null]],
+  ]
+  for (const [rows, options, texts] of cases) {
+    const file = `id,s${rows.endsWith('",') ? ',' : ''}\n${rows}\n`
+    for (const size of [1, undefined])
+      assert.deepEqual(await textsOf(file, `--file /f ${options}`, size), { texts, err: '' }, rows)
+  }
+})
+
+test('a pipe follows its option for quotes, and names that option if it has both forms', async () => {
+  const file = 'id,s\n1,\n2,""\n'
+  const { texts, err } = await textsOf(file, '')
+  assert.deepEqual(texts, ['', ''])
+  assert.match(err, /^Warning: .*add --nulls unquoted\. /)
+  assert.deepEqual(await textsOf(file, '--nulls unquoted'), { texts: [null, ''], err: '' })
+  assert.match((await textsOf(file, '--null-marker NA')).err, /add --nulls unquoted --null-marker ''/)
+})
+
+test('backslashes escape only on request, and a file that seems to need it gets a warning', async () => {
+  const rows = ['\\N', '\\\\N', '', 'C:\\\\temp', 'a\\tb\\\tc\\\n\r\\0', '"Heat", the film']
+  const file = `id\ts\n${rows.map((row, i) => `${i}\t${row}\n`).join('')}`
+  const texts = [null, '\\N', '', 'C:\\temp', 'a\tb\tc\n\r\0', '"Heat", the film']
+  for (const size of [1, undefined])
+    assert.deepEqual(await textsOf(file, '--backslash-escapes', size), { texts, err: '' })
+  assert.match(await errorOf(`${file}7\n`, '--backslash-escapes'), /Line 10: the row has 1 cell/)
+  assert.match(await errorOf('id,s\n1,C:\\data\n', '--backslash-escapes'), /no known escape.*--quotes backslash/)
+  assert.match(await errorOf(Buffer.from('id,s\n1,\xff\n', 'latin1'), '--backslash-escapes'), /"s" is not UTF-8/)
+  assert.match((await textsOf('id\ts\n1\t"x"\n', '--backslash-escapes')).err, /quotes around .* --quotes backslash/)
+  for (const [row, options] of [
+    ['\\N', ''],
+    ['a\\"b', ''],
+    ['a\\nb', '--null-marker \\N'],
+  ] as const)
+    assert.match((await textsOf(`id,s\n1,${row}\n`, options)).err, /backslashes .* are kept.*--backslash-escapes/)
+  for (const options of ['', '--quotes backslash'])
+    assert.deepEqual(await textsOf('id,s\n1,C:\\temp\n', options), { texts: ['C:\\temp'], err: '' })
+  assert.deepEqual(await textsOf('id\ts\n1\t"Heat", it\n', '--quotes none'), { texts: ['"Heat", it'], err: '' })
+})
+
+test("an encoding may have Python's name, and its rare characters are those of the Encoding Standard", async () => {
+  for (const [name, hex, text] of [
+    ['cp932', '955c', '表'],
+    ['cp936', 'b1ed', '表'],
+    ['latin-1', 'e9', 'é'],
+    ['ISO8859_15', 'a4', '€'],
+    ['euc_kr', 'b0a1', '가'],
+    ['windows-949', '8c63', '똠'],
+    ['big5-hkscs', '9def', '嘅'],
+  ]) {
+    const file = Buffer.concat([Buffer.from('id,s\n1,'), Buffer.from(hex!, 'hex')])
+    assert.deepEqual(await textsOf(file, `--encoding ${name}`, 1), { texts: [text], err: '' })
+  }
 })

@@ -1,6 +1,7 @@
 /**
  * The input of `ottla produce --csv`: one record for each row. A file is read twice, first to check all of it and then
- * to send it, so a bad file loads nothing and memory does not grow with its size. A pipe can be read only once.
+ * to send it, so a bad file loads nothing and memory does not grow with its size. The check also finds what the
+ * file's quotes mean (nulls.ts). A pipe can be read only once.
  */
 import { crc32 } from 'node:zlib'
 import { errorMessageOf, printable } from '@ottla/base'
@@ -12,12 +13,14 @@ import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { type NumberedRecord, parseHeaders } from '../input-records.ts'
 import { untilAborted } from '../interruption.ts'
+import type { LineRange } from '../line-ranges.ts'
 import { countOf, countText, Progress } from '../output.ts'
-import type { RecordSchemas } from '../schemas/record-encoding.ts'
+import { type RecordSchemas, throwEncodingError } from '../schemas/record-encoding.ts'
 import { type CellOptions, CellReader } from './cells.ts'
 import { Header, type Warn } from './header.ts'
-import { type ColumnOptions, RowJson, type RowJsonOptions } from './row-json.ts'
-import { csvRows, type Row, type RowOptions } from './rows.ts'
+import { type Dialect, isBlank, linesOf, type Row } from './row.ts'
+import { type ColumnOptions, RowValues, type RowValuesOptions } from './row-values.ts'
+import { csvRows, type RowOptions } from './rows.ts'
 
 export interface CsvOptions extends RowOptions, ColumnOptions, CellOptions {
   readonly file?: string
@@ -27,6 +30,7 @@ export interface CsvOptions extends RowOptions, ColumnOptions, CellOptions {
   readonly header?: readonly string[]
   readonly partition?: number
   readonly quiet?: boolean
+  readonly protobufJson?: boolean
 }
 
 /** What the broker would reject in the middle of a file. */
@@ -35,10 +39,20 @@ export interface TopicRules {
   readonly recordBytesMax: number
 }
 
-interface RowRecord extends NumberedRecord {
-  /** The key and the value before a schema has encoded them. */
-  readonly key: string | null
-  readonly value: string | null
+/** The rows of data in a part of the input. */
+interface Block {
+  readonly rows: readonly Row[]
+  readonly header: Header
+  readonly dialect: Dialect
+}
+
+/** Returns a promise only while it fetches a schema. */
+type ReadPart = (row: Row) => string | Buffer | null | Promise<Buffer>
+
+interface Checked {
+  readonly count: number
+  /** The first rows. */
+  readonly preview: readonly string[]
 }
 
 const NO_RULES: TopicRules = { needsKey: false, recordBytesMax: Number.POSITIVE_INFINITY }
@@ -48,19 +62,21 @@ const BATCH_OVERHEAD_BYTES = 82
 const HEADER_OVERHEAD_BYTES = 10
 
 export class CsvInput {
+  /** The lines of the row that has ended the input. */
+  invalid: LineRange | null = null
   readonly #context: CommandContext
   readonly #options: CsvOptions
   readonly #schemas: RecordSchemas | null
-  readonly #types: RowJsonOptions['types']
+  readonly #types: RowValuesOptions['types']
   readonly #cells: CellReader
   readonly #headers: ReturnType<typeof parseHeaders>
   readonly #overheadBytes: number
   readonly #warned = new Set<string>()
-  /** The checksum of the bytes that were read last. */
+  /** The checksum of the input when it was last read to its end. */
   #checksum = 0
 
   static async open(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
-    const types: Record<string, RowJsonOptions['types']['key']> = {}
+    const types: Record<string, RowValuesOptions['types']['key']> = {}
     for (const [part, { schema, message }] of schemas?.parts ?? [])
       types[part] = await fieldTypesOf(await schema(), message)
     return new CsvInput(context, { options, schemas, types })
@@ -68,60 +84,105 @@ export class CsvInput {
 
   private constructor(
     context: CommandContext,
-    { options, schemas, types }: { options: CsvOptions; schemas: RecordSchemas | null; types: RowJsonOptions['types'] },
+    {
+      options,
+      schemas,
+      types,
+    }: { options: CsvOptions; schemas: RecordSchemas | null; types: RowValuesOptions['types'] },
   ) {
     this.#context = context
     this.#options = options
     this.#schemas = schemas
     this.#types = types
-    this.#cells = new CellReader(options, this.#warn)
+    const bytes = options.protobufJson === true ? 'base64' : options.bytes
+    // A database writes no thousands separator.
+    const decimal = options.decimal ?? (options.backslashEscapes === true ? 'point' : undefined)
+    this.#cells = new CellReader({ ...options, bytes, decimal }, this.#warn)
     this.#headers = parseHeaders(options.header ?? [])
     const headerBytes = this.#headers.map(({ key, value }) => Buffer.byteLength(key + value) + HEADER_OVERHEAD_BYTES)
     this.#overheadBytes = headerBytes.reduce((sum, bytes) => sum + bytes, BATCH_OVERHEAD_BYTES)
   }
 
+  /** The options that a second run needs to read the remaining rows as this one did. */
+  get adoptedOptions(): string {
+    return this.#cells.nulls.adoptedOptions
+  }
+
   /** Checks the whole input, and prints its first records. */
   async preview(): Promise<void> {
-    const first: RowRecord[] = []
-    const count = await this.#check(NO_RULES, (records) =>
-      first.push(...records.slice(0, PREVIEW_RECORDS - first.length)),
-    )
-    for (const { key, value } of first) {
-      const keyJson = this.#types.key === undefined ? JSON.stringify(key) : key
-      await print(this.#context, `${printable(`{${key === null ? '' : `"key":${keyJson},`}"value":${value}}`)}\n`)
-    }
+    const { count, preview } = await this.#check(NO_RULES, await this.#isFile())
+    for (const json of preview) await print(this.#context, `${printable(json)}\n`)
     if (this.#options.quiet !== true)
       this.#context.streams.writeError(`Checked ${countOf(count, 'row')}. Nothing was sent (--dry-run).\n`)
   }
 
   /** Returns the records to send. Rejects if the input is a file, and any of its rows is invalid. */
   async records(rules: TopicRules): Promise<AsyncIterable<readonly NumberedRecord[]>> {
-    const { file = '-' } = this.#options
-    const isFile = file !== '-' && (await this.#context.streams.isRegularFile(file))
-    if (isFile) await this.#check(rules)
+    const isFile = await this.#isFile()
+    if (isFile) await this.#check(rules, true)
     return this.#checkedRecords(rules, isFile ? this.#checksum : null)
   }
 
-  /** Returns the number of rows. */
-  async #check(rules: TopicRules, onRecords?: (records: readonly RowRecord[]) => void): Promise<number> {
+  async #isFile(): Promise<boolean> {
+    const { file = '-' } = this.#options
+    return file !== '-' && (await this.#context.streams.isRegularFile(file))
+  }
+
+  /** Starts again if a file shows that its quotes have a meaning. That can happen twice. */
+  async #check(rules: TopicRules, isFile: boolean): Promise<Checked> {
+    for (;;) {
+      try {
+        const checked = await this.#checkOnce(rules, isFile)
+        if (checked !== null) return checked
+      } catch (cause) {
+        // A later row may show that the cell is text, and not a null in a required field.
+        if (!(isFile && this.invalid !== null && (await this.#adoptsRest()))) throw withNothingSent(cause)
+        this.invalid = null
+      }
+    }
+  }
+
+  /** Returns null if the rule for nulls has changed. */
+  async #checkOnce(rules: TopicRules, isFile: boolean): Promise<Checked | null> {
     const { streams, clock, signal } = this.#context
     const progress = new Progress(streams, clock)
+    const preview: string[] = []
     let count = 0
     let bytes = 0
     try {
-      for await (const records of untilAborted(this.#read(rules), signal)) {
-        onRecords?.(records)
+      for await (const records of untilAborted(this.#read(rules, preview), signal)) {
+        if (isFile && this.#cells.nulls.adopt()) return null
         count += records.length
         for (const record of records) bytes += record.bytes
         progress.update(count, bytes, 'Checking: ')
       }
-      this.#cells.checkDecimalMarks()
-      return count
-    } catch (cause) {
-      throw withNothingSent(cause)
     } finally {
       progress.clear()
     }
+    this.#checkDoubts()
+    return { count, preview }
+  }
+
+  /** Reads the file only for its quotes. Returns whether the rule for nulls has changed. */
+  async #adoptsRest(): Promise<boolean> {
+    const { nulls } = this.#cells
+    try {
+      for await (const _ of untilAborted(
+        this.#blocks(() => {}),
+        this.#context.signal,
+      ))
+        if (nulls.adopt()) return true
+    } catch (error) {
+      if (!(error instanceof InputError)) throw error
+    }
+    return nulls.adopt()
+  }
+
+  /** Reports what the rows so far have left open. */
+  #checkDoubts(): void {
+    this.#cells.checkDecimalMarks()
+    const warning = this.#cells.nulls.warning()
+    if (warning !== null) this.#warn('nulls', warning)
   }
 
   /** `checked` is the checksum of a file that has been checked. */
@@ -129,7 +190,7 @@ export class CsvInput {
     let hasRecords = false
     try {
       for await (const records of this.#read(rules)) {
-        this.#cells.checkDecimalMarks()
+        this.#checkDoubts()
         hasRecords = true
         yield records
       }
@@ -140,63 +201,124 @@ export class CsvInput {
     }
   }
 
-  /** Yields the records of a block only if it has any, and all its rows are valid. */
-  async *#read(rules: TopicRules): AsyncGenerator<RowRecord[]> {
-    const { fields } = this.#options
-    let header = fields === undefined ? null : new Header({ cells: namesOf(fields), line: null }, this.#warn)
-    let json: RowJson | null = null
-    for await (const { rows, dialect } of csvRows(this.#chunks(), this.#options)) {
-      const data = header === null ? rows.slice(1) : rows
-      header ??= new Header(rows[0]!, this.#warn)
-      if (data.length === 0) continue
-      // This comes first, so that a title is reported as such, and not as a missing column.
-      for (const row of data) header.check(row)
-      json ??= new RowJson(header, { ...this.#options, types: this.#types, dialect, cells: this.#cells })
-      const records: RowRecord[] = []
-      for (const row of data) {
-        const plain = this.#recordOf(row, json)
-        const record = this.#schemas === null ? plain : await this.#encoded(plain, this.#schemas)
-        this.#checkRules(record, rules)
-        records.push(record)
+  /** Yields the records of a block only if all its rows are valid. Adds the first ones to `preview`. */
+  async *#read(rules: TopicRules, preview?: string[]): AsyncGenerator<NumberedRecord[]> {
+    const { partition } = this.#options
+    const headers = this.#headers
+    let parts: { values: RowValues; key: ReadPart; value: ReadPart } | undefined
+    for await (const { rows, header, dialect } of this.#blocks(this.#warn)) {
+      parts ??= this.#partsOf(header, dialect)
+      const records: NumberedRecord[] = []
+      try {
+        for (const row of rows) {
+          let key = parts.key(row)
+          if (key instanceof Promise) key = await key
+          let value = parts.value(row)
+          if (value instanceof Promise) value = await value
+          const record = partition === undefined ? { key, value, headers } : { key, value, headers, partition }
+          this.#checkRules(record, { row, rules })
+          records.push({ record, line: row.line, nextLine: row.nextLine, bytes: lengthOf(record) })
+          if (preview !== undefined && preview.length < PREVIEW_RECORDS)
+            preview.push(this.#previewOf(row, parts.values))
+        }
+      } catch (error) {
+        throw this.#blamed(error, rows)
       }
       yield records
     }
+  }
+
+  /** Yields the rows of data, after checking that they fit the header. */
+  async *#blocks(warn: Warn): AsyncGenerator<Block> {
+    const { fields } = this.#options
+    const { nulls } = this.#cells
+    let header = fields === undefined ? null : new Header({ cells: namesOf(fields), line: null }, warn)
+    let hasRows = false
+    for await (const { rows: all, dialect } of csvRows(this.#chunks(), this.#options)) {
+      const rows: Row[] = []
+      for (const row of all) {
+        // A spreadsheet pads its table with blank rows. In a database's export, such a row is a record of nulls.
+        if (isBlank(row) && !(nulls.quotesDecide && row.cells.length === header?.names.length)) continue
+        if (header === null) header = new Header(row, warn)
+        else rows.push(row)
+      }
+      if (header === null || rows.length === 0) continue
+      try {
+        // This comes first, so that a title is reported as such, and not as a missing column.
+        for (const row of rows) header.check(row)
+      } catch (error) {
+        throw this.#blamed(error, rows)
+      }
+      for (const row of rows) nulls.observe(row, header.names)
+      hasRows = true
+      yield { rows, header, dialect }
+    }
     header?.end()
-    if (json === null)
-      this.#warn('empty', header?.line == null ? 'The input has no rows' : 'The input has a header, but no rows')
+    if (!hasRows) warn('empty', header?.line == null ? 'The input has no rows' : 'The input has a header, but no rows')
+  }
+
+  /** Notes the row that the error is about, and returns the error. */
+  #blamed(error: unknown, rows: readonly Row[]): unknown {
+    const row = error instanceof InputError ? rows.find(({ line }) => line === error.line) : undefined
+    if (row !== undefined) this.invalid = [row.line, row.nextLine - 1]
+    return error
   }
 
   async *#chunks(): AsyncGenerator<Buffer> {
     const { streams } = this.#context
     const { file = '-' } = this.#options
-    this.#checksum = 0
+    let checksum = 0
     for await (const chunk of file === '-' ? streams.input() : streams.file(file)) {
-      this.#checksum = crc32(chunk, this.#checksum)
+      checksum = crc32(chunk, checksum)
       yield chunk
+    }
+    this.#checksum = checksum
+  }
+
+  #partsOf(header: Header, dialect: Dialect): { values: RowValues; key: ReadPart; value: ReadPart } {
+    const options = { ...this.#options, types: this.#types, dialect, cells: this.#cells, warn: this.#warn }
+    const values = new RowValues(header, options)
+    return { values, key: this.#partReader('key', values), value: this.#partReader('value', values) }
+  }
+
+  #partReader(part: 'key' | 'value', values: RowValues): ReadPart {
+    const common = part === 'key' ? (this.#options.key ?? null) : null
+    const schema = this.#schemas?.parts.get(part)
+    if (schema === undefined) {
+      const read = values.textReader(part)
+      return (row) => read(row) ?? common
+    }
+    const read = values.valueReader(part, schema)
+    const { parse, convert = (value) => value, encode } = schema
+    // The encoder removes a header with a schema id, which would contradict the new one.
+    const place = { topic: this.#schemas!.topic, part, headers: this.#headers }
+    return (row) => {
+      const value = read(row) ?? null
+      if (value === null && common === null) return null
+      const { line } = row
+      try {
+        const bytes = encode(value ?? convert(parse(common!)), place)
+        return bytes instanceof Promise ? bytes.catch((error) => throwEncodingError(error, { part, line })) : bytes
+      } catch (error) {
+        return throwEncodingError(error, { part, line })
+      }
     }
   }
 
-  #recordOf(row: Row, json: RowJson): RowRecord {
-    const key = json.keyOf(row) ?? this.#options.key ?? null
-    const value = json.valueOf(row)
-    const { partition } = this.#options
-    const headers = this.#headers
-    const record = partition === undefined ? { key, value, headers } : { key, value, headers, partition }
-    return { record, key, value, line: row.line, nextLine: row.nextLine, bytes: lengthOf(record) }
+  #previewOf(row: Row, values: RowValues): string {
+    const key = values.textReader('key')(row) ?? this.#options.key ?? null
+    const keyJson = this.#types.key === undefined ? JSON.stringify(key) : key
+    return `{${key === null ? '' : `"key":${keyJson},`}"value":${values.textReader('value')(row)}}`
   }
 
-  async #encoded(plain: RowRecord, { encode }: RecordSchemas): Promise<RowRecord> {
-    const { key, value, line, nextLine } = plain
-    const record = await encode(plain.record, line)
-    return { record, key, value, line, nextLine, bytes: lengthOf(record) }
-  }
-
-  #checkRules({ key, record, line }: RowRecord, { needsKey, recordBytesMax }: TopicRules): void {
-    if (needsKey && key === null) {
+  #checkRules(record: ProducerRecord, { row, rules }: { row: Row; rules: TopicRules }): void {
+    const { needsKey, recordBytesMax } = rules
+    const { line } = row
+    if (needsKey && record.key === null) {
       const remedy =
         this.#options.keyField === undefined
           ? "Name the key's column with --key-field"
-          : `Fill its cell, or skip the row with --ignore-lines ${line}`
+          : `Fill its cell, or skip the row with --ignore-lines ${linesOf(row)}`
       throw new InputError(line, `the row has no key, which a compacted topic requires. ${remedy}`)
     }
     // Counting bytes is slow, and a character has at most three.

@@ -4,7 +4,7 @@
  */
 import { InputError } from '@ottla/insight/record-json'
 import { countOf } from '../output.ts'
-import type { Row } from './rows.ts'
+import { linesOf, type Row } from './row.ts'
 
 /** Prints a warning, once for each `cause`. */
 export type Warn = (cause: string, text: string) => void
@@ -163,11 +163,14 @@ export class Header {
     const remedy =
       width === 1
         ? 'If the file has one column, name a --delimiter that it does not contain'
-        : `${correction}, or skip the row with --ignore-lines ${row.line}`
+        : `${correction}, or skip the row with --ignore-lines ${linesOf(row)}`
+    const escapes = row.cells.some((cell) => /\\("|$)/.test(cell))
+      ? ' If the file escapes with backslashes, add --backslash-escapes.'
+      : ''
     const title = length > width || this.#last === null ? this.#titleAdvice(row) : ''
     return new InputError(
       row.line,
-      `the row has ${countOf(length, 'cell')}, but ${other} has ${width}.${title}\n${remedy}`,
+      `the row has ${countOf(length, 'cell')}, but ${other} has ${width}.${escapes}${title}\n${remedy}`,
     )
   }
 

@@ -1,42 +1,19 @@
 /**
- * Splits a CSV file into rows of cells, with csv-parse, and finds its delimiter. Rows without any content are skipped.
+ * Splits a CSV file into rows of cells, with csv-parse, and finds its delimiter. Empty lines are skipped.
  * What the rows mean is left to header.ts.
  */
 import { InputError } from '@ottla/insight/record-json'
 import { CsvError, parse } from 'csv-parse/sync'
 import { parseEscapes, UsageError } from '../arguments.ts'
 import { bytesText } from '../output.ts'
+import { splitEscaped } from './escaped-rows.ts'
+import { type Dialect, isBlank, type Quotes, type Row, type Split } from './row.ts'
 import { CR, LF, lineEndsIn, ROW_BYTES_MAX, type TextOptions, textBlocks } from './text-blocks.ts'
-
-export interface Row {
-  readonly cells: readonly string[]
-  /** The line in which the row begins. */
-  readonly line: number
-  /** The line after the row. */
-  readonly nextLine: number
-}
 
 export interface RowOptions extends TextOptions {
   readonly delimiter?: string | undefined
   readonly trim?: boolean | undefined
-}
-
-export interface Dialect {
-  /**
-   * There are several only if the first row has one cell. That row may be a title, so the file has one column only if
-   * none of them splits a later row.
-   */
-  readonly delimiters: readonly string[]
-  /** Whether the spaces around a delimiter belong to it. */
-  readonly isPadded: boolean
-}
-
-interface Split {
-  readonly rows: Row[]
-  /** The text from the first row that is incomplete or invalid, and its line. */
-  readonly rest: Buffer
-  readonly line: number
-  readonly isMisquoted: boolean
+  readonly quotes?: Quotes | undefined
 }
 
 const SPACE = 32
@@ -45,7 +22,7 @@ const DELIMITERS = [',', ';', '\t', '|']
 const SAMPLE_BYTES = 64 * 1024
 /** Excel's way to name the delimiter. */
 const SEP_LINE = /^"?sep=([^\r\n])"?[,;\t ]*(?=[\r\n]|$)/i
-const QUOTE_ADVICE = 'Within quotes, write a quote twice: "5"" disk"'
+const QUOTE_ADVICE = String.raw`Within quotes, write a quote twice: "5"" disk". For \" from Spark, add --quotes backslash. For an export of MySQL or MariaDB, or PostgreSQL's text format, add --backslash-escapes. For a file without quoting, add --quotes none`
 
 /** Yields the rows of each block of the file. Throws InputError. */
 export async function* csvRows(
@@ -65,9 +42,9 @@ export async function* csvRows(
     // A long row is parsed again only when it has doubled, so that its cost stays linear.
     if (!isEnd && triedBytes > SAMPLE_BYTES && text.length <= Math.min(2 * triedBytes, ROW_BYTES_MAX)) continue
     triedBytes = text.length
-    dialect ??= dialectOf(text, { delimiter, trim: options.trim, isAll: isEnd || text.length > ROW_BYTES_MAX })
+    dialect ??= dialectOf(text, { ...options, delimiter, isAll: isEnd || text.length > ROW_BYTES_MAX })
     if (dialect === null) continue
-    const found = split(text, { dialect, line })
+    const found = split(text, { dialect, line, isEnd })
     if (found.rows.length > 0) yield { rows: found.rows, dialect }
     checkRest(found, isEnd)
     text = found.rest
@@ -87,8 +64,13 @@ function parseDelimiter(text: string): string {
   throw new UsageError('The delimiter must not be empty, or contain a quote or a line break')
 }
 
-function checkRest({ rest, line, isMisquoted }: Split, isEnd: boolean): void {
-  if (isMisquoted)
+function checkRest({ rest, line, fault }: Split, isEnd: boolean): void {
+  if (fault === 'escape')
+    throw new InputError(
+      line,
+      'a backslash begins no known escape. If only quotes are escaped, replace --backslash-escapes with --quotes backslash',
+    )
+  if (fault === 'quote')
     throw new InputError(line, `a cell is not closed, or has text after its closing quote. ${QUOTE_ADVICE}`)
   if (rest.length > (isEnd ? 0 : ROW_BYTES_MAX)) {
     const limit = isEnd ? '' : ` within ${bytesText(ROW_BYTES_MAX)}`
@@ -100,14 +82,15 @@ function checkRest({ rest, line, isMisquoted }: Split, isEnd: boolean): void {
  * Chooses the delimiter that splits the header. If several do, it is the one that gives the most rows the header's
  * width. Returns null if that needs more text.
  */
-function dialectOf(
-  text: Buffer,
-  { delimiter, trim = false, isAll }: { delimiter: string | undefined; trim: boolean | undefined; isAll: boolean },
-): Dialect | null {
+function dialectOf(text: Buffer, options: RowOptions & { readonly isAll: boolean }): Dialect | null {
+  const { delimiter, trim = false, isAll } = options
   const tried = (delimiter === undefined ? DELIMITERS : [delimiter]).map((one) => {
-    const isPadded = trim || hasPaddedHeader(text, one)
-    const dialect = { delimiters: [one], isPadded }
-    const { rows } = split(text, { dialect, line: 1 })
+    const dialect = {
+      ...quotingOf(text, { ...options, delimiter: one }),
+      delimiters: [one],
+      isPadded: trim || hasPaddedHeader(text, one),
+    }
+    const rows = split(text, { dialect, line: 1, isEnd: isAll }).rows.filter((row) => !isBlank(row))
     const width = rows[0]?.cells.length ?? 0
     return { dialect, rows, width, fitting: rows.filter(({ cells }) => cells.length === width).length }
   })
@@ -116,12 +99,26 @@ function dialectOf(
   // The comma in `id;"Name, first"` is no candidate, because it leaves half of a quoted name.
   const whole = splitting.filter(({ rows }) => !rows[0]!.cells.some((name) => name.includes('"')))
   const [best, second] = (whole.length > 0 ? whole : splitting).sort((a, b) => b.fitting - a.fitting)
-  if (best === undefined) return { delimiters: delimiter === undefined ? DELIMITERS : [delimiter], isPadded: trim }
+  if (best === undefined) {
+    const quoting = quotingOf(text, { ...options, delimiter: delimiter ?? '\t' })
+    return { ...quoting, delimiters: delimiter === undefined ? DELIMITERS : [delimiter], isPadded: trim }
+  }
   if (second === undefined) return best.dialect
   if (!isAll && text.length < SAMPLE_BYTES) return null
   if (best.fitting > second.fitting) return best.dialect
   const [a, b] = [best, second].map(({ dialect }) => JSON.stringify(dialect.delimiters[0]))
   throw new InputError(best.rows[0]!.line, `the delimiter may be ${a} or ${b}. Specify it with --delimiter`)
+}
+
+/** Databases that write tabs and backslash escapes add no quotes by default. */
+function quotingOf(text: Buffer, options: RowOptions): Pick<Dialect, 'quotes' | 'escapedEnd'> {
+  const {
+    delimiter,
+    backslashEscapes = false,
+    quotes = backslashEscapes && delimiter === '\t' ? 'none' : 'doubled',
+  } = options
+  if (!backslashEscapes) return { quotes, escapedEnd: null }
+  return { quotes, escapedEnd: /[^\r\n](\r?\n)/.exec(text.toString('latin1'))?.[1] === '\r\n' ? '\r\n' : '\n' }
 }
 
 /** Whether a space follows each delimiter in the first line, as in `id, name`. One may be missing before a quote. */
@@ -132,9 +129,16 @@ function hasPaddedHeader(text: Buffer, delimiter: string): boolean {
 }
 
 /** Splits whole lines, up to a row whose quotes are wrong or still open. */
-function split(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; line: number }): Split {
-  if (dialect.delimiters.length === 1 && !dialect.isPadded && !text.includes('"'))
-    return splitUnquoted(text, { delimiter: dialect.delimiters[0]!, line: firstLine })
+function split(text: Buffer, place: { dialect: Dialect; line: number; isEnd: boolean }): Split {
+  const { delimiters, isPadded, quotes, escapedEnd } = place.dialect
+  if (escapedEnd !== null || quotes === 'backslash') return splitEscaped(text, place)
+  if (delimiters.length === 1 && !isPadded && (quotes === 'none' || !text.includes('"')))
+    return splitUnquoted(text, { delimiter: delimiters[0]!, line: place.line })
+  return splitQuoted(text, place)
+}
+
+function splitQuoted(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; line: number }): Split {
+  const hasQuotes = dialect.quotes !== 'none'
   const rows: Row[] = []
   let line = firstLine
   let start = 0
@@ -144,14 +148,19 @@ function split(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; l
     line += start === from ? 0 : lineEndsIn(text.subarray(from, start))
   }
   const add = (cells: string[], end: number): null => {
-    skipEmptyLines(end)
-    const source = (): string => text.toString('utf8', start, end)
-    if (cells.some((cell) => cell.startsWith('"') && !isWellQuoted(cell, { source: source(), dialect })))
+    // The row itself may be blank, so its own line end is not skipped.
+    skipEmptyLines(end - (text[end - 1] === LF && text[end - 2] === CR ? 2 : 1))
+    const source = hasQuotes ? text.toString('utf8', start, end) : ''
+    if (hasQuotes && cells.some((cell) => cell.startsWith('"') && !isWellQuoted(cell, { source, dialect })))
       throw new CsvError('CSV_INVALID_CLOSING_QUOTE', 'Invalid closing quote')
     const ends = lineEndsIn(text.subarray(start, end))
     const nextLine = line + ends + Number(text[end - 1] !== LF && text[end - 1] !== CR)
-    // In a file with one column, `""` is the only way to write an empty value.
-    if (cells.some(hasContent) || (cells.length === 1 && source().includes('"'))) rows.push({ cells, line, nextLine })
+    rows.push({
+      cells,
+      quoted: source.includes('"') ? quotedCells(cells, { source, dialect }) : undefined,
+      line,
+      nextLine,
+    })
     line += ends
     start = end
     return null
@@ -162,6 +171,7 @@ function split(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; l
       delimiter: [...dialect.delimiters],
       record_delimiter: ['\r\n', '\n', '\r'],
       trim: dialect.isPadded,
+      quote: hasQuotes,
       relax_quotes: true,
       relax_column_count: true,
       skip_empty_lines: true,
@@ -174,19 +184,28 @@ function split(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; l
     isMisquoted = error.code !== 'CSV_QUOTE_NOT_CLOSED'
     skipEmptyLines()
   }
-  return { rows, rest: text.subarray(start), line, isMisquoted }
+  return { rows, rest: text.subarray(start), line, fault: isMisquoted ? 'quote' : null }
+}
+
+/** Finds each cell in the row's text. The parser could tell which have quotes, but takes several times as long then. */
+function quotedCells(cells: readonly string[], { source, dialect }: { source: string; dialect: Dialect }): boolean[] {
+  const delimiter = dialect.delimiters[0]!
+  let at = 0
+  return cells.map((cell) => {
+    while (dialect.isPadded && /\s/.test(source[at] ?? '') && !source.startsWith(delimiter, at)) at++
+    const inner = cell.includes('"') ? cell.replaceAll('"', '""') : cell
+    const isQuoted = source[at] === '"' && source.startsWith(inner, at + 1) && source[at + 1 + inner.length] === '"'
+    at = source.indexOf(delimiter, at + (isQuoted ? inner.length + 2 : cell.length)) + delimiter.length
+    return isQuoted
+  })
 }
 
 /** Without quotes, there is nothing to parse. This takes a fraction of the parser's time. */
 function splitUnquoted(text: Buffer, { delimiter, line }: { delimiter: string; line: number }): Split {
   const lines = text.toString().split(text.includes(CR) ? /\r\n?|\n/ : '\n')
   const rows = lines.map((one, i) => ({ cells: one.split(delimiter), line: line + i, nextLine: line + i + 1 }))
-  const filled = rows.filter(({ cells }) => cells.some(hasContent))
-  return { rows: filled, rest: text.subarray(text.length), line: line + lines.length - 1, isMisquoted: false }
-}
-
-function hasContent(cell: string): boolean {
-  return cell.trim() !== ''
+  const filled = rows.filter(({ cells }) => cells.length > 1 || cells[0] !== '')
+  return { rows: filled, rest: text.subarray(text.length), line: line + lines.length - 1, fault: null }
 }
 
 /**

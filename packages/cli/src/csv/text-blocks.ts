@@ -1,37 +1,37 @@
 /** Turns the bytes of a CSV file into blocks of whole lines in UTF-8. A line ends with LF, CR LF or CR. */
 import { isUtf8 } from 'node:buffer'
 import { InputError } from '@ottla/insight/record-json'
-import { UsageError } from '../arguments.ts'
 import { textInput } from '../input-text.ts'
+import type { LineRanges } from '../line-ranges.ts'
 import { bytesText } from '../output.ts'
 
 /** The limit of a row. It is reached if a quote is never closed, or if the file is no text. */
 export const ROW_BYTES_MAX = 8 * 1024 * 1024
 export const LF = 10
 export const CR = 13
+export const NOT_UTF8 = "is not UTF-8. Specify the file's encoding, such as --encoding windows-1252"
 /** The rows of a block are in memory together. */
 const BLOCK_BYTES = 64 * 1024
 const AFTER_LINE = /(?<=\n|\r(?!\n))/
-/** The first bytes of ZIP, which is also the format of .xlsx, and of .xls and gzip. */
-const ARCHIVE = /^(504b0304|d0cf11e0|1f8b)/
+/** The first bytes of ZIP, which is also the format of .xlsx, and of .xls. */
+const ARCHIVE = /^(504b0304|d0cf11e0)/
 
 export interface TextOptions {
   readonly encoding?: string | undefined
-  /** For example, `1-2,57`. */
-  readonly ignoreLines?: string | undefined
+  readonly ignored?: LineRanges | undefined
+  /** Such a file may have binary cells, so its encoding is checked for each cell instead. */
+  readonly backslashEscapes?: boolean | undefined
 }
-
-type LineRange = readonly [first: number, last: number]
 
 /** An ignored line is yielded as an empty one, so that the others keep their numbers. Throws InputError. */
 export async function* textBlocks(chunks: AsyncIterable<Buffer>, options: TextOptions): AsyncGenerator<Buffer> {
-  const ignored = parseLineRanges(options.ignoreLines)
+  const { ignored, backslashEscapes = false } = options
   let line = 1
   const checked = (block: Buffer): Buffer => {
     const first = line
     line += lineEndsIn(block)
-    const text = ignored.some(([from, to]) => from <= line && to >= first) ? without(ignored, { block, first }) : block
-    if (!isUtf8(text)) throw encodingError(text, first)
+    const text = ignored?.has(first, line) ? without(ignored, { block, first }) : block
+    if (!backslashEscapes && !isUtf8(text)) throw encodingError(text, first)
     return text
   }
   let rest: Buffer = Buffer.alloc(0)
@@ -57,24 +57,14 @@ export function lineEndsIn(bytes: Buffer): number {
   return count
 }
 
-function parseLineRanges(list: string | undefined): LineRange[] {
-  return (list?.split(',') ?? []).map((text) => {
-    const [, first, last = first] = /^\s*([1-9]\d*)(?:-(\d+))?\s*$/.exec(text) ?? []
-    if (first === undefined || Number(last) < Number(first))
-      throw new UsageError(`--ignore-lines takes line numbers such as 1-2,57, not "${list}"`)
-    return [Number(first), Number(last)]
-  })
-}
-
 /** Latin-1 preserves every byte. CR LF cannot merge with the end of the line before it, as LF could. */
-function without(ranges: readonly LineRange[], { block, first }: { block: Buffer; first: number }): Buffer {
+function without(ignored: LineRanges, { block, first }: { block: Buffer; first: number }): Buffer {
   const lines = block.toString('latin1').split(AFTER_LINE)
-  const isIgnored = (line: number): boolean => ranges.some(([from, to]) => line >= from && line <= to)
-  return Buffer.from(lines.map((text, i) => (isIgnored(first + i) ? '\r\n' : text)).join(''), 'latin1')
+  return Buffer.from(lines.map((text, i) => (ignored.has(first + i) ? '\r\n' : text)).join(''), 'latin1')
 }
 
 function encodingError(block: Buffer, first: number): InputError {
   const lines = block.toString('latin1').split(AFTER_LINE)
   const line = first + lines.findIndex((text) => !isUtf8(Buffer.from(text, 'latin1')))
-  return new InputError(line, "the text is not UTF-8. Specify the file's encoding, such as --encoding windows-1252")
+  return new InputError(line, `the text ${NOT_UTF8}`)
 }

@@ -4,6 +4,7 @@
  */
 import { printable } from '@ottla/base'
 import { withoutFormulas } from '@ottla/insight/csv-cell'
+import { unambiguousBlob } from '@ottla/schemas/text'
 import type { QueryResult, ResultColumn } from '@ottla/sql'
 import { padded, widthOf } from '../text-width.ts'
 
@@ -59,7 +60,8 @@ async function* csvText(result: QueryResult, style: ResultStyle): AsyncGenerator
   const { columns } = result
   const field = (cell: string | null, column?: ResultColumn): string => {
     if (cell === null || column?.isNumeric === true) return cell ?? ''
-    const inert = style.keepsFormulas || NUMBER.test(cell) ? cell : withoutFormulas(cell)
+    const exact = column?.type === 'BLOB' ? unambiguousBlob(cell) : cell
+    const inert = style.keepsFormulas || NUMBER.test(exact) ? exact : withoutFormulas(exact)
     const text = style.isTerminal ? printable(inert, { lines: true }) : inert
     return text === '' || /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
   }

@@ -61,6 +61,21 @@ test('records that are sent together fail separately, and each failure names its
     assert.equal((await records('t')).map(({ key }) => key).join(''), 'abdf')
   }))
 
+test('a failure says whether its record has left the process', async () => {
+  const { time, producer } = await producerWith(errorCode('REQUEST_TIMED_OUT'))
+  const wereSent: boolean[] = []
+  // Each record fills a batch, and the second batch waits until the first is acknowledged.
+  const records = [0, 1].map(() => ({ partition: 0, value: Buffer.alloc(900_000) }))
+  producer.sendEach('t', records, {
+    stored: () => assert.fail(),
+    failed: (index, _, wasSent) => {
+      wereSent[index] = wasSent
+    },
+  })
+  await time.until(producer.close({ timeoutMs: 1_000 }))
+  assert.deepEqual(wereSent, [true, false])
+})
+
 test('a send waits only as long as its options allow', async () => {
   const { time, producer } = await producerWith(0)
   await assert.rejects(time.until(producer.send('t', { value: 'a' }, { timeoutMs: 50 })), /may still be stored/)

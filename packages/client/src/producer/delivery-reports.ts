@@ -74,8 +74,8 @@ export class RecordReport implements Report<RecordMetadata> {
 /** Receives the outcomes of records that are stored or fail independently of each other. */
 export interface RecordOutcomes {
   stored(count: number): void
-  /** `index` is the record's position in the call. */
-  failed(index: number, error: Error): void
+  /** `index` is the record's position in the call. Without `wasSent`, the record has never left the process. */
+  failed(index: number, error: Error, wasSent: boolean): void
 }
 
 /** Reports on each record of a call, without an object for each. */
@@ -111,7 +111,7 @@ export class EachRecordReport implements Report<void>, Separable {
       isAtomic: true,
       outcome: this.outcome,
       stored: (stored, firstIndex) => this.stored(stored, firstIndex, 1),
-      failed: (error) => this.#fail(index, error),
+      failed: (error, _count, wasSent = false) => this.#fail(index, error, wasSent),
     }
   }
 
@@ -122,12 +122,12 @@ export class EachRecordReport implements Report<void>, Separable {
 
   /** Fails the next records that are in no batch yet, by default all of them. */
   failed(error: Error, count = this.#recordCount - this.#next): void {
-    for (let left = count; left > 0; left--) this.#fail(this.#next++, error)
+    for (let left = count; left > 0; left--) this.#fail(this.#next++, error, false)
   }
 
-  #fail(index: number, error: Error): void {
+  #fail(index: number, error: Error, wasSent: boolean): void {
     this.#error ??= error
-    this.#outcomes.failed(index, error)
+    this.#outcomes.failed(index, error, wasSent)
     this.#complete(1)
   }
 

@@ -188,6 +188,7 @@ export class PartitionQueue {
     this.#topicId = topicId
     this.#sentMs = nowMs
     batch.isInFlight = true
+    batch.wasSent = true
     return batch
   }
 

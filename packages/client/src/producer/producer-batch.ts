@@ -34,7 +34,8 @@ export interface Delivery {
   /** Set if each record of the call has an outcome of its own. */
   readonly separable?: Separable
   stored(stored: Stored, firstIndex: number, count: number): void
-  failed(error: Error, count: number): void
+  /** `wasSent` is set if a request has carried the records. */
+  failed(error: Error, count: number, wasSent?: boolean): void
 }
 
 /** A call that stands for one call for each of its records. Those calls are created only for a batch that fails. */
@@ -88,6 +89,8 @@ export class ProducerBatch {
   /** The sequence number of the first record, or −1 until one is assigned. */
   baseSequence = -1
   isInFlight = false
+  /** Whether the batch has ever been in flight. */
+  wasSent = false
   /** Whether an attempt has had an unknown outcome. */
   hasUnknownAttempt = false
   origin: Origin | null = null
@@ -233,7 +236,8 @@ export class ProducerBatch {
   fail(error: Error, blamed?: Blame): void {
     this.#complete()
     this.separateCalls()
-    for (const span of this.#spans) span.delivery.failed(blamed?.get(span.delivery) ?? error, span.count)
+    const wasSent = this.wasSent || this.origin !== null
+    for (const { delivery, count } of this.#spans) delivery.failed(blamed?.get(delivery) ?? error, count, wasSent)
   }
 
   #compress(): void {

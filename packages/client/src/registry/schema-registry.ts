@@ -6,7 +6,7 @@
 import { nearest, systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import type { Longs, SchemaType } from '@ottla/schemas'
+import type { Input, Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
 import { warnOfUnknown } from '../ignored-options.ts'
 import type { LateFormat } from '../legacy/deprecated-types.ts'
@@ -59,7 +59,7 @@ export interface AvroOptions extends RegistryFormatOptions {
    */
   readonly decimalPrefix?: boolean
   /** Whether values are parsed from the JSON that `ottla consume --decode` prints. @internal */
-  readonly input?: 'values' | 'json'
+  readonly input?: Input
 }
 
 export interface ProtobufOptions extends AvroOptions {

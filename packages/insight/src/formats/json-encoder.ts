@@ -2,10 +2,12 @@
  * Encodes JSON text with a registered schema. It accepts all that the schema decoders print. Numbers keep as much
  * precision as the format allows. A bytes field takes text, `"0x01ff"` or `{"base64": "…"}`.
  */
+import { isBytes } from '@ottla/base'
 import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { SchemaRegistry } from '@ottla/client/registry'
 import { WrittenNumber } from '@ottla/schemas'
+import type { BytesOf } from '@ottla/schemas/text'
 import { isBase64, isValidBase64 } from '../record-json.ts'
 
 /**
@@ -14,6 +16,8 @@ import { isBase64, isValidBase64 } from '../record-json.ts'
  */
 export type JsonEncoder = (json: string, part: Parameters<AsyncFormat<unknown>['encode']>[1]) => Promise<Buffer>
 
+/** Limits the search for base64, so that it cannot overflow the stack. */
+const DEPTH_MAX = 1_000
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
 
 interface JsonEncoderOptions {
@@ -26,32 +30,56 @@ interface JsonEncoderOptions {
   readonly subject?: string | undefined
   /** Converts each parsed value before it is encoded. */
   readonly convert?: ((value: unknown) => unknown) | undefined
+  /** Replaces the default meaning of a string in a bytes field. */
+  readonly bytesOf?: BytesOf | undefined
+}
+
+/** The two steps of a JsonEncoder, for a caller that builds values without JSON text. */
+export interface ValueEncoder {
+  /** Parses JSON without losing digits that the schema type can store. */
+  parse(json: string): unknown
+  /** Returns a promise only while it fetches the schema, so that a bulk load does not wait for each record. */
+  encode(value: unknown, part: Parameters<JsonEncoder>[1]): Buffer | Promise<Buffer>
 }
 
 export function jsonEncoder(registry: SchemaRegistry, options: JsonEncoderOptions): JsonEncoder {
-  const { id, type, message, subject, convert = (value) => value } = options
-  const shared = { input: 'json', ...(subject !== undefined && { subject: () => subject }) } as const
+  const { convert = (value) => value } = options
+  const { parse, encode } = valueEncoder(registry, options)
+  return async (json, part) => await encode(convert(parse(json)), part)
+}
+
+export function valueEncoder(registry: SchemaRegistry, options: Omit<JsonEncoderOptions, 'convert'>): ValueEncoder {
+  const { id, type, message, subject, bytesOf } = options
+  const input = bytesOf === undefined || type === 'JSON' ? 'json' : { bytesOf }
+  const shared = { input, ...(subject !== undefined && { subject: () => subject }) } as const
   const protobuf = () => registry.protobuf(id, { ...shared, ...(message === undefined ? {} : { message }) })
   const format =
     type === 'JSON' ? registry.json(id, shared) : type === 'PROTOBUF' ? protobuf() : registry.avro(id, shared)
-  const parse = type === 'JSON' ? parseVerbatim : parseExact
-  return async (json, part) => {
-    const value = convert(parse(json))
-    try {
-      return Buffer.from(await format.encode(value, part))
-    } catch (error) {
-      // Base64 decoding is only a fallback, because a record or a map may have an ordinary field named "base64".
-      if (type === 'JSON' || error instanceof SchemaRegistryError || !json.includes('"base64"')) throw error
-      return Buffer.from(await format.encode(withBytes(value), part))
-    }
+  const encode = format.encode.bind(format) as ValueEncoder['encode']
+  // Base64 decoding is only a fallback, because a record or a map may have an ordinary field named "base64".
+  const retry = (error: unknown, ...[value, part]: Parameters<typeof encode>): ReturnType<typeof encode> => {
+    if (type === 'JSON' || error instanceof SchemaRegistryError) throw error
+    return encode(withBytes(value, 0), part)
+  }
+  return {
+    parse: type === 'JSON' ? parseVerbatim : parseExact,
+    encode(value, part) {
+      try {
+        const bytes = encode(value, part)
+        return 'then' in bytes ? bytes.catch((error) => retry(error, value, part)) : bytes
+      } catch (error) {
+        return retry(error, value, part)
+      }
+    },
   }
 }
 
-function withBytes(value: unknown): unknown {
+function withBytes(value: unknown, depth: number): unknown {
   if (typeof value !== 'object' || value === null || value instanceof WrittenNumber) return value
-  if (Array.isArray(value)) return value.map(withBytes)
+  if (isBytes(value) || depth > DEPTH_MAX) return value
+  if (Array.isArray(value)) return value.map((item) => withBytes(item, depth + 1))
   if (isBase64(value) && isValidBase64(value.base64)) return Buffer.from(value.base64, 'base64')
-  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, withBytes(member)]))
+  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, withBytes(member, depth + 1)]))
 }
 
 function parseNumbers(json: string, numberOf: (value: number, source: string) => unknown): unknown {
@@ -62,6 +90,7 @@ function parseNumbers(json: string, numberOf: (value: number, source: string) =>
 
 /** Parses JSON so that each number is later serialized exactly as it was written. */
 function parseVerbatim(json: string): unknown {
+  if (Number.isFinite(Number(json)) && String(Number(json)) === json) return Number(json)
   return parseNumbers(json, (value, source) => (String(value) === source ? value : rawJSON(source)))
 }
 

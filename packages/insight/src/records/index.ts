@@ -1,5 +1,5 @@
 /** The entry point for records: search, live view, decoding by schema, and masked fields. */
-export { type JsonEncoder, jsonEncoder } from '../formats/json-encoder.ts'
+export { type JsonEncoder, jsonEncoder, type ValueEncoder, valueEncoder } from '../formats/json-encoder.ts'
 export { protobufJsonConversion } from '../formats/protobuf-json.ts'
 export { sampleOf } from '../formats/samples.ts'
 export {

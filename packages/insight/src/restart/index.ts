@@ -3,7 +3,7 @@
  */
 
 export { ProcessWatch } from './process-watch.ts'
-export { HiddenTopicsError, readReplication, storeWarnings } from './read-replication.ts'
+export { HiddenTopicsError, isOttla, readReplication, storeWarnings } from './read-replication.ts'
 export {
   laggingOn,
   type Replicated,

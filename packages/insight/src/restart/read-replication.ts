@@ -158,6 +158,7 @@ async function readQuorum(client: Client, call: Call): Promise<{ leaderId: numbe
   const error = errorOf('find the controller', response.errorCode || row!.errorCode)
   if (error !== null) throw error
   const { leaderId, currentVoters } = row!
+  // Ottla lists every broker as a voter, but needs no majority of them.
   if (await isOttla(client, call)) return { leaderId, voters: null }
   const latestMs = Math.max(...currentVoters.map(({ lastCaughtUpTimestamp }) => lastCaughtUpTimestamp))
   const caughtUp = currentVoters.filter(
@@ -174,8 +175,8 @@ async function readQuorum(client: Client, call: Call): Promise<{ leaderId: numbe
   return { leaderId, voters }
 }
 
-/** Ottla lists every broker as a voter, but needs no majority of them. */
-async function isOttla(client: Client, { signal }: Call): Promise<boolean> {
+/** Only Ottla's brokers have Ottla's own APIs. */
+export async function isOttla(client: Client, { signal }: Call): Promise<boolean> {
   const version = client.connections.any({ signal }).then((connection) => connection.versionOf(DescribeTaskFailures))
   return (await version.catch(nullIfUnsupported)) !== null
 }

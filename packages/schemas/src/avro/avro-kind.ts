@@ -65,7 +65,7 @@ export class AvroKind implements SchemaKind {
 
   /** JSON input is what `ottla consume --decode` prints, which has Connect's types converted. */
   #typeOf({ text, references }: RegisteredSchema): AvroType {
-    const { connectTypes = this.#options.input === 'json' } = this.#options
+    const { connectTypes = (this.#options.input ?? 'values') !== 'values' } = this.#options
     const texts = references.map((reference) => reference.text)
     return parseAvro(text, texts, { connectTypes })
   }

@@ -43,7 +43,7 @@ export function avroWriter(type: AvroType, input: Input = 'values', decimalPrefi
   if (type.kind !== 'bytes' || hasPrefix === true) return new Compiler(input).write(type)
   // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
   const { logical } = type
-  if (logical === null) return (to, value) => to.bytes(bytesFrom(input === 'json' ? fromJson('bytes', value) : value))
+  if (logical === null) return (to, value) => to.bytes(bytesFrom(fromJson('bytes', value, input)))
   if (hasPrefix === false) return (to, value) => to.bytes(decimalBytes(logical, value))
   return (to, value) => to.bytes(unambiguous(decimalBytes(logical, value)))
 }
@@ -77,7 +77,8 @@ class Compiler {
   }
 
   #converting({ kind, logical }: PrimitiveType | FixedType, write: Write): Write {
-    return this.#input === 'json' && logical === null ? (to, value) => write(to, fromJson(kind, value)) : write
+    const input = this.#input
+    return input !== 'values' && logical === null ? (to, value) => write(to, fromJson(kind, value, input)) : write
   }
 
   #record(type: RecordType): Write {
@@ -154,18 +155,31 @@ class Compiler {
   #union(type: UnionType): Write {
     const writers = type.branches.map((branch) => this.write(branch))
     const chooser = branchChooser(type, writers)
-    const branchOf = this.#input === 'json' ? withJsonForms(type, chooser) : chooser
+    const input = this.#input
+    const branchOf = input === 'values' ? chooser : withJsonForms(type, { branchOf: chooser, input })
     const names = type.names.map((name, index) => ({ short: name, full: fullName(type.branches[index]!) }))
     const hasNames = names.some(({ short }) => short !== null)
-    return (to, value) => {
+    const write: Write = (to, value) => {
       const isNamed = hasNames && hasProperties(value)
-      const key = isNamed ? onlyKey(value) : null
+      const key = isNamed ? onlyKey(value, input) : null
       const index = isNamed
         ? names.findIndex(({ short, full }) => short !== null && key !== null && (short === key || full === key))
         : branchOf(value)
       if (index < 0) throw wrongType(isNamed ? `one of ${choices(type)}` : unionText(type), value)
       to.zigzag(index)
       writers[index]!(to, isNamed ? value[key!] : value)
+    }
+    const only = type.branches.findIndex(({ kind }) => kind !== 'null')
+    if (hasNames || only < 0 || type.branches.findLastIndex(({ kind }) => kind !== 'null') > only) return write
+    // An optional value has only one possible branch, so it needs no test unless it turns out not to match.
+    return (to, value) => {
+      if (value === null || value === undefined) return write(to, value)
+      try {
+        to.zigzag(only)
+        writers[only]!(to, value)
+      } catch (error) {
+        throw branchOf(value) < 0 ? wrongType(unionText(type), value) : error
+      }
     }
   }
 }
@@ -189,13 +203,16 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
 }
 
 /** A JSON form, such as text for bytes, selects a branch only if no branch takes the value as it is. */
-function withJsonForms({ branches }: UnionType, branchOf: (value: unknown) => number): (value: unknown) => number {
+function withJsonForms(
+  { branches }: UnionType,
+  { branchOf, input }: { branchOf: (value: unknown) => number; input: Input },
+): (value: unknown) => number {
   const tests = branches.map((branch) => ({ kind: branch.kind, fits: testOf(branch) }))
   // A double is preferred to a float, as in `branchChooser`.
   const order = tests.toSorted((a, b) => Number(a.kind === 'float') - Number(b.kind === 'float'))
   return (value) => {
     const index = branchOf(value)
-    return index >= 0 ? index : tests.indexOf(order.find(({ kind, fits }) => fits(fromJson(kind, value)))!)
+    return index >= 0 ? index : tests.indexOf(order.find(({ kind, fits }) => fits(fromJson(kind, value, input)))!)
   }
 }
 
@@ -240,8 +257,10 @@ function fullName(type: AvroType): string | null {
   return type.kind === 'record' ? type.name : null
 }
 
-function onlyKey(value: Properties): string | null {
-  const [key, ...others] = Object.keys(value)
+/** In the JSON of `ottla sql`, the other branches of a union are present, and null. */
+function onlyKey(value: Properties, input: Input): string | null {
+  const keys = Object.keys(value)
+  const [key, ...others] = input === 'values' || keys.length === 1 ? keys : keys.filter((one) => value[one] !== null)
   return key === undefined || others.length > 0 ? null : key
 }
 
@@ -377,7 +396,8 @@ function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): num
   if (ms !== null || typeof value === 'string') {
     const stored = ms === null ? timeOfText(value as string, time) : BigInt(ms) * 10n ** BigInt(time.digits - 3)
     if (BigInt.asIntN(LONG_BITS, stored) !== stored) throw new ValueError('the time is out of range for its type')
-    return stored
+    // A number is written much faster than a bigint.
+    return Number.isSafeInteger(Number(stored)) ? Number(stored) : stored
   }
   if (typeof value === 'number' || typeof value === 'bigint') return integerFrom(value, kind)
   throw wrongType(time.of === 'instant' ? 'a Date' : `a ${time.of === 'date' ? 'date' : 'time'} as text`, value)

@@ -1,6 +1,6 @@
 /**
  * Describes what the fields of a schema take, in the same terms for every schema type. A caller that has only text,
- * such as the cells of a CSV file, builds from it the JSON that the encoders accept.
+ * such as the cells of a CSV file, converts it with `TextReader`.
  */
 import type { StoredTime } from '../value-maker.ts'
 
@@ -19,6 +19,14 @@ export interface FieldType {
   readonly none?: 'null' | 'absent' | undefined
   /** The maximum number of decimal places, of a decimal or of a time's seconds. */
   readonly scale?: number
+  /** Whether the text stands for bytes. */
+  readonly isBytes?: boolean
+  /** Whether the field takes other types besides text. */
+  readonly isMixed?: boolean
+  /** How Avro stores a time. */
+  readonly time?: StoredTime
+  /** The types within a list, a map or a record. It is a function because a type may be recursive. */
+  readonly parts?: () => { readonly items: FieldType } | RecordFields
 }
 
 export interface NamedField extends FieldType {
@@ -43,7 +51,18 @@ export function unionOf(branches: readonly FieldType[]): FieldType {
   if (present.length === 0) return NULL
   if (present.length === 1) return { ...present[0]!, none }
   const kinds = [...new Set(present.map(({ kind }) => kind))]
+  const texts = present.filter(({ kind }) => kind === 'text')
+  const isMixed = kinds.length > 1 || texts.some((text) => text.isMixed)
+  if (texts.length > 0) return { kind: 'text', none, isMixed, isBytes: texts.every((text) => text.isBytes) }
   if (kinds.length === 1) return { kind: kinds[0]!, none }
-  if (kinds.includes('text')) return { kind: 'text', none }
   return { kind: kinds.every((kind) => NUMBERS.has(kind)) ? 'number' : 'json', none }
+}
+
+/** Returns a function that calls `make` on its first call, and then returns the same result. */
+export function once<T extends object>(make: () => T): () => T {
+  let made: T | undefined
+  return () => {
+    made ??= make()
+    return made
+  }
 }

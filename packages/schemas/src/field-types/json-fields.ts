@@ -8,14 +8,22 @@ import type { Draft } from '../json-definition/keywords.ts'
 import { declaredDraft, type Resource, SchemaIndex } from '../json-definition/schema-index.ts'
 import { isObject, JsonNumber, type JsonObject, type JsonValue, readJson } from '../json-tree.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
-import { type FieldKind, type FieldType, type NamedField, NULL, type RecordFields, unionOf } from './field-type.ts'
+import {
+  type FieldKind,
+  type FieldType,
+  type NamedField,
+  NULL,
+  once,
+  type RecordFields,
+  unionOf,
+} from './field-type.ts'
 
 interface Subschema<Json = JsonValue | undefined> {
   readonly json: Json
   readonly resource: Resource
 }
 
-const ANY: FieldType = { kind: 'text', none: 'null' }
+const ANY: FieldType = { kind: 'text', none: 'null', isMixed: true }
 const KINDS = new Map<unknown, FieldKind>([
   ['string', 'text'],
   ['boolean', 'boolean'],
@@ -88,11 +96,19 @@ class Types {
       values.length > 0
         ? values.map(typeOfValue)
         : names.length > 0
-          ? names.map((name) => namedType(name, json))
+          ? names.map((name) => this.#withParts(name, { json, resource }))
           : choices.map((choice) => choice ?? ANY)
     const type = branches.length === 0 ? null : unionOf(branches)
     this.#known.set(json, type)
     return type
+  }
+
+  #withParts(name: JsonValue, schema: Subschema<JsonObject>): FieldType {
+    const { json, resource } = schema
+    if (name === 'object') return { kind: 'json', parts: once(() => this.fieldsOf(schema)) }
+    if (name !== 'array') return namedType(name, json)
+    const items = json.has('prefixItems') ? undefined : json.get('items')
+    return { kind: 'json', parts: once(() => ({ items: this.typeOf([{ json: items, resource }]) ?? ANY })) }
   }
 
   /** Returns the schemas, and those that they include with `$ref` and `allOf`. */

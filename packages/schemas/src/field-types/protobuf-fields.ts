@@ -2,10 +2,10 @@
 import protobuf, { type Field } from 'protobufjs'
 import { fieldNames } from '../protobuf/field-names.ts'
 import { isWrapper } from '../protobuf/protobuf-json.ts'
-import { isDecimalMessage } from '../protobuf/protobuf-reader.ts'
+import { isDecimalMessage, isMapEntry } from '../protobuf/protobuf-reader.ts'
 import { namedMessage, parseProtobuf } from '../protobuf/protobuf-schema.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
-import type { FieldKind, RecordFields } from './field-type.ts'
+import { type FieldKind, type FieldType, once, type RecordFields } from './field-type.ts'
 
 const KINDS: Readonly<Record<string, FieldKind>> = {
   string: 'text',
@@ -20,12 +20,15 @@ const KINDS: Readonly<Record<string, FieldKind>> = {
 }
 
 export function protobufFields({ text, references }: RegisteredSchema, message: string | null): RecordFields {
-  const { type } = namedMessage(parseProtobuf(text, references), message)
+  return fieldsOf(namedMessage(parseProtobuf(text, references), message).type)
+}
+
+function fieldsOf(type: protobuf.Type): RecordFields {
   const protoNames = fieldNames(type, 'proto')
   return {
     fields: Array.from(fieldNames(type, 'json'), ([field, name]) => ({
+      ...typeOf(field),
       names: [name, protoNames.get(field)!],
-      kind: kindOf(field),
       none: canBeAbsent(field) ? 'absent' : undefined,
     })),
   }
@@ -36,10 +39,18 @@ function canBeAbsent({ required, repeated, map, hasPresence, resolvedType }: Fie
   return !required && (repeated || map || hasPresence || resolvedType instanceof protobuf.Type)
 }
 
-function kindOf({ type, resolvedType, repeated, map }: Field): FieldKind {
-  if (repeated || map) return 'json'
-  if (resolvedType === null) return KINDS[type] ?? 'integer'
-  if (!(resolvedType instanceof protobuf.Type)) return 'symbol'
-  if (isWrapper(resolvedType)) return kindOf(resolvedType.fields['value']!)
-  return isDecimalMessage(resolvedType) ? 'decimal' : (KINDS[resolvedType.fullName] ?? 'json')
+function typeOf(field: Field): FieldType {
+  const item = field.map ? field : isMapEntry(field) ? field.resolvedType.fields['value']! : null
+  if (item !== null) return { kind: 'json', parts: once(() => ({ fields: [], others: singleType(item) })) }
+  return field.repeated ? { kind: 'json', parts: once(() => ({ items: singleType(field) })) } : singleType(field)
+}
+
+function singleType({ type, resolvedType }: Field): FieldType {
+  if (resolvedType === null) return { kind: KINDS[type] ?? 'integer', isBytes: type === 'bytes' }
+  if (!(resolvedType instanceof protobuf.Type)) return { kind: 'symbol' }
+  if (isDecimalMessage(resolvedType)) return { kind: 'decimal' }
+  const parts = once(() => fieldsOf(resolvedType))
+  if (isWrapper(resolvedType)) return { ...singleType(resolvedType.fields['value']!), parts }
+  const kind = KINDS[resolvedType.fullName] ?? 'json'
+  return kind === 'instant' ? { kind } : { kind, parts }
 }

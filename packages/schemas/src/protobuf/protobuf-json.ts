@@ -5,6 +5,7 @@
 import { getOrInsert } from '@ottla/base'
 import protobuf, { type Field } from 'protobufjs'
 import { hasProperties, type Properties } from '../exact-values.ts'
+import type { Input } from '../json-input.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { ValueError, wrongType } from '../value-error.ts'
 import { rounded, WrittenNumber } from '../written-number.ts'
@@ -12,6 +13,8 @@ import { fieldNames } from './field-names.ts'
 import { isMapEntry } from './protobuf-reader.ts'
 import { namedMessage, parseProtobuf } from './protobuf-schema.ts'
 import { MessageWriter, part } from './protobuf-writer.ts'
+
+export { base64Bytes } from '../text/bytes.ts'
 
 export interface ProtobufJsonOptions {
   /** Null for the first message. */
@@ -43,8 +46,8 @@ export function protobufJsonReader(
  * write. The second is tried if a value is not of the first. A part that has another meaning in each kind is then
  * rejected: a string in a bytes field, and an object that could spell out the fields of a Struct or a Value.
  */
-export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array {
-  const writer = new MessageWriter('json')
+export function jsonWriter(type: protobuf.Type, input: Input): (value: unknown) => Uint8Array {
+  const writer = new MessageWriter(input)
   let doubt: string | null = null
   const reader = new JsonReader(
     (text) => {
@@ -71,12 +74,6 @@ export function jsonWriter(type: protobuf.Type): (value: unknown) => Uint8Array 
 
 export function isWrapper(type: protobuf.Type): boolean {
   return type.name.endsWith('Value') && WRAPPER.test(type.fullName)
-}
-
-/** Accepts both alphabets, with or without padding, as Protobuf's libraries do. Throws ValueError. */
-export function base64Bytes(text: string): Buffer {
-  if (!/^[\w+/-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1) throw wrongType('base64', text)
-  return Buffer.from(text, 'base64')
 }
 
 class JsonReader {

@@ -35,7 +35,7 @@ export class ProtobufKind implements SchemaKind {
       recordName: type.fullName.replace(/^\./, ''),
       messageIndexes: encodeIndexes(messageIndexes),
       indexesDependOnText: isNestedInTypeWithMap(type),
-      encode: this.#input === 'json' ? jsonWriter(type) : (value) => writer.write(type, value),
+      encode: this.#input === 'values' ? (value) => writer.write(type, value) : jsonWriter(type, this.#input),
     }
   }
 

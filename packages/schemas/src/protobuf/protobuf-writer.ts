@@ -28,6 +28,8 @@ interface Names {
   readonly json: ReadonlyMap<Field, string>
   /** Maps a JSON name to the legacy name of its field if they differ, and the reverse. */
   readonly otherNames: ReadonlyMap<string, string>
+  /** protobufjs recomputes a full name on each access. */
+  readonly isTimestamp: boolean
 }
 
 export class MessageWriter {
@@ -45,10 +47,10 @@ export class MessageWriter {
 
   #message(type: protobuf.Type, value: unknown, depth: number): Properties {
     if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
-    if (!hasProperties(value) && type.fullName === '.google.protobuf.Timestamp') return timestamp(value)
+    if (!hasProperties(value) && this.#namesOf(type).isTimestamp) return timestamp(value)
     if (isDecimalInput(value) && isDecimalMessage(type)) return decimal(type, value)
     if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
-    const names = getOrInsert(this.#names, type, () => namesOf(type))
+    const names = this.#namesOf(type)
     // Without a prototype, protobufjs cannot mistake an inherited `constructor` for a field.
     const stored: Record<string, unknown> = Object.create(null)
     for (const [name, given] of [...Object.entries(value), ...gettersOf(names, value)]) {
@@ -62,6 +64,10 @@ export class MessageWriter {
     }
     check(type, stored)
     return stored
+  }
+
+  #namesOf(type: protobuf.Type): Names {
+    return getOrInsert(this.#names, type, () => namesOf(type))
   }
 
   #field(field: Field, value: unknown, depth: number): unknown {
@@ -91,7 +97,7 @@ export class MessageWriter {
   #single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
     if (resolvedType instanceof protobuf.Type) return this.#message(resolvedType, value, depth)
     if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
-    return scalar(type, this.#input === 'json' ? fromJson(type, value) : value)
+    return scalar(type, fromJson(type, value, this.#input))
   }
 }
 
@@ -106,6 +112,7 @@ function namesOf(type: protobuf.Type): Names {
   const all = [json, fieldNames(type, 'legacy'), fieldNames(type, 'proto')]
   return {
     json,
+    isTimestamp: type.fullName === '.google.protobuf.Timestamp',
     otherNames: new Map(
       renamedFields(json).flatMap(
         ([a, b]) =>

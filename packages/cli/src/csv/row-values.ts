@@ -1,11 +1,13 @@
-/** Assigns the columns of a CSV file to the fields of the key and the value, and builds their JSON from a row. */
+/** Assigns the columns of a CSV file to the fields of the key and the value, and builds both from a row. */
 import { nearest } from '@ottla/base'
 import type { FieldType, NamedField, RecordFields } from '@ottla/schemas/field-types'
 import { UsageError } from '../arguments.ts'
 import { CommandError } from '../exit-codes.ts'
+import type { PartSchema } from '../schemas/record-encoding.ts'
 import type { CellReader, Column } from './cells.ts'
-import { type Header, looseName, shown } from './header.ts'
-import type { Dialect, Row } from './rows.ts'
+import { type Header, looseName, shown, type Warn } from './header.ts'
+import { jsonText, verbatim } from './json-text.ts'
+import type { Dialect, Row } from './row.ts'
 
 /** Each option may be repeated, and may list several columns with commas. */
 export interface ColumnOptions {
@@ -15,28 +17,28 @@ export interface ColumnOptions {
   readonly ignoreFields?: readonly string[] | undefined
 }
 
-export interface RowJsonOptions extends ColumnOptions {
+export interface RowValuesOptions extends ColumnOptions {
   readonly types: { readonly key?: RecordFields | FieldType; readonly value?: RecordFields | FieldType }
   readonly dialect: Dialect
   readonly cells: CellReader
+  readonly warn: Warn
 }
 
 interface Member {
   readonly column: Column
-  /** The field's name in JSON, with its colon. */
-  readonly prefix: string
+  readonly field: string
 }
 
 const NAMES_SHOWN_MAX = 30
 
-export class RowJson {
+export class RowValues {
   readonly #header: Header
-  readonly #options: RowJsonOptions
+  readonly #options: RowValuesOptions
   readonly #key: Column | readonly Member[] | null
   readonly #value: Column | readonly Member[]
 
   /** Throws if an option names no column, or if a column has no field. */
-  constructor(header: Header, options: RowJsonOptions) {
+  constructor(header: Header, options: RowValuesOptions) {
     this.#header = header
     this.#options = options
     const { types, keyField, ignoreFields } = options
@@ -46,7 +48,7 @@ export class RowJson {
     const used = all.filter(({ index }) => !ignored.includes(index))
     this.#value =
       types.value === undefined
-        ? used.map((one) => memberOf(one, one.name))
+        ? used.map((column) => ({ column, field: column.name }))
         : this.#typed(used, { part: 'value', optional: keys })
     const keyColumns = keys.map((key) => all.find(({ index }) => index === key)!)
     if (keys.length === 0) this.#key = null
@@ -55,34 +57,55 @@ export class RowJson {
     else {
       const inValue = 'index' in this.#value ? [this.#value] : this.#value.map(({ column }) => column)
       const column = inValue.find(({ index }) => index === keys[0]) ?? keyColumns[0]!
-      this.#key = { ...column, type: { ...column.type, none: 'null' }, keepsEmpty: false }
+      this.#key = { ...column, type: { ...column.type, none: 'null', isBytes: false }, keepsEmpty: false }
     }
   }
 
-  /** Returns JSON if the key has a schema, and otherwise the text of the field's value. Null if there is no key. */
-  keyOf(row: Row): string | null {
-    const json = this.#key === null ? null : this.#jsonOf(row, this.#key)
-    if (json === null || this.#options.types.key !== undefined) return json
-    if (!json.startsWith('"')) return json
-    return json.includes('\\') ? JSON.parse(json) : json.slice(1, -1)
-  }
-
-  valueOf(row: Row): string | null {
-    return this.#jsonOf(row, this.#value)
-  }
-
-  #jsonOf(row: Row, source: Column | readonly Member[]): string | null {
-    const { cells } = this.#options
+  /** Returns a function that gives a row's part as JSON, or as its plain text if it is a key without a schema. */
+  textReader(part: 'key' | 'value'): (row: Row) => string | null {
+    const source = part === 'key' ? this.#key : this.#value
+    const readerOf = (column: Column) => this.#options.cells.readerOf(column, { header: this.#header, parse: verbatim })
+    if (source === null) return () => null
     if ('index' in source) {
-      const json = cells.jsonOf(row, source, this.#header) ?? 'null'
-      return json === 'null' ? null : json
+      const read = readerOf(source)
+      const isPlain = this.#options.types[part] === undefined
+      return (row) => {
+        const value = read(row) ?? null
+        return value === null || (isPlain && typeof value === 'string') ? value : jsonText(value)
+      }
     }
-    let members = ''
-    for (const { column, prefix } of source) {
-      const json = cells.jsonOf(row, column, this.#header)
-      if (json !== undefined) members += members === '' ? prefix + json : `,${prefix}${json}`
+    const members = source.map(({ column, field }) => ({ prefix: `${JSON.stringify(field)}:`, read: readerOf(column) }))
+    return (row) => {
+      let text = ''
+      for (const { prefix, read } of members) {
+        const value = read(row)
+        if (value !== undefined) text += (text === '' ? prefix : `,${prefix}`) + jsonText(value)
+      }
+      return `{${text}}`
     }
-    return `{${members}}`
+  }
+
+  /** Returns a function that gives a row's part as the value that its encoder takes, or null. */
+  valueReader(part: 'key' | 'value', { parse, convert }: PartSchema): (row: Row) => unknown {
+    const source = part === 'key' ? this.#key : this.#value
+    const { cells } = this.#options
+    const header = this.#header
+    if (source === null) return () => null
+    if ('index' in source) return cells.readerOf(source, { header, parse })
+    const members = source.map(({ column, field }) => {
+      const convertField = convert && ((value: unknown) => Object.values(convert({ [field]: value }) as object)[0])
+      return { field, read: cells.readerOf(column, { header, parse, convert: convertField }) }
+    })
+    // An assignment to `__proto__` would set the prototype of an ordinary object.
+    const hasProto = members.some(({ field }) => field === '__proto__')
+    return (row) => {
+      const record: Record<string, unknown> = hasProto ? Object.create(null) : {}
+      for (const { field, read } of members) {
+        const value = read(row)
+        if (value !== undefined) record[field] = value
+      }
+      return record
+    }
   }
 
   #untypedColumns(): Column[] {
@@ -110,7 +133,7 @@ export class RowJson {
       throw new CommandError(`The ${part}'s schema is not a record, so it takes one column, not ${own.length}`)
     }
     const taken = new Map<string, string>()
-    return columns.flatMap((column) => {
+    const members = columns.flatMap((column): Member[] => {
       const { name, index } = column
       const field = fieldNamed(name, schema.fields)
       const type = field ?? schema.others
@@ -123,8 +146,22 @@ export class RowJson {
           `The columns ${shown(other)} and ${shown(name)} both match the field ${shown(target)}. Omit one with --ignore-fields`,
         )
       taken.set(target, name)
-      return [memberOf(withType(column, type), target)]
+      return [{ column: withType(column, type), field: target }]
     })
+    // A column that the user has omitted is no surprise.
+    const omitted = this.#indexesOf(this.#options.ignoreFields, '--ignore-fields').map((i) => this.#header.names[i]!)
+    const known = new Set(omitted.map((name) => fieldNamed(name, schema.fields)))
+    const missing = schema.fields.filter((field) => !taken.has(field.names[0]) && !known.has(field))
+    if (missing.length > 0) {
+      const names = listed(missing.map(({ names }) => names[0]))
+      const fields =
+        missing.length === 1 ? `field ${names}, which gets its default` : `fields ${names}, which get their defaults`
+      this.#options.warn(
+        `missing ${part}`,
+        `No column has the ${part}'s ${fields} in every record. To rename the columns, add --fields`,
+      )
+    }
+    return members
   }
 
   #noField(name: string, { part, fields }: { part: string; fields: readonly NamedField[] }): CommandError {
@@ -148,10 +185,6 @@ export class RowJson {
       throw new CommandError(`${option}: there is no column ${shown(name)}. The columns are ${known}.${advice}`)
     })
   }
-}
-
-function memberOf(column: Column, field: string): Member {
-  return { column, prefix: `${JSON.stringify(field)}:` }
 }
 
 /** Returns the field with this name, or else the only one whose name differs in case, spaces or underscores. */

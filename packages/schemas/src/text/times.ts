@@ -2,10 +2,9 @@
  * Reads dates and times as spreadsheets write them, and returns ISO 8601. Neither the order of day and month nor the
  * zone is ever guessed, and the machine's zone has no effect.
  */
-import { BoundedMap } from '@ottla/base'
-import { DAY_MS, formatIsoTime, parseIsoTime } from '@ottla/base/time'
-import { UsageError } from '../arguments.ts'
-import { CellError } from './cell-error.ts'
+import { BoundedMap, getOrInsert } from '@ottla/base'
+import { DAY_MS, formatIsoTime, parseIsoTime, readIsoTime, type WrittenTime } from '@ottla/base/time'
+import { TextError } from './text-error.ts'
 
 export type DateFormat = 'dmy' | 'mdy' | 'ymd' | 'unix' | 'unix-ms'
 /** `any`: a date if the cell has no time of day, and otherwise an instant. */
@@ -14,15 +13,8 @@ export type TimeKind = 'instant' | 'local' | 'date' | 'clock' | 'any'
 export interface TimeOptions {
   readonly dateFormat?: DateFormat | undefined
   readonly timeZone?: string | undefined
-}
-
-interface WrittenTime {
-  /** The date and the whole seconds as the cell shows them, counted as if they were in UTC. */
-  readonly wallMs: number
-  /** The fraction of the second, with its point. */
-  readonly fraction: string
-  readonly hasClock: boolean
-  readonly offsetMs: number | null
+  /** Which instant a time means if the zone's clocks show it twice. By default, such a time is an error. */
+  readonly repeatedHour?: 'earlier' | 'later' | undefined
 }
 
 const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?)?(?:\s?(?<half>[ap])\.?m\.?)?`
@@ -36,7 +28,7 @@ const DATE_TIME = new RegExp(
 /** ISO 8601 without separators. */
 const BASIC = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)/
 const DATE = /^(\d{1,4}|[a-z]{3,9})(?:[-/.,年]\s?|\s)(\d\d?|[a-z]{3,9})(?:[-/.,月]\s?|\s)(\d{1,4})[.日]?$/i
-/** The usual form of an instant. Its day may still be missing from the calendar. */
+/** The form in which an instant is returned. */
 const ISO_UTC = /^\d{4}-\d\d-\d\dT([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?Z$/
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 /** As in POSIX, a year of two digits is between 1969 and 2068. */
@@ -51,44 +43,60 @@ export class TimeReader {
   readonly #zone: Zone | null
   /** A file has far fewer days than rows. */
   readonly #days = new BoundedMap<string, number>(DAYS_CACHED_MAX)
+  readonly #dayTexts = new BoundedMap<number, string>(DAYS_CACHED_MAX)
 
-  /** Throws UsageError for an unknown zone. */
-  constructor({ dateFormat, timeZone }: TimeOptions) {
+  /** Throws RangeError for an unknown zone. */
+  constructor({ dateFormat, timeZone, repeatedHour }: TimeOptions) {
     this.#format = dateFormat
-    this.#zone = timeZone === undefined ? null : new Zone(timeZone)
+    this.#zone = timeZone === undefined ? null : new Zone(timeZone, repeatedHour)
   }
 
-  /** Throws CellError. */
+  /** Throws TextError. */
   read(cell: string, kind: TimeKind): string {
     if (kind === 'clock') return clockText(cell)
-    if (kind !== 'date' && kind !== 'local' && ISO_UTC.test(cell) && this.#days.has(cell.slice(0, 10))) return cell
-    const { wallMs, fraction, hasClock, offsetMs } = this.#parse(cell)
+    const { wallMs, fraction: digits, hasClock, offsetMs } = readIsoTime(cell) ?? this.#parse(cell)
+    if (kind !== 'date' && kind !== 'local' && ISO_UTC.test(cell)) return cell
+    const fraction = digits === '' ? '' : `.${digits}`
     if (kind === 'date' || (kind === 'any' && !hasClock)) {
       if (wallMs % DAY_MS !== 0 || /[1-9]/.test(fraction))
-        throw new CellError('has a time of day, but its field is a date')
-      return formatIsoTime(wallMs).slice(0, -'T00:00:00.000Z'.length)
+        throw new TextError('has a time of day, but its field is a date')
+      return this.#dayText(wallMs)
     }
     if (kind === 'local') {
-      if (offsetMs !== null) throw new CellError('has a time zone, but its field is a local time')
-      return secondsText(wallMs) + fraction
+      if (offsetMs !== null) throw new TextError('has a time zone, but its field is a local time')
+      return this.#secondsText(wallMs) + fraction
     }
-    if (offsetMs !== null) return `${secondsText(wallMs - offsetMs)}${fraction}Z`
-    if (this.#zone !== null) return `${secondsText(this.#zone.instantMs(wallMs))}${fraction}Z`
-    throw new CellError('has no time zone. Specify it, such as --time-zone UTC or --time-zone Europe/Berlin')
+    if (offsetMs !== null) return `${this.#secondsText(wallMs - offsetMs)}${fraction}Z`
+    if (this.#zone !== null) return `${this.#secondsText(this.#zone.instantMs(wallMs))}${fraction}Z`
+    throw new TextError('has no time zone. Specify it, such as --time-zone UTC or --time-zone Europe/Berlin')
   }
 
+  #secondsText(timeMs: number): string {
+    const dayMs = Math.floor(timeMs / DAY_MS) * DAY_MS
+    return `${this.#dayText(dayMs)}T${timeOfDayText(timeMs - dayMs)}`
+  }
+
+  #dayText(dayMs: number): string {
+    return getOrInsert(this.#dayTexts, dayMs / DAY_MS, () => {
+      const text = formatIsoTime(dayMs)
+      if (!text.includes('T')) throw new TextError('is too far from the present')
+      return text.slice(0, text.indexOf('T'))
+    })
+  }
+
+  /** Reads the forms that are not ISO 8601. */
   #parse(cell: string): WrittenTime {
     const format = this.#format
     if (/^-?\d+(\.\d+)?$/.test(cell)) {
       if (format === 'unix' || format === 'unix-ms') return unixTime(cell, format)
       if (format === undefined || cell.length !== 8)
-        throw new CellError(
+        throw new TextError(
           'is a number. For a Unix time, add --date-format unix or unix-ms. For 20240301, add --date-format ymd. For a serial number of a spreadsheet, export the column as dates',
         )
     }
     const parts = DATE_TIME.exec(cell.replace(BASIC, '$1-$2-$3T$4:$5:$6'))?.groups
-    if (parts === undefined) throw new CellError(NOT_A_TIME)
-    const { date = '', hour, fraction, offset } = parts
+    if (parts === undefined) throw new TextError(NOT_A_TIME)
+    const { date = '', hour, fraction = '', offset } = parts
     let dayMs = this.#days.get(date)
     if (dayMs === undefined) {
       dayMs = dayMsOf(date, format)
@@ -96,7 +104,7 @@ export class TimeReader {
     }
     return {
       wallMs: dayMs + (hour === undefined ? 0 : clockMs(parts)),
-      fraction: fraction === undefined ? '' : `.${fraction}`,
+      fraction,
       hasClock: hour !== undefined,
       offsetMs: offset === undefined ? null : offsetMsOf(offset),
     }
@@ -107,16 +115,16 @@ function dayMsOf(date: string, format: DateFormat | undefined): number {
   // With another century, 20120301 would be a day of the year 301.
   const digits = format === 'ymd' ? /^(\d{4})(\d\d)(\d\d)$/ : /^(\d\d)(\d\d)((?:19|20)\d\d)$/
   const parts = (DATE.exec(date) ?? digits.exec(date))?.slice(1)
-  if (parts === undefined) throw new CellError(NOT_A_TIME)
+  if (parts === undefined) throw new TextError(NOT_A_TIME)
   const order = evidentOrder(parts) ?? format
   if (order !== 'dmy' && order !== 'mdy' && order !== 'ymd')
-    throw new CellError('needs the order of day, month and year. Add --date-format dmy, mdy or ymd')
+    throw new TextError('needs the order of day, month and year. Add --date-format dmy, mdy or ymd')
   const [year, month, day] = ['y', 'm', 'd'].map((letter) => parts[order.indexOf(letter)]!) as [string, string, string]
   const century = year.length === 2 ? (Number(year) < CENTURY_PIVOT ? '20' : '19') : ''
   const number = Number(month) || MONTHS.findIndex((name) => name.startsWith(month.toLowerCase())) + 1
   const iso = `${century}${year}-${String(number).padStart(2, '0')}-${day.padStart(2, '0')}`
   const dayMs = /^\d{4}-\d\d-\d\d$/.test(iso) ? parseIsoTime(iso) : null
-  if (dayMs === null) throw new CellError(`is not a day of the calendar in the order ${order}`)
+  if (dayMs === null) throw new TextError(`is not a day of the calendar in the order ${order}`)
   return dayMs
 }
 
@@ -130,22 +138,22 @@ function evidentOrder([first = '', second = '', third = '']: readonly string[]):
 function clockMs({ hour, minute, second = '0', half }: Readonly<Record<string, string | undefined>>): number {
   const [hours, minutes, seconds] = [Number(hour), Number(minute), Number(second)]
   if (hours > (half === undefined ? 23 : 12) || minutes > 59 || seconds > 59)
-    throw new CellError('has no valid time of day')
+    throw new TextError('has no valid time of day')
   const hourOfDay = half === undefined ? hours : (hours % 12) + (half.toLowerCase() === 'p' ? 12 : 0)
   return (hourOfDay * 60 + minutes) * MINUTE_MS + seconds * SECOND_MS
 }
 
 function clockText(cell: string): string {
   const parts = ONLY_CLOCK.exec(cell)?.groups
-  if (parts === undefined) throw new CellError('is not a time of day like 23:30:00')
+  if (parts === undefined) throw new TextError('is not a time of day like 23:30:00')
   const { fraction } = parts
-  return secondsText(clockMs(parts)).slice('1970-01-01T'.length) + (fraction === undefined ? '' : `.${fraction}`)
+  return timeOfDayText(clockMs(parts)) + (fraction === undefined ? '' : `.${fraction}`)
 }
 
 /** Also reads what Intl prints. Offsets before 1900 have seconds. */
 function offsetMsOf(text: string): number {
   const [, sign, hours = 0, minutes = 0, seconds = 0] = /([-+])(\d\d):?(\d\d)?:?(\d\d)?$/.exec(text) ?? []
-  if (Number(hours) > 23 || Number(minutes) > 59) throw new CellError('has no valid offset from UTC')
+  if (Number(hours) > 23 || Number(minutes) > 59) throw new TextError('has no valid offset from UTC')
   return (sign === '-' ? -1 : 1) * ((Number(hours) * 60 + Number(minutes)) * MINUTE_MS + Number(seconds) * SECOND_MS)
 }
 
@@ -155,32 +163,39 @@ function unixTime(cell: string, format: 'unix' | 'unix-ms'): WrittenTime {
   const [count, perSecond] = [BigInt(whole + written), 10n ** BigInt(digits)]
   const part = ((count % perSecond) + perSecond) % perSecond
   const wallMs = Number((count - part) / perSecond) * SECOND_MS
-  if (!/^\d{4}-/.test(formatIsoTime(wallMs))) throw new CellError(`is not between the years 0 and 9999 as ${format}`)
-  return { wallMs, fraction: part === 0n ? '' : `.${String(part).padStart(digits, '0')}`, hasClock: true, offsetMs: 0 }
+  if (!/^\d{4}-/.test(formatIsoTime(wallMs))) throw new TextError(`is not between the years 0 and 9999 as ${format}`)
+  return { wallMs, fraction: part === 0n ? '' : String(part).padStart(digits, '0'), hasClock: true, offsetMs: 0 }
 }
 
-function secondsText(timeMs: number): string {
-  return formatIsoTime(timeMs).slice(0, -'.000Z'.length)
+function timeOfDayText(ms: number): string {
+  const minutes = Math.floor(ms / MINUTE_MS)
+  return `${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}:${twoDigits((ms % MINUTE_MS) / SECOND_MS)}`
+}
+
+function twoDigits(number: number): string {
+  return number < 10 ? `0${number}` : String(number)
 }
 
 class Zone {
   readonly #name: string
+  readonly #repeatedHour: TimeOptions['repeatedHour']
   readonly #format: Intl.DateTimeFormat
   /** The offsets before and after each day. They differ if the clocks change around that day. */
   readonly #offsets = new BoundedMap<number, readonly [number, number]>(DAYS_CACHED_MAX)
 
-  constructor(timeZone: string) {
+  constructor(timeZone: string, repeatedHour: TimeOptions['repeatedHour']) {
+    this.#repeatedHour = repeatedHour
     this.#name = timeZone
     try {
       this.#format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
     } catch {
-      throw new UsageError(
+      throw new RangeError(
         `"${timeZone}" is not a time zone: use a name such as UTC or Europe/Berlin, or an offset such as +01:00`,
       )
     }
   }
 
-  /** Throws CellError for a time that the zone's clocks skip, or show twice. */
+  /** Throws TextError for a time that the zone's clocks skip, or show twice. */
   instantMs(wallMs: number): number {
     const day = Math.floor(wallMs / DAY_MS)
     let offsets = this.#offsets.get(day)
@@ -191,10 +206,10 @@ class Zone {
     if (offsets[0] === offsets[1]) return wallMs - offsets[0]
     const fitting = offsets.filter((offsetMs) => this.#offsetMsAt(wallMs - offsetMs) === offsetMs)
     if (fitting.length === 1) return wallMs - fitting[0]!
-    const problem = fitting.length === 0 ? 'does not exist' : 'occurs twice'
-    throw new CellError(
-      `${problem} in ${this.#name}, because the clocks change. Add its offset to the cell, such as +01:00`,
-    )
+    const cause = `in ${this.#name}, because the clocks change`
+    if (fitting.length === 0) throw new TextError(`does not exist ${cause}. Add its offset to the cell, such as +01:00`)
+    if (this.#repeatedHour !== undefined) return wallMs - fitting[this.#repeatedHour === 'earlier' ? 0 : 1]!
+    throw new TextError(`occurs twice ${cause}. Add --repeated-hour earlier or --repeated-hour later`)
   }
 
   #offsetMsAt(timeMs: number): number {
