@@ -252,10 +252,16 @@ async function securedPorts({ ssl = false }: ClientOptions, ports: ClientPorts):
   return { ...ports, network: securedNetwork(ports.network, tlsOf(ssl)) }
 }
 
+async function nodeNetwork(): Promise<ClientPorts['network']> {
+  // With the name in this form, the build loads only its file. The whole entry point would also load commands.
+  const { NodeNetwork } = await import('@ottla/base/network')
+  return new NodeNetwork()
+}
+
 /** Loads sockets and timers only when they are needed, so that tests with fakes do not load them. */
 async function realPorts(given: Partial<ClientPorts>): Promise<ClientPorts> {
   return {
-    network: given.network ?? new (await import('@ottla/base/network')).NodeNetwork(),
+    network: given.network ?? (await nodeNetwork()),
     clock: given.clock ?? systemClock,
     timers: given.timers ?? (await import('@ottla/base/time')).systemTimers,
     random: given.random ?? systemRandom,
