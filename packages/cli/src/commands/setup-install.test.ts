@@ -175,7 +175,10 @@ test('a renewal changes only the certificates, and an earlier file does not undo
   await succeeds(site.install('kafka2'))
   const changed = [...host.files].filter(([path, text]) => before.get(path) !== text).map(([path]) => path)
   assert.deepEqual(changed, ['/etc/ottla/broker.pem', '/etc/etcd/broker.pem'])
-  assert.match(await succeeds(site.install('kafka2', { file: '/prod/replaced/1/kafka2.host' })), /^No file needs/)
+  assert.match(
+    await succeeds(site.install('kafka2', { file: '/prod/replaced/1/kafka2.host' })),
+    /^Kept .*No file needs/s,
+  )
 })
 
 test('a renewal is refused if the host has moved to another CA', async () => {

@@ -201,12 +201,17 @@ async function showPlan(context: CommandContext, file: HostFile, plan: Plan): Pr
   await print(context, 'Nothing was changed.\n')
 }
 
-async function showChanges(context: CommandContext, { root }: Target, { changes, accounts }: Plan): Promise<void> {
+async function showChanges(context: CommandContext, target: Target, { changes, accounts }: Plan): Promise<void> {
+  const { machine, root } = target
   const written = changes.filter(({ action }) => action === 'write')
   const renewed = changes.filter(({ action }) => action === 'renew')
   const rows = written.map((change) => [join(root, change.path), ...ownershipOf(change).split(' ')])
   if (rows.length > 0) await print(context, table(['FILE', 'OWNER', 'MODE'], rows))
   for (const { path, text } of renewed) await print(context, `Renewed ${join(root, path)} until ${expiryOf(text)}\n`)
+  for (const { path, text } of changes.filter(({ caPath }) => caPath !== undefined)) {
+    if ((machine.read(join(root, path)) ?? text) !== text)
+      await print(context, `Kept ${join(root, path)}, which was issued later than the certificate in this file\n`)
+  }
   if (written.length + renewed.length === 0) await print(context, 'No file needs a change.\n')
   if ([...written, ...renewed].some(({ reader }) => reader !== null && accounts[reader] === undefined))
     await print(context, 'Only you can read the secrets for now. On the host, give the files these owners and modes.\n')

@@ -44,9 +44,13 @@ export async function settings(context: CommandContext, username: string, option
   await print(context, applicationSettings(options.for, access))
   if (options.passwordFile === undefined)
     streams.writeError(`Replace ${PLACEHOLDER} with the user's password, or pass --password-file.\n`)
-  if (options.for === 'kcat' && tls?.ca && options.caFile === undefined && !context.disk.exists(caFile))
+  if (options.for === 'kcat' && tls?.ca && options.caFile === undefined && !hasCa(context, caFile, tls.ca))
     streams.writeError(`Write the CA's certificate to ${caFile}, or pass --ca-file.\n`)
   if (own.tls?.identity) streams.writeError('If the listener requires a client certificate, add one.\n')
+}
+
+function hasCa({ disk }: CommandContext, path: string, ca: string): boolean {
+  return disk.exists(path) && certificatesIn(decodeText(disk.readFile(path)).text) === ca
 }
 
 async function passwordIn({ streams }: CommandContext, path: string): Promise<string> {
