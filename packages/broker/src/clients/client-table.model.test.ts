@@ -13,6 +13,7 @@ const nameOf = (principal: string, clientId: string) => {
 test('the table has all that it claims to have, stays bounded, and takes only from the largest user', async () => {
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 500 : 30 }, async (walk) => {
     const table = new ClientTable(ENTRIES_MAX)
+    const principals = walk.pick([['ann', 'bob', 'bob', 'bob', 'cy'], [...'abcdefghij']])
     const usedMs = new Map<string, number>()
     let nowMs = 0
     const keys = () =>
@@ -20,7 +21,7 @@ test('the table has all that it claims to have, stays bounded, and takes only fr
         return `${name.principal} ${name.clientId} ${role === READ ? 'read' : role} ${topic}`
       })
     const use = () => {
-      const principal = walk.pick(['ann', 'bob', 'bob', 'bob', 'cy'])
+      const principal = walk.pick(principals)
       const clientId = walk.pick(['a', 'b'])
       const role = walk.pick([READ, 'group'])
       const topic = walk.pick(['t', 'u'])
@@ -35,7 +36,9 @@ test('the table has all that it claims to have, stays bounded, and takes only fr
       for (const one of lost) {
         const own = byUser.get(one.split(' ')[0]!)!
         assert.equal(own.length, Math.max(...byUser.values().map(({ length }) => length)), 'a smaller user has lost')
-        assert.equal(usedMs.get(one), Math.min(...own.map((other) => usedMs.get(other)!)), 'it was not the oldest')
+        const ofLargest = [...byUser.values()].filter(({ length }) => length === own.length).flat()
+        const oldestMs = Math.min(...ofLargest.map((other) => usedMs.get(other)!))
+        assert.equal(usedMs.get(one), oldestMs, 'it was not the oldest')
       }
     }
     const steps = {

@@ -10,6 +10,7 @@
  */
 import { hash } from 'node:crypto'
 import { DAY_MS } from '@ottla/base/time'
+import { EvictionOrder, type RankedUser } from './eviction-order.ts'
 
 export const RETENTION_MS = 7 * DAY_MS
 /** A rate is the average of the current window and the one before it. */
@@ -18,6 +19,8 @@ const RATE_WINDOW_MS = 10_000
 const RATE_SPAN_MS_MIN = 1_000
 /** The minimum interval at which additions look for expired entries, because that visits every user. */
 const EXPIRY_INTERVAL_MS = 60_000
+/** The expired entries that one pass removes. A whole table would take 50 ms, a week after a flood. */
+const EXPIRY_ENTRIES_MAX = 2_000
 
 /** What distinguishes one client from another. The caller limits the length of each text. */
 export interface ClientName {
@@ -45,8 +48,10 @@ export interface Moment {
 }
 
 /** The entries of one principal, in a list from the least to the most recently used. */
-class User {
+class User implements RankedUser {
   size = 0
+  place = -1
+  placedMs = 0
   oldest: Entry | null = null
   newest: Entry | null = null
 
@@ -71,6 +76,7 @@ class User {
 }
 
 export class KnownClient {
+  readonly key: string
   readonly name: ClientName
   readonly user: User
   /** The entries by role and topic. It is empty once the table has dropped the client. */
@@ -80,7 +86,8 @@ export class KnownClient {
   lastThrottleMs = 0
   throttledAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(name: ClientName, user: User) {
+  constructor(key: string, name: ClientName, user: User) {
+    this.key = key
     this.name = name
     this.user = user
   }
@@ -156,6 +163,7 @@ export class Entry {
 export class ClientTable {
   readonly #entriesMax: number
   readonly #users = new Map<string, User>()
+  readonly #evictionOrder = new EvictionOrder<User>()
   readonly #clients = new Map<string, KnownClient>()
   /** In the order of their serial numbers. */
   readonly #entries = new Set<Entry>()
@@ -177,6 +185,7 @@ export class ClientTable {
     const entry = new Entry(client, { role, topic, serial: ++this.#lastSerial, nowMs })
     client.roles.set(role, (client.roles.get(role) ?? new Map<string, Entry>()).set(topic, entry))
     client.user.append(entry)
+    this.#evictionOrder.update(client.user)
     this.#entries.add(entry)
     if (this.#entries.size > this.#entriesMax) this.#evict()
     return entry
@@ -193,24 +202,23 @@ export class ClientTable {
     const known = this.#clients.get(key)
     if (known !== undefined) return known
     const user = this.#users.get(name.principal) ?? new User()
-    const client = new KnownClient(name, user)
+    const client = new KnownClient(key, name, user)
     this.#users.set(name.principal, user)
     this.#clients.set(key, client)
     return client
   }
 
   #evict(): void {
-    let largest: User | null = null
-    for (const user of this.#users.values()) if (largest === null || givesWayFirst(user, largest)) largest = user
-    const entry = largest!.oldest!
+    const entry = this.#evictionOrder.first().oldest!
     this.evictedMs = Math.max(this.evictedMs, entry.lastMs)
     this.#remove(entry)
   }
 
   #expire(nowMs: number): void {
     this.#expiredAtMs = nowMs
+    let left = EXPIRY_ENTRIES_MAX
     for (const user of this.#users.values()) {
-      while (user.oldest !== null && isExpired(user.oldest, nowMs)) this.#remove(user.oldest)
+      while (user.oldest !== null && isExpired(user.oldest, nowMs) && left-- > 0) this.#remove(user.oldest)
     }
   }
 
@@ -219,8 +227,9 @@ export class ClientTable {
     const topics = client.roles.get(role)!
     topics.delete(topic)
     if (topics.size === 0) client.roles.delete(role)
-    if (client.roles.size === 0) this.#clients.delete(keyOf(client.name))
+    if (client.roles.size === 0) this.#clients.delete(client.key)
     client.user.remove(entry)
+    this.#evictionOrder.update(client.user)
     if (client.user.size === 0) this.#users.delete(client.name.principal)
     this.#entries.delete(entry)
   }
@@ -233,8 +242,4 @@ function keyOf({ principal, clientId, address, softwareName, softwareVersion }: 
 
 function isExpired({ lastMs }: Entry, nowMs: number): boolean {
   return nowMs - lastMs > RETENTION_MS
-}
-
-function givesWayFirst(user: User, other: User): boolean {
-  return user.size === other.size ? user.oldest!.lastMs < other.oldest!.lastMs : user.size > other.size
 }
