@@ -99,7 +99,7 @@ test('a request of a known client allocates nothing', (t) => {
       const context = senders[i & 1]!
       context.receivedMs += 1.25
       clients.of(context)!.wrote(TOPIC, i & 2 ? BATCH : idempotent, 0)
-      clients.of(context)!.fetches(session, true)
+      clients.of(context)!.fetches(session, true, context)
       clients.of(context)!.read(fetched, 1_000_000, 0)
       clients.of(context)!.fetchesShared('g', shared)
       clients.of(context)!.readShared(shared)

@@ -1,6 +1,8 @@
 /**
  * Records the requests of one connection in the table of clients. It keeps the connection's client at hand, so that a
  * request of a known client takes two lookups for each partition, and allocates nothing.
+ *
+ * A client that is denied a topic neither writes nor reads it, so it gets only an error.
  */
 import { type Counter, truncatedText } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
@@ -37,6 +39,9 @@ const ROUTINE_ERRORS: ReadonlySet<number> = new Set(
   ).map(errorCode),
 )
 
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
+const UNKNOWN_PARTITION = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
+
 /** What all connections of a broker share. */
 export interface SharedActivity {
   readonly table: ClientTable
@@ -63,6 +68,10 @@ interface SessionTopics {
   forEachTopic(visit: (partitions: unknown, nameOrId: string) => void): void
 }
 
+interface Reader {
+  authorize(operation: 'read', type: 'topic', name: string): boolean
+}
+
 interface SharedRow {
   readonly topicId: string
   readonly row: { readonly errorCode: number; readonly records?: unknown }
@@ -77,6 +86,8 @@ export class ConnectionActivity {
   #isOpen = true
   #sessionMarkedMs = Number.NEGATIVE_INFINITY
   #sessionHasIds = false
+  /** Set only while the topics of a session are marked. */
+  #reader: Reader | null = null
 
   constructor(name: ClientName, shared: SharedActivity) {
     this.name = name
@@ -88,6 +99,7 @@ export class ConnectionActivity {
     const topicName = typeof topic === 'string' ? name : topic.name
     if (topicName === '') return
     if (code !== 0) this.failed('Produce', topicName, code)
+    if (code === TOPIC_DENIED) return
     const roles = WRITES[acks + 1]
     if (roles === undefined || records === null || records.length < BATCH_OVERHEAD) return
     const idempotent = isTransactional(batchAttributes(records, 0)) ? roles.transactional : roles.idempotent
@@ -101,24 +113,28 @@ export class ConnectionActivity {
    * Called when a consumer's Fetch begins. A response omits the partitions without news, so a consumer of an idle topic
    * would otherwise seem to have left.
    */
-  fetches(session: SessionTopics, hasIds: boolean): void {
+  fetches(session: SessionTopics, hasIds: boolean, reader: Reader): void {
     if (this.nowMs - this.#sessionMarkedMs < SESSION_INTERVAL_MS) return
     this.#sessionMarkedMs = this.nowMs
     this.#sessionHasIds = hasIds
+    this.#reader = reader
     session.forEachTopic(this.#markRead)
+    this.#reader = null
   }
 
   readonly #markRead = (_: unknown, nameOrId: string): void => {
     const topic = this.#sessionHasIds ? this.#nameOf(nameOrId) : nameOrId
-    if (topic !== '') this.#use(READ, topic)
+    if (topic !== '' && this.#reader!.authorize('read', 'topic', topic)) this.#use(READ, topic)
   }
 
   /** Called for each partition in the response to a consumer's Fetch. */
   read({ topicId, topicName }: FetchedTopic, bytes: number, code: number): void {
     const topic = topicName === '' ? this.#nameOf(topicId) : topicName
     if (topic === '') return
-    this.#use(READ, topic).add(bytes)
-    if (code !== 0) this.failed('Fetch', topic, code)
+    if (code !== TOPIC_DENIED) this.#use(READ, topic).add(bytes)
+    // The gateway checks each caller's permission by fetching a partition that cannot exist.
+    const isProbe = code === UNKNOWN_PARTITION && this.#shared.image().topicsByName.has(topic)
+    if (code !== 0 && !isProbe) this.failed('Fetch', topic, code)
   }
 
   /** Called when a ShareFetch begins, with the partitions that it may read. */
@@ -136,7 +152,8 @@ export class ConnectionActivity {
       const { topicId, row } = rows[i]!
       const topic = this.#nameOf(topicId)
       if (topic === '') continue
-      this.#use(SHARE_READ, topic).add(lengthOf(row.records as readonly { readonly length: number }[]))
+      const bytes = lengthOf(row.records as readonly { readonly length: number }[])
+      if (row.errorCode !== TOPIC_DENIED) this.#use(SHARE_READ, topic).add(bytes)
       if (row.errorCode !== 0) this.failed('ShareFetch', topic, row.errorCode)
     }
   }

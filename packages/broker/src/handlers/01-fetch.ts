@@ -60,7 +60,7 @@ export function fetch(parts: Parts): ServedApi<typeof Fetch> {
       return { errorCode: errorCode(session.error), sessionId: 0, responses: [] }
     }
     const follower = followerOf(request)
-    if (follower === null) parts.clients.of(context)?.fetches(session.partitions, requested.usesTopicIds)
+    if (follower === null) parts.clients.of(context)?.fetches(session.partitions, requested.usesTopicIds, context)
     const operation = new FetchOperation(parts, {
       context,
       session,

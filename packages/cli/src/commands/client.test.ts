@@ -9,8 +9,10 @@ import { AssignedConsumer, GroupConsumer, ShareConsumer } from '@ottla/client/co
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
 import { FIRST, onTwoBrokers, SECOND, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { listClients } from '@ottla/insight/clients'
 import type { ClientSummary } from '@ottla/insight/views'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
 import { commandLine } from '../testing/cli-fixture.ts'
 
@@ -153,12 +155,47 @@ test(
 )
 
 test(
+  'a denied client neither writes nor reads, and a check of the permission to read is no error',
+  onTwoBrokers(async (cluster) => {
+    const { connect, write, ottla, list } = await prepare(cluster)
+    const fetch = async (clientId: string, topic: string, partition: number): Promise<void> => {
+      await using own = await connect(clientId)
+      const topics = [{ topic, partitions: [{ partition, fetchOffset: 0, partitionMaxBytes: 0 }] }]
+      const request = { maxWaitMs: 0, minBytes: 0, topics, forgottenTopicsData: [] }
+      const connection = await own.connections.to(1, 'main', {})
+      await connection.request(Fetch, request, { versionMax: 12, timeoutMs: 60_000 })
+    }
+    await cluster.deny('write topic b')
+    await cluster.deny('read topic b')
+    await assert.rejects(write('writer', 'b', { acks: 1 }))
+    await fetch('reader', 'b', 0)
+    await fetch('gateway', 'a', 0x7fff_ffff)
+    await fetch('lost', 'missing', 0)
+    const { clients } = await list()
+    assert.deepEqual(
+      clients.map(({ clientId, activities, errors }: ClientSummary) =>
+        [clientId, ...activities.map(({ kind }) => kind), ...errors.map(({ error }) => error)].join(' '),
+      ),
+      [
+        'gateway read',
+        'lost read UNKNOWN_TOPIC_OR_PARTITION',
+        'reader TOPIC_AUTHORIZATION_FAILED',
+        'writer TOPIC_AUTHORIZATION_FAILED',
+      ],
+    )
+    assert.match(await ottla('topic delete b --dry-run'), /No producer of "b" was seen/)
+  }),
+)
+
+test(
   '"nobody" never means "unknown"',
   onTwoBrokers(async (cluster) => {
     const { write, ottla, list } = await prepare(cluster)
     const { faults } = cluster
     assert.match(await ottla('client list --topic a'), /^No client was seen.\nThis list is complete since/)
     assert.match(await ottla('client list --topic typo', { code: 4 }), /UNKNOWN_TOPIC_OR_PARTITION/)
+    // The console's route has no check of its own.
+    await assert.rejects(listClients(cluster.client, { topic: 'typo' }), /UNKNOWN_TOPIC_OR_PARTITION/)
     await write('late', 'b')
     await deleteTopics(cluster.client, ['b'])
     assert.match(await ottla('client list --topic b'), /late writes/)

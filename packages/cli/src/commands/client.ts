@@ -1,7 +1,6 @@
 /** Implements `ottla client list`, and names a topic's producers for the preview of its deletion. */
 import { bytesText, errorMessageOf, printable } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { describeTopics } from '@ottla/client/admin'
 import { listClients } from '@ottla/insight/clients'
 import { ClusterMemory } from '@ottla/insight/cluster'
 import type { ClientActivity, ClientGap, ClientList, ClientSummary } from '@ottla/insight/views'
@@ -28,11 +27,6 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   await using client = await context.openClient(options.bootstrap)
   const found = await listClients(client, { topic, signal })
   if (!found.isReported) throw new CommandError(NOT_REPORTED)
-  // A mistyped name must not read as "nobody". A deleted topic may still have clients.
-  if (topic !== undefined && found.clients.length === 0) {
-    const [described] = await describeTopics(client, [topic], { signal })
-    if (described!.error !== null) throw described!.error
-  }
   if (options.json === true) return await print(context, json(found))
   const nowMs = client.ports.clock.wallMs()
   const nobody = found.completeSinceMs === null ? 'The brokers that answered know no client.' : 'No client was seen.'

@@ -3,7 +3,7 @@
  * that cannot be asked is named, so an empty list is never mistaken for "nobody".
  */
 import type { Client } from '@ottla/client'
-import { adminRequest, errorOf } from '@ottla/client/admin'
+import { adminRequest, describeTopics, errorOf } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import type { ResponseOf } from '@ottla/protocol'
 import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
@@ -34,10 +34,14 @@ interface BrokerAnswer {
   readonly hasHiddenTopics: boolean
 }
 
-/** Rejects with ProtocolError if the caller lacks Describe on the cluster, or on `topic`. */
+/**
+ * Rejects with ProtocolError if the caller lacks Describe on the cluster or on `topic`, or if `topic` neither exists nor
+ * has had clients.
+ */
 export async function listClients(client: Client, query: ClientQuery = {}): Promise<ClientList> {
   const { topic, signal } = query
-  const { brokers } = await withStoppedBrokers(client, { timeoutMs: 2 * PAGE_MS_MAX, ...(signal && { signal }) })
+  const bound = { timeoutMs: 2 * PAGE_MS_MAX, ...(signal && { signal }) }
+  const { brokers } = await withStoppedBrokers(client, bound)
   const running = brokers.filter(({ isFenced }) => isFenced !== true)
   await learnAddresses(client, running)
   const answers = await Promise.all(
@@ -53,9 +57,16 @@ export async function listClients(client: Client, query: ClientQuery = {}): Prom
   const kept = answers.flatMap(({ keptSinceMs }) => keptSinceMs ?? [])
   const isComplete = kept.length > 0 && kept.length === answers.length
   const entries = answers.flatMap((answer) => answer.entries)
+  const isReported = kept.length > 0 || !gaps.some(({ reason }) => reason === 'unsupported')
+  const clients = mergeClients(entries, topic)
+  // A mistyped name must not read as "nobody". A deleted topic may still have clients.
+  if (isReported && topic !== undefined && clients.length === 0) {
+    const [described] = await describeTopics(client, [topic], bound)
+    if (described!.error !== null) throw described!.error
+  }
   return {
-    isReported: kept.length > 0 || !gaps.some(({ reason }) => reason === 'unsupported'),
-    clients: mergeClients(entries, topic),
+    isReported,
+    clients,
     completeSinceMs: isComplete ? Math.max(...kept, ...gaps.map(({ untilMs }) => untilMs!)) : null,
     gaps,
     hasHiddenTopics: answers.some(({ hasHiddenTopics }) => hasHiddenTopics),

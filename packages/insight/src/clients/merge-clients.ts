@@ -24,7 +24,8 @@ export function mergeClients(entries: readonly DatedEntry[], topic: string | und
     entry.softwareName,
     entry.softwareVersion,
   ])
-  const isListed = ({ entry }: DatedEntry): boolean => entry.kind !== 'group' && (topic ?? entry.topic) === entry.topic
+  const isListed = ({ entry }: DatedEntry): boolean =>
+    entry.kind !== 'group' && (topic === undefined || entry.topic !== '')
   return clients
     .filter((own) => own.some(isListed))
     .map(summaryOf)
