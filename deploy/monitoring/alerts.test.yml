@@ -121,6 +121,19 @@ tests:
           - { labels: '{alertname="OttlaBrokerStalled"}', value: 1 }
           - { labels: '{alertname="OttlaLeaderless"}', value: 1 }
           - { labels: '{alertname="OttlaHealthUnknown"}', value: 1 }
+  - name: keys that were never loaded page, and a failed refresh is a ticket
+    interval: 1m
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="never",task="oauth-keys"}', values: '1x10' }
+      - { series: 'ottla_background_task_failures{instance="never",task="oauth-keys-missing"}', values: '1x10' }
+      - { series: 'ottla_background_task_failures{instance="cached",task="oauth-keys"}', values: '1x10' }
+      - { series: 'ottla_background_task_failures{instance="cached",task="oauth-keys-missing"}', values: '0x10' }
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="OttlaOAuthKeysMissing",instance="never",severity="page"}', value: 1 }
+          - { labels: '{alertname="OttlaBackgroundTaskFailing",instance="cached",severity="ticket"}', value: 1 }
   - name: the alert on stalls ends with the problem that "ottla top" shows, and not with a failed scrape
     interval: 1m
     input_series:

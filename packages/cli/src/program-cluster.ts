@@ -103,6 +103,10 @@ function addRestart(cluster: Command, run: Runner): void {
     .option('--by-host', 'run the command once for all brokers of a host; this is the default with brokers.per.host')
     .option('--allow-unavailable', ALLOW_UNAVAILABLE)
     .option(
+      '--allow-degraded',
+      'continue although a restarted broker lacks its OAuth keys or its object store, or no other broker has reached it',
+    )
+    .option(
       '--timeout <duration>',
       'how long to wait until a broker may stop, or is back (default: PT30M)',
       parseDuration,

@@ -267,6 +267,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': 'The total time for which one load of the JWKS is retried.',
   'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': 'The initial backoff between attempts to load the JWKS.',
   'sasl.oauthbearer.jwks.endpoint.url': 'The URL of the JWKS with which the broker verifies tokens.',
+  'sasl.oauthbearer.jwks.gate.enable':
+    'Whether /in-sync and a rolling restart wait until the broker has loaded the JWKS for the first time.',
   'sasl.oauthbearer.jwt.validator.class':
     "Kafka's own validator classes are accepted. Any other class is rejected on a listener with OAUTHBEARER.",
   'sasl.oauthbearer.required.claims':

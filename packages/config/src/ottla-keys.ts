@@ -92,6 +92,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string(GROUPS_CLAIM, null, { valid: { nonEmpty: true } }),
+  boolean('sasl.oauthbearer.jwks.gate.enable', 'true'),
   string(REQUIRED_CLAIMS, null, { valid: { nonEmpty: true } }),
   boolean('slow.disk.demotion.enable', 'false', { update: 'cluster-wide', level: 1 }),
   boolean('socket.sendfile.enable', 'true'),

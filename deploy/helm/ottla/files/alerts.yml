@@ -160,6 +160,14 @@ groups:
           summary: "A certificate of {{ $labels.instance }} is about to expire, or has expired"
           action: Replace its file now, because new connections fail afterwards. The broker's log names it.
           runbook: docs/reference/problems.md#a-certificate-expires
+      - alert: OttlaOAuthKeysMissing
+        expr: ottla_background_task_failures{task="oauth-keys-missing"} > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} accepts no OAuth token, because it has never loaded the identity provider's keys"
+          action: Restart no other broker. Run "ottla top" for the cause, and check the URL of the keys and the provider.
+          runbook: docs/reference/problems.md#oauth-keys-are-missing
       - alert: OttlaDiskFilling
         expr: ottla_background_task_failures{task="disk-forecast"} > 0
         for: 5m
@@ -302,7 +310,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -42,6 +42,7 @@ const SHOWN_MS = {
   'metadata-member': UNTIL_RECOVERY,
   'metadata-store': UNTIL_RECOVERY,
   'oauth-keys': UNTIL_RECOVERY,
+  'oauth-keys-missing': UNTIL_RECOVERY,
   'object-deletion': 15 * MINUTE_MS,
   'object-store': 5 * MINUTE_MS,
   'object-store-lease': UNTIL_RECOVERY,

@@ -81,6 +81,7 @@ import {
 } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 import { previousReplicas } from './previous-replicas.ts'
+import { restartProblemOf } from './restart-problem.ts'
 
 /**
  * The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need
@@ -156,6 +157,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
   readonly controller: Controller
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
+  readonly restartProblem: BrokerParts['restartProblem']
   /**
    * This stack is disposed after all client-facing components and before the controller, so that the broker has a
    * session while it serves requests.
@@ -283,7 +285,9 @@ export async function assemble(
   const forwarding: ForwardingClient = lifetime.parts.use(
     makeForwarding(basis, { watcher, controller, network, controllerWatch }),
   )
-  const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer, given, Audit }
+  const addressProblem = () => basis.checked?.exchange.problem(basis.checked.clock) ?? null
+  const restartProblem = () => restartProblemOf({ brokerId, image, session, remoteStorage, addressProblem, listeners })
+  const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer, given, Audit, restartProblem }
   const handling: Handling = makeHandling(basis, made)
   const { groups, transactions, shares, links } = handling
   // Links to other clusters run only while the broker is serving.
@@ -311,6 +315,7 @@ export async function assemble(
     watcher,
     controller,
     controlsAccess: acls !== null,
+    restartProblem,
     afterClients,
     withoutLogs: [listeners, ...aclReceivers],
     withLogs: [
@@ -545,7 +550,7 @@ function makeForwarding(
 function makeHandling(
   { ports, checked, lifetime, storage, services, restrict, brokerId, incarnation, config, image }: CommonParts,
   parts: Logs &
-    Pick<Assembly, 'listeners' | 'controller'> &
+    Pick<Assembly, 'listeners' | 'controller' | 'restartProblem'> &
     Peers & {
       forwarding: ForwardingClient
       quotas: ClientQuotas
@@ -647,6 +652,7 @@ function makeHandling(
     verifyLink: (request) => links.verify(request),
     electionOutlooks: () => localController.electionOutlooks(),
     health: lifetime.health,
+    restartProblem: parts.restartProblem,
     eventLoopBusyMs: ports.eventLoopBusyMs,
     balancerStatus: () => services?.balancerStatus?.() ?? null,
     controllerAs,

@@ -117,6 +117,12 @@ export class BrokerListeners implements AsyncDisposable {
     })
   }
 
+  /** Why a SASL mechanism holds up a rolling restart, or null. */
+  get restartProblem(): string | null {
+    const mechanisms = this.#bound.values().flatMap(({ security }) => security.mechanisms?.values() ?? [])
+    return mechanisms.map((one) => one.restartProblem?.()).find((problem) => problem != null) ?? null
+  }
+
   /** The connections whose requests wait in the scheduler. */
   get waitingCount(): number {
     return this.#bound.values().reduce((sum, { socket }) => sum + socket.waitingCount, 0)

@@ -25,7 +25,6 @@ import { tokenLimits } from '../cluster/controller/token-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import type { Expiry } from '../conditions/certificate-watch.ts'
 import type { AdminServer } from '../metrics/server.ts'
-import { missingStoreProblem } from '../partition/remote/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { ConditionChecks } from './conditions.ts'
@@ -280,7 +279,7 @@ async function serveHttp(
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
     replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
-    problem: () => problemOf(parts),
+    problem: parts.restartProblem,
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,
@@ -315,13 +314,6 @@ async function serveHttp(
     },
   })
   return lifetime.parts.use(server)
-}
-
-function problemOf({ remoteStorage, checked, current, brokerId, session }: Assembly): string | null {
-  // Without a session, the image is outdated, and the other brokers may have removed this one from every ISR.
-  if (!session.isLive) return 'this broker has no session. Check the metadata store, and the log'
-  const ofStore = remoteStorage === null ? missingStoreProblem(current.image, brokerId) : remoteStorage.location.problem
-  return ofStore ?? checked?.exchange.problem(checked.clock) ?? null
 }
 
 interface FirstUsersOptions {

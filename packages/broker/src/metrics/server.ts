@@ -35,7 +35,7 @@ export interface AdminOptions {
   readonly pages?: (own: AdminPages) => AdminPages
   readonly isReady: () => boolean
   readonly replicas: () => LocalReplicas
-  /** Why the broker has no session, or its object store or advertised address may be wrong. Null if all is well. */
+  /** Why a rolling restart must not continue, apart from replicas that are out of sync. Null if all is well. */
   readonly problem: () => string | null
   readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
   /** Whether the metrics have a series for each partition. */
@@ -71,7 +71,7 @@ export const ADMIN_ROUTES: readonly AdminRoute[] = [
   {
     path: '/in-sync',
     summary:
-      "Gate for a rolling restart: 200 while the broker is ready and has a session, its replicas are in their partitions' ISRs, another broker has reached it, and it has the cluster's object store if it needs one, otherwise 503",
+      "Gate for a rolling restart: 200 while the broker is ready and has a session, its replicas are in their partitions' ISRs, another broker has reached it, and it has the cluster's object store and the identity provider's keys if it needs them, otherwise 503",
     respond: ({ isReady, holdMessage, replicas, problem }) => {
       if (!isReady()) return text(503, `${holdMessage() ?? 'not ready'}\n`)
       const behind = outOfSyncReplicas(replicas())

@@ -10,6 +10,7 @@ import { brokerHosts } from '@ottla/insight/cluster'
 import {
   type Replication,
   readReplication,
+  restartProblemOf,
   shortfallsOf,
   storeWarnings,
   unavoidableShortfalls,
@@ -20,7 +21,7 @@ import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
 import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
 import { controllerLast, RollingRestart, type Step } from '../restart/rolling-restart.ts'
-import { brokersText, shortfallText, waitForCluster } from '../restart/waits.ts'
+import { brokersText, degradedText, shortfallText, waitForCluster } from '../restart/waits.ts'
 
 const TIMEOUT_MS = 30 * 60_000
 
@@ -57,7 +58,8 @@ export async function canStop(
           { client, signal, timeoutMs, onWaiting },
         )
   const shortfalls = judge(reading)
-  const warnings = await storeWarnings(client, reading, { signal })
+  const degraded = await degradedBrokers(client, reading, signal)
+  const warnings = [...(await storeWarnings(client, reading, { signal })), ...degraded.values()]
   const rows = shortfalls.map((one) => [one.topic, one.partition, one.left, one.needed, one.awaited.join(',') || null])
   if (options.json === true)
     await print(
@@ -70,6 +72,19 @@ export async function canStop(
   if (rows.length > 0) throw new CommandError(`Not now: ${shortfallText(brokers, shortfalls, reading)}`)
 }
 
+/** Returns a message for each running broker that would hold up a rolling restart. Omits those that do not respond. */
+async function degradedBrokers(
+  client: Client,
+  { alive, unresponsive }: Replication,
+  signal: AbortSignal,
+): Promise<Map<number, string>> {
+  const asked = Array.from(alive.difference(unresponsive), async (nodeId) => {
+    const problem = await restartProblemOf(client, { nodeId, signal }).catch(() => null)
+    return problem === null ? [] : [[nodeId, degradedText(nodeId, problem)] as const]
+  })
+  return new Map((await Promise.all(asked)).flat())
+}
+
 function warn({ streams }: CommandContext, warnings: readonly string[]): void {
   for (const warning of warnings) streams.writeError(`Warning: ${warning}\n`)
 }
@@ -79,6 +94,7 @@ interface RestartOptions extends StopOptions {
   readonly execute?: boolean
   readonly byHost?: boolean
   readonly includeStopped?: boolean
+  readonly allowDegraded?: boolean
   readonly timeout?: number
 }
 
@@ -94,7 +110,14 @@ export async function restart(context: CommandContext, ids: readonly number[], o
   // A stopped broker without replicas has probably been removed permanently.
   const stopped = new Set(replication.partitions.flatMap(({ replicas }) => replicas)).difference(replication.alive)
   const chosen = [...(ids.length > 0 ? ids : replication.alive), ...(options.includeStopped === true ? stopped : [])]
-  const steps = controllerLast(await stepsOf(client, { registered, chosen, byHost }), replication)
+  const degraded = await degradedBrokers(client, replication, signal)
+  // Degraded brokers go first, so that a repeated run does not bring their mistake to one more broker.
+  const rank = ({ brokers }: Step): number => (brokers.some((id) => degraded.has(id)) ? 0 : 1)
+  const unordered = await stepsOf(client, { registered, chosen, byHost })
+  const steps = controllerLast(
+    unordered.toSorted((a, b) => rank(a) - rank(b)),
+    replication,
+  )
   const planned = steps.flatMap(({ brokers }) => brokers)
   const omitted = ids.length > 0 ? [] : registered.map(({ nodeId }) => nodeId).filter((id) => !planned.includes(id))
   const down = omitted.filter((id) => stopped.has(id))
@@ -106,7 +129,7 @@ export async function restart(context: CommandContext, ids: readonly number[], o
   const unavailable = unavailableRows(steps, replication)
   await print(context, planText(steps, { replication, unavailable }) + omission)
   if (hint !== '') context.streams.writeError(hint)
-  warn(context, await storeWarnings(client, replication, { signal }))
+  warn(context, [...(await storeWarnings(client, replication, { signal })), ...degraded.values()])
   if (unavailable.length > 0 && !allowsUnavailable)
     throw new CommandError('Nothing was restarted. Add replicas to these topics, or pass --allow-unavailable')
   if (!execute)
@@ -116,6 +139,7 @@ export async function restart(context: CommandContext, ids: readonly number[], o
     client,
     signal,
     allowsUnavailable,
+    allowsDegraded: options.allowDegraded === true,
     timeoutMs: options.timeout ?? TIMEOUT_MS,
     run: (variables) => runShell(command, variables),
     report: (line) => print(context, `${line}\n`),

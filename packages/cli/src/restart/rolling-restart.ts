@@ -1,15 +1,16 @@
 /**
  * Restarts brokers step by step with an operator's command. A step waits until its brokers may stop, runs the command,
- * waits until their processes have ended and new ones are in sync, and returns their leaderships. The run stores
- * nothing: it continues with the brokers that are left.
+ * waits until their processes have ended and new ones are in sync and report no problem, and returns their leaderships.
+ * The run stores nothing: it continues with the brokers that are left.
  */
 
 import { electPreferredLeaders } from '@ottla/balance'
 import { errorMessageOf } from '@ottla/base'
-import { laggingOn, ProcessWatch, type Replication, shortfallsOf } from '@ottla/insight/restart'
+import { laggingOn, ProcessWatch, type Replication, restartProblemOf, shortfallsOf } from '@ottla/insight/restart'
 import { CommandError } from '../exit-codes.ts'
 import {
   brokersText,
+  degradedText,
   partitionsText,
   shortfallText,
   type Verdict,
@@ -27,6 +28,8 @@ export interface Step {
 
 export interface RestartOptions extends Omit<WaitOptions, 'onWaiting'> {
   readonly allowsUnavailable: boolean
+  /** Whether to continue although a restarted broker reports a problem, such as missing OAuth keys. */
+  readonly allowsDegraded?: boolean
   /** Runs the operator's command. Resolves to null if it succeeds, and otherwise to how it has ended. */
   readonly run: (variables: Readonly<Record<string, string>>) => Promise<string | null>
   readonly report: (line: string) => Promise<void>
@@ -63,6 +66,7 @@ export class RollingRestart {
       await this.#options.report(`${progress} Restarting ${brokersText(step.brokers)} on ${step.host}`)
       await this.#restart(step, running)
       const replication = await waitForCluster((one) => whenBack(one, step.brokers), this.#waiting)
+      if (this.#options.allowsDegraded !== true) await waitFor(() => this.#whenSound(step.brokers), this.#waiting)
       this.#pending = this.#pending.filter((one) => one !== step)
       await this.#returnLeaders(replication, step.brokers)
       await this.#options.report(`${progress} Back in sync`)
@@ -115,6 +119,16 @@ export class RollingRestart {
       const left = await watch.running(signal)
       return left.length === 0 ? { result: null } : { obstacle: `the command has not stopped ${brokersText(left)}` }
     }, this.#waiting)
+  }
+
+  async #whenSound(brokers: readonly number[]): Promise<Verdict<null>> {
+    const { client, signal } = this.#options
+    for (const nodeId of brokers) {
+      const problem = await restartProblemOf(client, { nodeId, signal })
+      if (problem !== null)
+        return { obstacle: `${degradedText(nodeId, problem)}. To continue without that, pass --allow-degraded` }
+    }
+    return { result: null }
   }
 
   /** A failure is no reason to stop, because the controller returns leaderships by itself. */

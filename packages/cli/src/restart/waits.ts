@@ -65,6 +65,10 @@ export function brokersText(ids: readonly number[]): string {
   return `${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')}`
 }
 
+export function degradedText(id: number, problem: string): string {
+  return `broker ${id} is degraded: ${problem}`
+}
+
 export function partitionsText(partitions: readonly Pick<Shortfall, 'topic' | 'partition'>[]): string {
   const named = partitions.slice(0, NAMED_MAX).map(({ topic, partition }) => `${topic}-${partition}`)
   const more = partitions.length - named.length

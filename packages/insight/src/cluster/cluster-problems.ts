@@ -40,6 +40,7 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['certificate-renewal', 'warning'],
   ['disk-hung', 'error'],
   ['unreadable-log', 'error'],
+  ['oauth-keys-missing', 'error'],
   ['disk-slow', 'warning'],
   ['disk-forecast', 'warning'],
   ['metadata-member', 'warning'],
@@ -275,7 +276,10 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
   const withoutStore = new Set(failures.flatMap(({ task, nodeId }) => (task === 'metadata-store' ? [nodeId] : [])))
   // These follow from the store's outage, and need no remedy of their own.
   const symptoms = ['log-deletion', 'metadata-member']
-  const causes = failures.filter(({ task, nodeId }) => !symptoms.includes(task) || !withoutStore.has(nodeId))
+  const withoutKeys = new Set(failures.flatMap(({ task, nodeId }) => (task === 'oauth-keys-missing' ? [nodeId] : [])))
+  const causes = failures
+    .filter(({ task, nodeId }) => !symptoms.includes(task) || !withoutStore.has(nodeId))
+    .filter(({ task, nodeId }) => task !== 'oauth-keys' || !withoutKeys.has(nodeId))
   for (const [task, all] of Map.groupBy(causes, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!
     const durationMs = Math.max(...all.map((one) => one.durationMs))

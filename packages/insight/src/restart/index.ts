@@ -3,7 +3,7 @@
  */
 
 export { ProcessWatch } from './process-watch.ts'
-export { HiddenTopicsError, isOttla, readReplication, storeWarnings } from './read-replication.ts'
+export { HiddenTopicsError, isOttla, readReplication, restartProblemOf, storeWarnings } from './read-replication.ts'
 export {
   laggingOn,
   type Replicated,

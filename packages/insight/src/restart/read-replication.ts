@@ -19,6 +19,7 @@ import type { ResponseOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { KnownPermissions, onTopic } from '../access/known-permissions.ts'
 import { readMinimums } from '../cluster/in-sync-minimums.ts'
 import type { Replicated, Replication } from './stop-rule.ts'
 
@@ -140,8 +141,10 @@ function isrsOf({ topics }: View): Map<string, readonly number[]> {
 
 /** An unlisted topic may also have just been created or deleted. */
 async function rejectHidden(client: Client, unlisted: ReadonlySet<string>, call: Call): Promise<void> {
-  const described = await describeTopics(client, [...unlisted], call)
-  if (described.some(({ error }) => error?.error === 'TOPIC_AUTHORIZATION_FAILED'))
+  // A request for a hidden topic would appear in the audit trail as a denial.
+  const allowed = await new KnownPermissions().filter(client, [...unlisted], (name) => onTopic('describe', name))
+  const described = await describeTopics(client, allowed, call)
+  if (allowed.length < unlisted.size || described.some(({ error }) => error?.error === 'TOPIC_AUTHORIZATION_FAILED'))
     throw new HiddenTopicsError('Cannot check all partitions: you need Describe and DescribeConfigs on every topic')
 }
 
@@ -184,6 +187,21 @@ export async function isOttla(client: Client, { signal }: Call): Promise<boolean
 function nullIfUnsupported(error: unknown): null {
   if (error instanceof UnsupportedVersionError) return null
   throw error
+}
+
+/**
+ * Asks a broker why a rolling restart must not continue after it. Resolves with null if there is no reason, and for a
+ * broker that cannot tell, such as Apache Kafka. Rejects if the broker does not respond.
+ */
+export async function restartProblemOf(
+  client: Client,
+  { nodeId, signal }: Pick<Call, 'signal'> & { readonly nodeId: number },
+): Promise<string | null> {
+  const call = { api: DescribeTaskFailures, request: {}, reads: true, nodeId }
+  const response = await adminRequest(client, call, { signal, timeoutMs: RESPONSE_MS_MAX }).catch(nullIfUnsupported)
+  const error = response && errorOf(`check broker ${nodeId}`, response.errorCode)
+  if (error !== null) throw error
+  return response?.restartProblem || null
 }
 
 /** Returns a message for each member of the metadata store that some broker reports as down. Never rejects. */

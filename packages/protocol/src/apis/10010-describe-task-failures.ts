@@ -14,5 +14,7 @@ export const DescribeTaskFailures = api(10_010, 'DescribeTaskFailures', { versio
       message:    string,
       durationMs: int64,
     }),
+    /** Why a rolling restart must not continue after this broker. Empty if it may. */
+    restartProblem: string.tag(0, 0).default('').ignorable(),
   },
 })

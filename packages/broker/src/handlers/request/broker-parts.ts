@@ -91,6 +91,8 @@ export interface BrokerParts {
   /** What the leaderless partitions are waiting for. Empty unless this broker is the controller. */
   electionOutlooks(): readonly ElectionOutlook[]
   readonly health: Pick<TaskHealth, 'failures'>
+  /** Why a rolling restart must not continue after this broker, or null. */
+  readonly restartProblem: () => string | null
   /** The time since the process started in which its event loop did not wait for events. */
   readonly eventLoopBusyMs: () => number
   /** See `HttpServices`. */

@@ -12,6 +12,8 @@ export interface SaslMechanism<Step = SaslStep | Promise<SaslStep>> extends Part
   begin(): SaslExchange<Step>
   /** The authentications that wait, if their number is limited. */
   limit?(): LimitUse | undefined
+  /** Why a rolling restart must not continue with the next broker, or null. */
+  restartProblem?(): string | null
   /** The certificates with which it connects to an identity provider. They are loaded once. */
   readonly providerTls?: ClientTls
 }

@@ -68,7 +68,12 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
   }
   const groupsOf = groupsReader(sources)
   const { keys, tls } = keySourceOf(sources)
-  return { ...oauthBearer({ keys, rules, groupsOf, clock }), ...(tls && { providerTls: tls }) }
+  const isGate = setting('sasl.oauthbearer.jwks.gate.enable')?.trim().toLowerCase() !== 'false'
+  return {
+    ...oauthBearer({ keys, rules, groupsOf, clock }),
+    ...(isGate && { restartProblem: () => keys.problem }),
+    ...(tls && { providerTls: tls }),
+  }
 }
 
 function requiredClaimsOf({ setting }: OauthSources): RequiredClaims | undefined {

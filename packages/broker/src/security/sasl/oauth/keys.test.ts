@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError, MemoryDisk } from '@ottla/base/disk'
+import { TaskHealth } from '@ottla/base/logging'
 import { NetworkError } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -111,6 +112,43 @@ test('retains the cached keys while the provider is unavailable, and logs the fa
   await time.run(REFRESH_GAP_MS)
   assert.equal(await lookUp(['two']), '1')
   assert.deepEqual(logged(), ['Loaded the keys from https://provider/keys after earlier failures'])
+})
+
+test('keys are missing from the start until the first load, but not after a later failure', async () => {
+  const time = new FakeTime()
+  const health = new TaskHealth(time)
+  let text: string | null = null
+  const open = () =>
+    new KeyEndpoint({
+      address: 'https://provider/key',
+      load: async () => text ?? Promise.reject(new NetworkError('status 404', 'EPROTO')),
+      refreshMs: REFRESH_MS,
+      retryBackoffMs: 100,
+      retryMsMax: 1000,
+      clock: time,
+      timers: time,
+      logger: health.observing(new MemoryLogger()),
+    })
+  const isPaging = () => health.failures().some(({ task }) => task === 'oauth-keys-missing')
+  {
+    using removed = open()
+    assert.match(removed.problem!, /the request is still running/)
+    await time.run(1000)
+    assert.equal(isPaging(), true)
+  }
+  assert.equal(isPaging(), false)
+  using keys = open()
+  await time.run(500)
+  assert.match(keys.problem!, /provider\/key have never been loaded: status 404\. Check/)
+  assert.equal(isPaging(), false, 'A short outage does not page')
+  await time.run(60_000)
+  assert.equal(isPaging(), true)
+  text = new TestProvider('one').keySet()
+  await time.run(3_000)
+  assert.deepEqual([keys.problem, health.failures()], [null, []])
+  text = null
+  await time.run(2 * REFRESH_MS)
+  assert.deepEqual([keys.problem, health.failures().map(({ task }) => task)], [null, ['oauth-keys']])
 })
 
 test('stops refreshing after disposal', async () => {

@@ -11,6 +11,8 @@ import { type Clock, exponentialBackoffMs, pause, type Timer, type Timers } from
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {
+  /** Why no token can be verified, until keys have been loaded for the first time. Then it is null. */
+  readonly problem: string | null
   /**
    * Returns all keys that may have signed a token with this key ID, or a promise if it must load them. That rejects
    * with KeysPendingError.
@@ -28,6 +30,7 @@ function named(keys: readonly VerifyingKey[], id: string | null): readonly Verif
 }
 
 export class KeyFile implements ProviderKeys {
+  readonly problem = null
   readonly #path: string
   readonly #files: Pick<Disk, 'readFile' | 'stat'>
   readonly #logger: Pick<Logger, 'warn' | 'info'>
@@ -96,7 +99,7 @@ export interface KeyEndpointOptions {
   readonly retryMsMax: number
   readonly clock: Clock
   readonly timers: Timers
-  readonly logger: Pick<Logger, 'warn' | 'info'>
+  readonly logger: Pick<Logger, 'error' | 'warn' | 'info' | 'debug'>
 }
 
 /** The minimum time between the starts of two refreshes, because any client can send arbitrary key IDs. */
@@ -113,6 +116,8 @@ const ABSENT_KEYS_MAX = 16
 const KEY_NAME_LENGTH_MAX = 1000
 /** Retry delay after a failed refresh, in ms. */
 const FAILED_REFRESH_MS = 30_000
+/** The delay is shorter while there are no keys, because a rolling restart waits for them. */
+const FAILED_FIRST_LOAD_MS = 2_000
 
 export class KeyEndpoint implements ProviderKeys {
   readonly #options: KeyEndpointOptions
@@ -125,6 +130,8 @@ export class KeyEndpoint implements ProviderKeys {
   #beganMs = Number.NEGATIVE_INFINITY
   #isRefreshing = false
   #isFailing = false
+  /** Set until the first load succeeds. */
+  #missing: { cause: string; isLogged: boolean } | null = { cause: 'the request is still running', isLogged: false }
   #timer: Timer | null = null
 
   /**
@@ -133,6 +140,11 @@ export class KeyEndpoint implements ProviderKeys {
   constructor(options: KeyEndpointOptions) {
     this.#options = options
     void this.#refresh()
+  }
+
+  get problem(): string | null {
+    if (this.#missing === null) return null
+    return `No OAuth token is accepted, because the keys from ${this.#options.address} have never been loaded: ${this.#missing.cause}. Check sasl.oauthbearer.jwks.endpoint.url, and the identity provider`
   }
 
   keysNamed(id: string | null): ReturnType<ProviderKeys['keysNamed']> {
@@ -192,10 +204,15 @@ export class KeyEndpoint implements ProviderKeys {
         event: 'oauth.keys-fetch-recovered',
         ...taskFields('oauth-keys', address),
       })
+    if (this.#missing?.isLogged === false) {
+      this.#missing.isLogged = true
+      logger.error(this.problem!, { event: 'oauth.keys-missing', ...taskFields('oauth-keys-missing', address) })
+    }
     this.#isFailing = error !== null
     this.#refreshed.resolve()
     this.#refreshed = deferred()
-    const nextMs = error === null ? refreshMs : Math.min(refreshMs, FAILED_REFRESH_MS)
+    const retryMs = this.#missing === null ? FAILED_REFRESH_MS : FAILED_FIRST_LOAD_MS
+    const nextMs = error === null ? refreshMs : Math.min(refreshMs, retryMs)
     this.#timer = timers.after(nextMs, () => void this.#refresh())
   }
 
@@ -209,9 +226,11 @@ export class KeyEndpoint implements ProviderKeys {
     for (let failures = 1; ; failures++) {
       try {
         this.#keys = readKeySet(await load())
+        this.#endMissing()
         return null
       } catch (error) {
         if (!(error instanceof NetworkError || error instanceof KeySetError)) throw error
+        if (this.#missing !== null) this.#missing.cause = error.message
         const leftMs = this.#beganMs + retryMsMax - clock.monotonicMs()
         if (leftMs <= 0 || retryBackoffMs <= 0 || signal.aborted) return error
         await pause(exponentialBackoffMs(failures, { firstMs: retryBackoffMs, maxMs: leftMs }), { timers, signal })
@@ -220,7 +239,19 @@ export class KeyEndpoint implements ProviderKeys {
     }
   }
 
+  #endMissing(): void {
+    const { address, logger } = this.#options
+    if (this.#missing?.isLogged === true)
+      logger.debug(`The keys from ${address} are no longer missing`, {
+        event: 'oauth.keys-missing-ended',
+        ...taskFields('oauth-keys-missing', address),
+      })
+    this.#missing = null
+  }
+
   [Symbol.dispose](): void {
+    // Removing a listener with a wrong address must end its alert.
+    this.#endMissing()
     this.#timer?.cancel()
     this.#disposing.abort()
     this.#refreshed.resolve()

@@ -22,7 +22,7 @@ const rules = {
 const all = readKeySet(provider.keySet())
 
 function begin(keysNamed: ProviderKeys['keysNamed'] = (id) => all.filter((key) => key.id === id)) {
-  const keys = { keysNamed, [Symbol.dispose]: () => {} }
+  const keys = { problem: null, keysNamed, [Symbol.dispose]: () => {} }
   const exchange = oauthBearer({
     keys,
     rules,

@@ -58,7 +58,7 @@ for (const [claims, rules, expected] of [
   [{ sub: 7, mail: 'a@b' }, { subjectClaim: 'mail' }, /invalid claim "sub"/],
   [{ aud: 'web' }, {}, /expected\.audience is not set/],
   [{ scope: ['a', 'a'] }, {}, /invalid scopes/],
-  [{ scope: '' }, {}, /invalid scopes/],
+  [{ scope: [''] }, {}, /invalid scopes/],
   [{ scp: [5] }, { scopeClaim: 'scp' }, /invalid scopes/],
 ] as const) {
   test(`rejects a token with ${JSON.stringify(claims)} under the rules ${JSON.stringify(rules)}`, () => {
@@ -75,6 +75,7 @@ for (const [rule, claims, rules, endSeconds] of [
   ['has the lowest and the highest time', { iat: 0, exp: 8.64e12 }, {}, 8.64e12],
   ['has any issuer, if none is expected', { iss: 'them' }, {}, CLAIMS.exp],
   ['has one audience as a string', { aud: 'kafka' }, { audiences: ['web', 'kafka'] }, CLAIMS.exp],
+  ['has an empty scope claim', { scope: '' }, {}, CLAIMS.exp],
   ['has distinct scopes', { scope: ['a', 'b'] }, {}, CLAIMS.exp],
 ] as const) {
   test(`accepts a token that ${rule}`, () => {

@@ -91,8 +91,12 @@ function checkAuthorizedParty(claims: Claims, { consoleId, required, scopeClaim 
   )
 }
 
-/** Rejects blank or duplicate scopes, as Kafka does. No particular scope is required. */
+/**
+ * Rejects blank or duplicate scopes, as Kafka does. No particular scope is required. Unlike Kafka, it accepts the empty
+ * claim that Keycloak writes for a client without scopes.
+ */
 function checkScopes(claim: unknown, name: string): void {
+  if (claim === '') return
   const scopes: readonly unknown[] = typeof claim === 'string' ? [claim] : Array.isArray(claim) ? claim : []
   const names = scopes.map((scope) => (typeof scope === 'string' ? scope.trim() : ''))
   if (names.includes('') || new Set(names).size < names.length) throw wrong(`has invalid scopes in claim "${name}"`)
