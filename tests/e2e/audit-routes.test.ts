@@ -65,7 +65,7 @@ test('every administrative route leaves an event with its caller, and so do deni
     'User:root POST /subjects/:subject/versions subject b Success',
     'User:ann POST route /subjects/b/versions 403',
     'User:root POST /topics/{name}/records topic new Success',
-    'User:root GET route /topics/other/records 403',
+    'User:root GET topic other 403',
   ]
   assert.deepEqual(
     lines.filter((line) => expected.includes(line)),

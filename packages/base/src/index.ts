@@ -1,4 +1,6 @@
 /** Assertions, collections, bounded queues and budgets, randomness, and text formats. */
+
+export { type AddressRange, addressKey, isAddress, isHostOfClients, isInRange, parseRange } from './address-range.ts'
 export { AssertionError, assert, unreachable } from './assert.ts'
 export { BoundedMap, evictOldest } from './bounded-map.ts'
 export { BoundedQueue } from './bounded-queue.ts'
@@ -35,6 +37,7 @@ export { allocateOffHeap } from './off-heap.ts'
 export { type OffsetRange, OffsetSet } from './offset-set.ts'
 export { isOfOtherCopy, recognizeAcrossCopies } from './package-copies.ts'
 export { NumberReader, packNumbers } from './packed-numbers.ts'
+export { personNameIn } from './person-name.ts'
 export { bytesText, printable, shortened } from './printable.ts'
 export { PropertiesError, type Property, parseProperties } from './properties.ts'
 export { type Random, randomUuid, seededRandom, systemRandom } from './random.ts'

@@ -152,7 +152,7 @@ export interface OpenListener extends Listener {
 }
 
 /** The part of the audit trail that the service host uses. @internal */
-export type ServiceTrail = Pick<AuditTrail, 'isRecording' | 'begin' | 'failed' | 'login'>
+export type ServiceTrail = Pick<AuditTrail, 'isRecording' | 'begin' | 'failed' | 'login' | 'accessedInConsole'>
 
 /** The interface that the service host provides to a broker. */
 export interface HttpServices {
@@ -164,7 +164,7 @@ export interface HttpServices {
   /**
    * Resolves with the service that takes over a connection which starts with these bytes, or with null. Never rejects.
    */
-  ownerOf?(begin: Buffer, listener: string): Promise<HttpOwner | null>
+  ownerOf?(begin: Buffer, origin: { readonly listener: string; readonly address: string }): Promise<HttpOwner | null>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
   /** Returns the status of the balancer as JSON, or null if this process does not run it. */

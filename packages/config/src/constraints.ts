@@ -43,6 +43,8 @@ function* audit(config: BrokerConfig): Generator<string> {
   const name = config.text('audit.topic.name')!
   const problem = isInternalTopic(name) ? 'Kafka uses that topic' : topicNameProblem(name)
   if (problem !== null) yield `Cannot use audit.topic.name=${name}: ${problem}`
+  if (config.list('audit.access.topics').length > 0 && !config.boolean('audit.enable'))
+    yield 'Cannot use audit.access.topics without audit.enable=true: nothing would be recorded'
 }
 
 function* roles(config: BrokerConfig): Generator<string> {

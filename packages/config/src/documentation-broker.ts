@@ -13,6 +13,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The number of sample windows for the throttle of moves between log directories.',
   'alter.log.dirs.replication.quota.window.size.seconds':
     'The duration of a sample window for the throttle of moves between log directories.',
+  'audit.access.interval.ms':
+    'How long one event stands for all reads, or all writes, of a principal in a topic of audit.access.topics.',
+  'audit.access.topics':
+    'The topics whose reads and writes the audit trail records: names, or prefixes that end in *. It needs audit.enable.',
   'audit.enable': 'Whether the broker records administrative changes, logins and denials in the audit topic.',
   'audit.retention.ms': 'How long the audit topic retains events; -1 for no limit.',
   'audit.topic.name': 'The name of the audit topic, which the brokers create.',
@@ -138,6 +142,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'group.streams.max.size': 'The maximum number of members of a streams group.',
   'http.allow.plaintext':
     'Whether a plaintext --http address serves the console, the registry and the gateway although all listeners use TLS.',
+  'http.trusted.proxies':
+    'The IP addresses and CIDR ranges of the proxies whose X-Forwarded-For header names the address of an HTTP caller, for the audit trail and for ACLs.',
   'http.allowed.hosts':
     'The host names under which anonymous callers may use the HTTP services, besides localhost and IP addresses.',
   'inter.broker.listener.name': 'The listener that other brokers connect to.',

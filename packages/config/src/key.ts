@@ -73,6 +73,8 @@ export type ValueForm =
   | 'signing secret'
   | 'user info'
   | 'host list'
+  | 'address list'
+  | 'topic pattern list'
   | 'throttled replicas'
   | 'share offset reset'
   | 'client metrics match'

@@ -22,6 +22,8 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   ...TOPIC_DEFAULTS,
   boolean('allow.everyone.if.no.acl.found', 'false'),
   // These settings are static, so that no client can turn the audit trail off or shorten it.
+  long('audit.access.interval.ms', '600000', { min: 1000 }),
+  list('audit.access.topics', '', { valid: { ...anyItems, form: 'topic pattern list' } }),
   boolean('audit.enable', 'false'),
   long('audit.retention.ms', '7776000000', { valid: { min: 3_600_000, also: [-1] } }),
   string('audit.topic.name', '__audit_log', { valid: { nonNull: true, nonEmpty: true } }),
@@ -76,6 +78,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // These settings apply to all HTTP services.
   boolean('http.allow.plaintext', 'false'),
   list('http.allowed.hosts', '', { valid: { ...anyItems, form: 'host list' } }),
+  list('http.trusted.proxies', '', { valid: { ...anyItems, form: 'address list' } }),
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),

@@ -116,7 +116,7 @@ const KERBEROS_SERVED = /^(listener\.name\..+\.)?sasl\.kerberos\.(service\.name|
 const CONNECTIONS_SERVED = /^listener\.name\..+\.max\.connection(s|\.creation\.rate)$/
 
 const OAUTH_SERVED =
-  /^(listener\.name\..+\.)?sasl\.(oauthbearer\.(jwks\.endpoint\..+|(expected|allow\.unverified)\.\w+|required\.claims|clock\.skew\.seconds|\w+\.claim\.name|jwt\.validator\.class))$|^listener\.name\..+\.oauthbearer\.sasl\.server\.callback\.handler\.class$/
+  /^(listener\.name\..+\.)?sasl\.(oauthbearer\.(jwks\.(endpoint\..+|gate\.enable)|(expected|allow\.unverified)\.\w+|required\.claims|clock\.skew\.seconds|\w+\.claim\.name|jwt\.validator\.class))$|^listener\.name\..+\.oauthbearer\.sasl\.server\.callback\.handler\.class$/
 
 /** Returns why the setting is ignored with this value, or null if it takes effect. */
 export function reasonIgnored(key: string, value: string): string | null {

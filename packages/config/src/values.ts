@@ -2,6 +2,7 @@
  * Validates and parses setting values. Kafka holds, reports and stores configuration as strings, so Ottla also passes
  * strings around, and parses them where they are used.
  */
+import { isAddress, parseRange } from '@ottla/base'
 import type { ConfigKey, ValidValues, ValueForm } from './key.ts'
 
 const INTEGER = /^[+-]?\d+$/
@@ -146,6 +147,14 @@ const FORMS: { readonly [F in ValueForm]: { expected: string; matches: (text: st
   'host list': {
     expected: 'an empty list or host names like kafka.example.com, without a port or a wildcard',
     matches: (text) => items(text).every((item) => /^[\w.-]+$/.test(item)),
+  },
+  'address list': {
+    expected: 'an empty list or IP addresses and ranges like 10.0.0.5 and 10.1.0.0/16',
+    matches: (text) => items(text).every((item) => isAddress(item) || parseRange(item) !== null),
+  },
+  'topic pattern list': {
+    expected: 'an empty list or topic names, and prefixes that end in *',
+    matches: (text) => items(text).every((item) => /^[\w.-]*\*?$/.test(item)),
   },
   'signing secret': { expected: 'at least 32 characters', matches: (text) => text.trim().length >= 32 },
   'user info': { expected: 'USER:PASSWORD', matches: (text) => /^[^:]+:./.test(text) },

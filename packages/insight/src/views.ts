@@ -522,6 +522,8 @@ export interface AuditEntry {
    */
   readonly kind: 'change' | 'denial' | 'login' | 'gap' | 'lifecycle'
   readonly user: string | null
+  /** The name of the person, from the token. */
+  readonly fullName?: string
   readonly groups: readonly string[]
   readonly address: string | null
   /** Kafka's API or a route, the mechanism of a login, `Gap`, `Start` or `Stop`. */
@@ -536,7 +538,7 @@ export interface AuditEntry {
   readonly broker: string | null
   /** The event as an English sentence. */
   readonly sentence: string
-  /** For a change: `Create`, `Update` or `Delete`. */
+  /** For a change: `Create`, `Update` or `Delete`. An access to records has the same kind, and `Read` or `Write`. */
   readonly activity?: string
   /** The ACL that was created or deleted. */
   readonly acl?: AuditAcl

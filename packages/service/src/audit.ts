@@ -1,11 +1,14 @@
 /**
  * The port through which a service reaches the audit trail of its broker. The brokers record what a caller's own client
- * does. A service adds the changes that it makes with its own client, and the requests that it rejects itself.
+ * does. A service adds the changes that it makes with its own client, and the requests that it rejects itself. The
+ * console also adds reads and sends.
  */
 import type { ServiceRequest } from './service-config.ts'
 
 export interface AuditedCaller {
   readonly user: string | null
+  /** The name of the person, if the token has one. */
+  readonly fullName?: string | undefined
   /** Principals such as `Group:ops`. */
   readonly groups?: readonly string[]
   readonly address: string
@@ -35,24 +38,41 @@ export interface ChangeResult {
  */
 export type BeginChanges = (changes: readonly AuditedChange[]) => Promise<(result: ChangeResult) => void>
 
+/** What a caller has done with records. It must hold no part of a record, and no search term. */
+export interface AuditedAccess extends Omit<AuditedChange, 'activity'> {
+  readonly activity: 'read' | 'write' | 'update'
+  readonly status: 'success' | 'unknown'
+  readonly code?: string
+}
+
+/** Never rejects. */
+export type RecordAccess = (access: AuditedAccess) => Promise<void>
+
 export interface AuditedRejection {
   readonly caller: AuditedCaller
   readonly status: 401 | 403
   readonly method: string
   /** The path without the query, which may contain a token. */
   readonly path: string
+  /** The topic that the path names. */
+  readonly topic?: string
+  /** The permission on that topic that the caller lacks, if it is known. */
+  readonly permission?: string
 }
 
 export interface AuditPort {
   begin(caller: AuditedCaller, changes: readonly AuditedChange[]): ReturnType<BeginChanges>
+  accessed(caller: AuditedCaller, access: AuditedAccess): void
   rejected(rejection: AuditedRejection): void
 }
 
-export function auditedCaller(
-  { caller, remoteAddress, listener = '' }: ServiceRequest,
-  user: string | null,
-): AuditedCaller {
-  return { user, address: caller?.address ?? remoteAddress ?? '127.0.0.1', listener }
+export type Person = Pick<AuditedCaller, 'user' | 'fullName'>
+
+/** The routes of the console and the gateway that belong to one topic. A gateway's queue has the name of its topic. */
+const TOPIC_PATH = /^(?:\/api\/v1)?\/(?:topics|queues)\/([^/]+)/
+
+export function auditedCaller({ caller, remoteAddress, listener = '' }: ServiceRequest, person: Person): AuditedCaller {
+  return { ...person, address: caller?.address ?? remoteAddress ?? '127.0.0.1', listener }
 }
 
 /**
@@ -61,7 +81,7 @@ export function auditedCaller(
  */
 export function rejectionOf(
   request: ServiceRequest,
-  { status, user }: { readonly status: number; readonly user: string | null },
+  { status, permission, ...person }: Person & { readonly status: number; readonly permission?: string | undefined },
 ): AuditedRejection | null {
   const { method, url, headers } = request
   const hasCredentials = headers['authorization'] !== undefined || /[?&]access_token=/.test(url)
@@ -69,5 +89,12 @@ export function rejectionOf(
   // A browser gets a page with the status 400 for a callback that is replayed, forged or refused by the provider.
   const isFailedLogin = (status === 401 && hasCredentials) || (status === 400 && path === '/oidc/callback')
   if (status !== 403 && !isFailedLogin) return null
-  return { caller: auditedCaller(request, user), status: isFailedLogin ? 401 : 403, method, path }
+  const topic = topicIn(path)
+  const denied = topic === undefined ? {} : { topic, ...(permission !== undefined && { permission }) }
+  return { caller: auditedCaller(request, person), status: isFailedLogin ? 401 : 403, method, path, ...denied }
+}
+
+function topicIn(path: string): string | undefined {
+  // The characters of a topic's name are ASCII, so each escape is one character.
+  return TOPIC_PATH.exec(path)?.[1]?.replaceAll(/%[2-7][\da-f]/gi, decodeURIComponent)
 }

@@ -159,6 +159,7 @@ test('the audit trail gets the changes and the denials of a caller, with its use
   acceptAll(t)
   const events: string[] = []
   const audit: RuntimePorts['audit'] = {
+    accessed: () => {},
     begin:
       async ({ user, address }) =>
       ({ status }) =>

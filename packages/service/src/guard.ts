@@ -138,7 +138,9 @@ function loginOf(request: ServiceRequest, rules: AccessRules): Login {
     throw new HttpError(401, advice, { code: INVALID_TOKEN })
   }
   rejectWithoutPasswords(rules)
-  throw new HttpError(401, 'Log in with your cluster username and password')
+  // The console offers only the password, because a browser may misread a header with two challenges.
+  const offersTokens = oauth !== undefined && rules.name !== 'console'
+  throw new HttpError(401, 'Log in with your cluster username and password', { offersTokens })
 }
 
 function rejectWithoutPasswords({ name, cluster }: AccessRules): void {

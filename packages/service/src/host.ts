@@ -4,6 +4,7 @@
  */
 export { rulesAt } from './access-policy.ts'
 export {
+  type AuditedAccess,
   type AuditedCaller,
   type AuditedChange,
   type AuditedRejection,
@@ -27,4 +28,5 @@ export type {
   Traffic,
 } from './service-config.ts'
 export { type Arrival, serviceRequestOf } from './service-request.ts'
+export { TrustedProxies } from './trusted-proxies.ts'
 export { originsIn, respondToWebApp } from './web-apps.ts'

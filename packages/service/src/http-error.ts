@@ -30,16 +30,23 @@ export class HttpError extends Error {
 
   /** For status 405: the allowed methods. */
   readonly allow: readonly string[]
+  /** For status 401: whether a token is accepted instead of the password. */
+  readonly offersTokens: boolean
 
   constructor(
     status: number,
     message: string,
-    options: ErrorOptions & { readonly code?: string; readonly allow?: readonly string[] } = {},
+    options: ErrorOptions & {
+      readonly code?: string
+      readonly allow?: readonly string[]
+      readonly offersTokens?: boolean
+    } = {},
   ) {
     super(message, options)
     this.status = status
     this.code = options.code ?? null
     this.allow = options.allow ?? []
+    this.offersTokens = options.offersTokens ?? false
   }
 }
 

@@ -1,6 +1,6 @@
 /** The headers common to all responses of services, and the response to a rejected or failed request. */
 import type { HttpResponse } from '@ottla/base/http'
-import { httpErrorOf, INVALID_TOKEN, SIGN_IN_REQUIRED } from './http-error.ts'
+import { type HttpError, httpErrorOf, INVALID_TOKEN, SIGN_IN_REQUIRED } from './http-error.ts'
 
 /**
  * Set on every response. Forbids scripts, styles and images that are inline or come from other hosts.
@@ -27,17 +27,20 @@ export function withHeaders(response: HttpResponse): HttpResponse {
 }
 
 export const PASSWORD_CHALLENGE = 'Basic realm="Ottla", charset="UTF-8"'
+const TOKEN_CHALLENGE = 'Bearer realm="Ottla"'
 
 /** A Basic challenge would make a browser ask for a password when a page's token or session expires. */
-function challengeFor(code: string | null): string {
+function challengeFor({ code, offersTokens }: HttpError): string {
   if (code === INVALID_TOKEN) return 'Bearer error="invalid_token"'
-  return code === SIGN_IN_REQUIRED ? 'Bearer realm="Ottla"' : PASSWORD_CHALLENGE
+  if (code === SIGN_IN_REQUIRED) return TOKEN_CHALLENGE
+  return offersTokens ? `${PASSWORD_CHALLENGE}, ${TOKEN_CHALLENGE}` : PASSWORD_CHALLENGE
 }
 
 export function errorResponse(error: unknown): HttpResponse {
-  const { status, message, code, allow } = httpErrorOf(error)
+  const failure = httpErrorOf(error)
+  const { status, message, code, allow } = failure
   const body = `${JSON.stringify(code === null ? { message } : { message, code })}\n`
-  const challenge = status === 401 ? { 'www-authenticate': challengeFor(code) } : {}
+  const challenge = status === 401 ? { 'www-authenticate': challengeFor(failure) } : {}
   const allowed = allow.length === 0 ? {} : { allow: allow.join(', ') }
   const isForNow = status === 429 || status === 503
   const headers = { ...(isForNow && { 'retry-after': '1' }), ...challenge, ...allowed }

@@ -2,7 +2,7 @@
  * Runs one service: checks each request (guard.ts), authenticates its caller, passes it to the service's routes, and
  * bounds its memory. It owns no socket and no thread.
  */
-import { getOrInsert, type LimitUse } from '@ottla/base'
+import { getOrInsert, type LimitUse, personNameIn } from '@ottla/base'
 import type { HttpClient, HttpResponse } from '@ottla/base/http'
 import { type Clock, DAY_MS, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -11,8 +11,15 @@ import { AuthenticationError, BrokersUnreachableError } from '@ottla/client/erro
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { type AccessRules, rulesAt, sharesIdentity, signInSettings } from './access-policy.ts'
-import { type AuditPort, auditedCaller, type BeginChanges, rejectionOf } from './audit.ts'
-import { tokenExpired } from './bearer-token.ts'
+import {
+  type AuditPort,
+  auditedCaller,
+  type BeginChanges,
+  type Person,
+  type RecordAccess,
+  rejectionOf,
+} from './audit.ts'
+import { jwtPart, tokenExpired } from './bearer-token.ts'
 import { CallerClients, type User } from './caller-clients.ts'
 import { type Admission, admitsToSignIn, guard, isGuess, type Login } from './guard.ts'
 import { HttpError, INVALID_TOKEN, isAboutCertificates } from './http-error.ts'
@@ -27,6 +34,7 @@ import { ServiceSettings } from './service-settings.ts'
 import type { BrowserSignIn } from './sign-in/browser-sign-in.ts'
 import { TextResponse } from './text-response.ts'
 import { TokenGuesses } from './token-guesses.ts'
+import { TopicDeniedError } from './topic-access.ts'
 import { EVENT_STREAM } from './web-apps.ts'
 
 /** What the host provides to a service. */
@@ -68,7 +76,8 @@ type Identity = Pick<
   | 'isShared'
   | 'isOnInterBroker'
   | 'security'
->
+> &
+  Pick<Person, 'fullName'>
 
 /** A placeholder origin, which is needed to parse relative URLs. Routes get the real host name from the Host header. */
 const ORIGIN = 'http://service'
@@ -97,7 +106,7 @@ export class ServiceRuntime implements AsyncDisposable {
    * The users of the admitted requests, for the audit trail. The key is a request's signal, because the request may be
    * copied.
    */
-  readonly #users = new WeakMap<AbortSignal, string | null>()
+  readonly #users = new WeakMap<AbortSignal, Person>()
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
   readonly #guesses: TokenGuesses
@@ -172,27 +181,27 @@ export class ServiceRuntime implements AsyncDisposable {
    * response, because the caller's client is in use until then.
    */
   async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
-    const response = await this.#respond(request, gone)
+    let permission: string | undefined
+    const response = await this.#route(request, gone).catch((error: unknown) => {
+      if (error instanceof TopicDeniedError) permission = error.permission
+      return this.#failed(error, { request, gone })
+    })
     const rejection =
-      this.#audit && rejectionOf(request, { status: response.status, user: this.#users.get(gone) ?? null })
+      this.#audit && rejectionOf(request, { user: null, ...this.#users.get(gone), status: response.status, permission })
     if (rejection) this.#audit?.rejected(rejection)
     return response
   }
 
-  async #respond(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
-    try {
-      return await this.#route(request, gone)
-    } catch (error) {
-      const errorReply = errorResponse(error)
-      if (errorReply.status === 500 && !gone.aborted) {
-        const fields = { request: `${request.method} ${request.url.split('?', 1)[0]}`, error }
-        this.#logger.error(
-          `A request to the ${this.#config.name} failed unexpectedly. If this recurs, please report it as a bug`,
-          { event: 'service.request-failed', ...fields },
-        )
-      }
-      return errorReply
+  #failed(error: unknown, { request, gone }: { request: ServiceRequest; gone: AbortSignal }): HttpResponse {
+    const errorReply = errorResponse(error)
+    if (errorReply.status === 500 && !gone.aborted) {
+      const fields = { request: `${request.method} ${request.url.split('?', 1)[0]}`, error }
+      this.#logger.error(
+        `A request to the ${this.#config.name} failed unexpectedly. If this recurs, please report it as a bug`,
+        { event: 'service.request-failed', ...fields },
+      )
     }
+    return errorReply
   }
 
   /** Returns the metrics in Prometheus' text format. */
@@ -279,6 +288,7 @@ export class ServiceRuntime implements AsyncDisposable {
         return clients.of(user, done)
       },
       user: login?.user ?? caller?.principal?.replace('User:', '') ?? null,
+      fullName: bearer === null || this.#audit === undefined ? undefined : personNameIn(jwtPart(bearer.token, 1)),
       isShared: login === null && caller?.principal == null && sharesIdentity(this.#config, rules),
       isOnInterBroker: rules.cluster.isInterBroker === true,
       security: () => {
@@ -332,12 +342,13 @@ export class ServiceRuntime implements AsyncDisposable {
     const { url, headers, remoteAddress, isHttp10 = false } = request
     using body = new RequestBody(request, this.#memory.shareOf(`${remoteAddress} ${identity.user}`))
     const audit = this.#audit
-    if (audit !== undefined) this.#users.set(signal, identity.user)
+    const person = { user: identity.user, fullName: identity.fullName ?? signedInAs ?? undefined }
+    if (audit !== undefined) this.#users.set(signal, person)
+    const actor = async () => ({ ...auditedCaller(request, person), groups: await groupsOf(identity) })
     const beginChanges: BeginChanges | undefined =
-      audit &&
-      (async (changes) =>
-        await audit.begin({ ...auditedCaller(request, identity.user), groups: await groupsOf(identity) }, changes))
-    const caller = { ...identity, signedInAs, isHttp10, url, headers, body, signal, beginChanges }
+      audit && (async (changes) => await audit.begin(await actor(), changes))
+    const recordAccess: RecordAccess | undefined = audit && (async (access) => audit.accessed(await actor(), access))
+    const caller = { ...identity, signedInAs, isHttp10, url, headers, body, signal, beginChanges, recordAccess }
     const fetched = await this.#routes.fetch(fetchRequestOf(request), caller)
     const response = await fromFetchResponse(fetched, this.#endOf(fetched, caller))
     if (typeof response.body === 'string' || response.body instanceof Uint8Array) {

@@ -8,7 +8,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Client } from '@ottla/client'
 import type { GatewayGrant } from '@ottla/client/gateway-token'
 import type { Hono } from 'hono'
-import type { AuditedChange, BeginChanges } from './audit.ts'
+import type { AuditedChange, BeginChanges, RecordAccess } from './audit.ts'
 import type { RequestBody } from './request-body.ts'
 import type { Traffic } from './service-config.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
@@ -22,7 +22,7 @@ export { streamResponse } from './stream-response.ts'
 export { TextResponse } from './text-response.ts'
 export { authorizeTopic } from './topic-access.ts'
 export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps.ts'
-export type { AuditedChange, BeginChanges, ServiceSettings, Traffic }
+export type { AuditedChange, BeginChanges, RecordAccess, ServiceSettings, Traffic }
 
 /**
  * Registers the service's routes. This function is called when the thread starts, before the first request. The thread
@@ -108,6 +108,8 @@ export interface Caller {
    * client.
    */
   readonly beginChanges?: BeginChanges | undefined
+  /** Set if the broker has an audit trail. Records that the caller has read or sent records. */
+  readonly recordAccess?: RecordAccess | undefined
   /** Whether the host process itself is the caller. `client` then returns the service's own client. */
   readonly isHost?: boolean
   /**

@@ -8,8 +8,21 @@ const TIMEOUT_MS = 1_000
 /** The first version of Metadata with authorized operations (KIP-430). */
 const VERSION_MIN = 8
 
+export class TopicDeniedError extends ProtocolError {
+  readonly permission: 'read' | 'write'
+
+  constructor(topic: string, permission: 'read' | 'write') {
+    const acl = permission === 'read' ? 'Read' : 'Write'
+    super(
+      'TOPIC_AUTHORIZATION_FAILED',
+      `Cannot ${permission} the topic "${topic}": TOPIC_AUTHORIZATION_FAILED; grant the ${acl} ACL on the topic`,
+    )
+    this.permission = permission
+  }
+}
+
 /**
- * Rejects with ProtocolError if the brokers deny the operation. Resolves with the topic's id, with null if the topic
+ * Rejects with TopicDeniedError if the brokers deny the operation. Resolves with the topic's id, with null if the topic
  * does not exist, or with undefined if no broker has answered in time. The request then continues, because the
  * partition's leader authorizes it anyway.
  */
@@ -25,9 +38,7 @@ export async function authorizeTopic(
   const [error, allowed] = [errorName(found.errorCode), found.topicAuthorizedOperations]
   // A negative value means that the broker has not reported the operations.
   if (error === 'TOPIC_AUTHORIZATION_FAILED' || (allowed >= 0 && (allowed & (1 << ACL_OPERATIONS[operation])) === 0)) {
-    const acl = operation === 'read' ? 'Read' : 'Write'
-    const message = `Cannot ${operation} the topic "${topic}": TOPIC_AUTHORIZATION_FAILED; grant the ${acl} ACL on the topic`
-    throw new ProtocolError('TOPIC_AUTHORIZATION_FAILED', message)
+    throw new TopicDeniedError(topic, operation)
   }
   if (error === 'NONE') return found.topicId
   return error === 'UNKNOWN_TOPIC_OR_PARTITION' ? null : undefined

@@ -249,7 +249,7 @@ function nextAttempt(execution: Execution, { bound, error }: { bound: Bound; err
 
 function listingOf(topics: readonly string[]): string {
   const names = topics.filter((topic) => !topic.startsWith('__')).map(literal)
-  return `select unnest([${names.join(', ')}]::varchar[]) as name union select table_name from information_schema.tables order by 1`
+  return `select unnest([${names.join(', ')}]::varchar[]) as name union select table_name from information_schema.tables where table_name <> ${literal(RESULT_NAME)} order by 1`
 }
 
 /**

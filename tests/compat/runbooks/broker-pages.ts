@@ -54,6 +54,7 @@ export async function audit(page: ManualPage): Promise<void> {
     AUTHORIZER,
     'super.users=User:admin',
     page.take('properties', 'audit.enable'),
+    page.take('properties', 'audit.access.topics'),
   ]
   await using _broker = await startBroker(page, { settings })
   for (const user of ['admin', 'intern']) {
@@ -62,10 +63,12 @@ export async function audit(page: ManualPage): Promise<void> {
   }
   page.env['OTTLA_COMMAND_CONFIG'] = 'admin.properties'
   maskEach(page, /(?<="(?:port|sequence)": ?)\d+|(?<="uid": ?"[\w-]+:)\d+|(?<="version": ?")[^"]+/g)
-  await page.run('topic create')
+  await page.run('topic create orders')
   await page.run('topic delete', { exitCode: 6 })
-  await page.runUntilShown('ottla sql')
-  await page.run('ottla consume')
+  await page.runUntilShown('src_endpoint.ip')
+  await page.run('topic create salaries')
+  await page.runUntilShown('activity_name in')
+  await page.run('consume __audit_log')
   await page.run('acl add')
 }
 

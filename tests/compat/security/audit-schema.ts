@@ -53,6 +53,9 @@ await listGroupOffsets(client, 'g')
 await administerOverHttp(broker)
 await administer(broker, await connections.connect(broker, saslOf('root')))
 await send(broker, 'POST /api/v1/topics', { body: { name: 'denied' }, as: basic('ann') })
+await send(broker, 'POST /api/v1/topics/auto/records', { body: { value: null } })
+await send(broker, 'GET /api/v1/topics/auto/records')
+await send(broker, 'POST /api/v1/topics/auto/records', { body: { value: null }, as: basic('ann') })
 await send(broker, 'GET /api/v1/topics', { as: basic('mallory') })
 const real = await untilAudited(client, 'User:ANONYMOUS Logon HTTP Failure')
 
@@ -60,6 +63,7 @@ const real = await untilAudited(client, 'User:ANONYMOUS Logon HTTP Failure')
 const run = { id: 'run', brokerId: 1 }
 const actor = {
   principal: 'User:ann',
+  fullName: 'Ann Lee',
   groups: new Set(['Group:ops']),
   address: '2001:db8::7',
   port: 4000,

@@ -126,12 +126,12 @@ async function startNginx(
   const { cert, key } = await ca.certify('proxy')
   const addresses = bootstrap.split(',')
   const site = manualBlock('nginx')
-    .replace(/kafka(\d):9092/g, (_, id) => addresses[id - 1]!)
+    .replace(/10\.0\.0\.(\d):9093/g, (_, id) => addresses[id - 1]!)
     .replace('listen 443', `listen 127.0.0.1:${port}`)
     .replace('/etc/nginx/kafka.crt', cert)
     .replace('/etc/nginx/kafka.key', key)
-    .replace('/etc/nginx/ca.crt', ca.cert)
-    .replace(/(?<=proxy_ssl_name )[^;]+/, 'broker')
+    .replace('/etc/nginx/ca.pem', ca.cert)
+    .replace(/kafka\d(?=;)/g, 'broker')
   mkdirSync(directory.of('nginx'))
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (name) => `${name}_temp_path ${directory.of('nginx')};`,

@@ -137,7 +137,7 @@ async function administer(origin: string, { line, json }: { line: string; json?:
 async function serializers({ provider, brokers }: Company, ca: CertificateAuthority): Promise<void> {
   const text = manualBlock('properties', 'bearer.auth')
     .replace('https://login.example.com/realms/company', provider.issuer)
-    .replace('schema.registry.url=https://kafka1:9092', `url=https://${brokers.bootstrap.split(',')[0]}`)
+    .replace('schema.registry.url=https://kafka1:9093', `url=https://${brokers.bootstrap.split(',')[0]}`)
   const settings = {
     ...Object.fromEntries(parseProperties(text).map(({ key, value }) => [key, value])),
     'ssl.ca.location': ca.cert,

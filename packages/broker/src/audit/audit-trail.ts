@@ -21,7 +21,7 @@ const PRINCIPAL_LENGTH_MAX = 1024
 /** A token can have hundreds of groups, which would multiply the size of every event. */
 export const SHOWN_GROUPS_MAX = 20
 
-type TallyName = 'logins' | 'failedLogins' | 'attempts' | 'denials' | 'commits'
+type TallyName = 'logins' | 'failedLogins' | 'attempts' | 'denials' | 'commits' | 'console'
 
 export interface AuditTrailOptions extends Pick<EventQueueOptions, 'write' | 'bytesMax'>, Pick<RunsOptions, 'store'> {
   readonly brokerId: number
@@ -61,6 +61,7 @@ export class AuditTrail implements AsyncDisposable {
       attempts: new Tally('denied or failed changes', run),
       denials: new Tally('denied requests', run),
       commits: new Tally('offset commits from outside a group', run),
+      console: new Tally('reads and sends in the console', run),
     }
     this.queue.add(this.#event({ kind: 'start' }))
   }
@@ -103,14 +104,24 @@ export class AuditTrail implements AsyncDisposable {
     }
   }
 
+  /** Records a read or a write of records. The caller limits how often it reports the same one. */
+  accessed(sender: Actor, action: Action): void {
+    this.queue.offer(this.#event({ kind: 'action', actor: copyOf(sender), action }), 'attempt')
+  }
+
+  /** Records what a person has done with records in the console. Repetitions are counted. */
+  accessedInConsole(actor: Actor, action: Action): void {
+    this.#count('console', keyOf(action), { kind: 'action', actor, action })
+  }
+
   /** Records an action that was denied, or has failed without any effect. */
-  failed(actor: Actor, { resource: { type, name, data }, ...others }: Action): void {
+  failed(actor: Actor, { resource: { type, name, data }, route, ...others }: Action): void {
     const resource = {
       type,
       name: truncatedText(name, TEXT_LENGTH_MAX),
       ...(others.activity === 'denied' && data && { data }),
     }
-    const action = { ...others, resource }
+    const action = { ...others, resource, ...(route !== undefined && { route: truncatedText(route, TEXT_LENGTH_MAX) }) }
     this.#count(tallyOf(action), keyOf(action), { kind: 'action', actor, action })
   }
 
@@ -201,10 +212,11 @@ export class AuditTrail implements AsyncDisposable {
 }
 
 /** Returns a copy of bounded size. A connection's identity changes when it authenticates again. */
-function copyOf({ principal, groups, address, port, clientId, listener }: Actor): Actor {
+function copyOf({ principal, fullName, groups, address, port, clientId, listener }: Actor): Actor {
   const shown = Iterator.from(groups ?? []).take(SHOWN_GROUPS_MAX)
   return {
     principal: truncatedText(principal, PRINCIPAL_LENGTH_MAX),
+    ...(fullName !== undefined && { fullName: truncatedText(fullName, TEXT_LENGTH_MAX) }),
     groups: Array.from(shown, (group) => truncatedText(group, TEXT_LENGTH_MAX)),
     address,
     port,
@@ -218,9 +230,9 @@ function tallyOf({ isRoutine }: Action): TallyName {
 }
 
 function classOf(tally: string): EventClass {
-  return tally === 'attempts' ? 'attempt' : 'routine'
+  return tally === 'attempts' || tally === 'console' ? 'attempt' : 'routine'
 }
 
-function keyOf({ service, operation, code, resource }: Action): unknown[] {
-  return [service, operation, code, resource.type, resource.name]
+function keyOf({ service, operation, code, resource, route }: Action): unknown[] {
+  return [service, operation, code, resource.type, resource.name, route]
 }

@@ -2,8 +2,7 @@
  * The events of the audit trail, and their encoding in the Open Cybersecurity Schema Framework (OCSF). No field is
  * meant for a secret or a record. An error is given by its code only, because its message may quote a rejected value.
  */
-import { VERSION } from '@ottla/base'
-import { isAddress } from '../security/address-range.ts'
+import { isAddress, VERSION } from '@ottla/base'
 
 export const OCSF_VERSION = '1.3.0'
 /** A larger event is stored without the `data` of its resource. */
@@ -13,6 +12,8 @@ export const EVENT_BYTES_MAX = 1_000_000
 export interface Actor {
   /** In the form `type:name`. */
   readonly principal: string
+  /** The name of the person, if the token has one. */
+  readonly fullName?: string | undefined
   readonly groups?: Iterable<string> | null | undefined
   readonly address: string
   /** 0 if it is unknown. */
@@ -42,8 +43,10 @@ export interface Action extends Outcome {
   readonly operation: string
   /** Default: `kafka`. */
   readonly service?: string
-  readonly activity: 'create' | 'update' | 'delete' | 'denied'
+  readonly activity: 'create' | 'update' | 'delete' | 'read' | 'write' | 'denied'
   readonly resource: Resource
+  /** The path of an HTTP request that was denied, if the resource is the topic that it names. */
+  readonly route?: string
   /** Set for the denial of a request that is not administrative. Such denials have a budget of their own. */
   readonly isRoutine?: boolean
 }
@@ -120,8 +123,11 @@ const CLASSES = {
 } as const
 const ACTIVITIES = {
   create: [1, 'Create'],
+  read: [2, 'Read'],
   update: [3, 'Update'],
   delete: [4, 'Delete'],
+  // Not `Create`, so that a query for changes finds no writes of records.
+  write: [99, 'Write'],
   denied: [99, 'Denied'],
   start: [3, 'Start'],
   stop: [4, 'Stop'],
@@ -165,12 +171,12 @@ function fieldsOf(what: Occurrence, run: RunName): object {
   switch (what.kind) {
     case 'action': {
       const { actor, action } = what
-      const { operation, service = 'kafka', activity, resource } = action
+      const { operation, service = 'kafka', activity, resource, route } = action
       return {
         ...classOf(CLASSES.api, ACTIVITIES[activity]),
         ...statusOf(action),
         api: { operation, service: { name: service } },
-        resources: [resource],
+        resources: route === undefined ? [resource] : [resource, { type: 'route', name: route }],
         actor: { user: userOf(actor), ...(actor.clientId !== '' && { app_name: actor.clientId }) },
         ...endpointsOf(actor, run),
       }
@@ -220,9 +226,10 @@ function statusOf({ status, code }: Outcome): object {
   return { status_id: id, status: caption, ...(code !== undefined && { status_code: code }), severity_id: severity }
 }
 
-function userOf({ principal, groups }: Actor): object {
+function userOf({ principal, fullName, groups }: Actor): object {
   const shown = Array.from(groups ?? [], (name) => ({ name }))
-  return { name: principal, ...(shown.length > 0 && { groups: shown }) }
+  const isNamed = fullName !== undefined && principal !== `User:${fullName}`
+  return { name: principal, ...(isNamed && { full_name: fullName }), ...(shown.length > 0 && { groups: shown }) }
 }
 
 function endpointsOf({ address, port, listener }: Actor, run: RunName): object {

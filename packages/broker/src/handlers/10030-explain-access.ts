@@ -4,6 +4,7 @@
  * the same permission as DescribeAcls.
  */
 
+import { isAddress } from '@ottla/base'
 import {
   ACL_OPERATIONS,
   ACL_RESOURCE_TYPES,
@@ -13,7 +14,6 @@ import {
   type ResponseInputOf,
 } from '@ottla/protocol'
 import { ACCESS_CHECKS_MAX, ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
-import { isAddress } from '../security/address-range.ts'
 import {
   type AccessRules,
   type Action,

@@ -3,6 +3,7 @@
  * or principal that cannot match any client, because an ineffective DENY rule could otherwise go unnoticed.
  */
 
+import { isHostOfClients } from '@ottla/base'
 import {
   ACL_OPERATIONS,
   ACL_PATTERN_TYPES,
@@ -18,7 +19,6 @@ import {
 } from '@ottla/protocol'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
-import { isHostOfClients } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { groupAclRejection } from '../security/group-acls.ts'
 import { checkAclRequest, rejectUnknown } from './request/acl-requests.ts'

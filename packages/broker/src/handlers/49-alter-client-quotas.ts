@@ -3,10 +3,10 @@
  * others are rejected.
  */
 
+import { isAddress } from '@ottla/base'
 import type { ProtocolError } from '@ottla/protocol'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
 import type { AlterQuotas, ControllerClient } from '../cluster/commands/controller-client.ts'
-import { isAddress } from '../security/address-range.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 import { requireOnCluster } from './request/permissions.ts'

@@ -681,6 +681,7 @@ function makeHandling(
     served: ports.onResponse === undefined ? offered : withObserver(offered, ports.onResponse),
     audit: audit?.requests,
     clients,
+    access: audit?.access,
     clusterPartitions,
     topicName: (id) => image().topicsById.get(id)?.name ?? null,
   })

@@ -4,7 +4,8 @@ import { levelToRaise, type MetadataImage, SECURITY_LEVEL } from '@ottla/metadat
 import { AuditTrail, type AuditTrailOptions } from '../audit/audit-trail.ts'
 import { TopicWriter, type TopicWriterParts } from '../audit/topic-writer.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
-import { AuditedRequests } from '../handlers/dispatch/audited-requests.ts'
+import { AuditedAccess } from '../handlers/dispatch/audited-access.ts'
+import { AuditedRequests, actorOf } from '../handlers/dispatch/audited-requests.ts'
 
 /** The trail owns `lines`, because it writes after the coordinators have closed their connections. */
 type Options = Omit<AuditTrailOptions, 'write'> &
@@ -13,6 +14,8 @@ type Options = Omit<AuditTrailOptions, 'write'> &
 export class BrokerAudit implements AsyncDisposable {
   readonly trail: AuditTrail
   readonly requests: AuditedRequests
+  /** Undefined without `audit.access.topics`. */
+  readonly access: AuditedAccess | undefined
   readonly #image: () => MetadataImage
   readonly #lines: AsyncDisposable
 
@@ -21,6 +24,15 @@ export class BrokerAudit implements AsyncDisposable {
     this.#lines = options.lines
     this.trail = new AuditTrail({ ...options, write: (batch) => writer.write(batch) })
     this.requests = new AuditedRequests({ ...options, trail: this.trail })
+    const config = options.config()
+    const topics = config.list('audit.access.topics')
+    if (topics.length > 0)
+      this.access = new AuditedAccess({
+        ...options,
+        topics,
+        intervalMs: config.int('audit.access.interval.ms'),
+        record: (context, action) => this.trail.accessed(actorOf(context), action),
+      })
     const writer: TopicWriter = new TopicWriter({
       ...options,
       controller: this.requests.controller(options.controller, null),

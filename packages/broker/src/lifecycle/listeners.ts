@@ -214,7 +214,8 @@ export class BrokerListeners implements AsyncDisposable {
       network,
       limits,
       ...(services && { http: (request) => services.respond(request, wanted.name) }),
-      findHttpOwner: async (begin) => (await services?.ownerOf?.(begin, wanted.name)) ?? null,
+      findHttpOwner: async (begin, address) =>
+        (await services?.ownerOf?.(begin, { listener: wanted.name, address })) ?? null,
       sends,
       probes,
       clock,

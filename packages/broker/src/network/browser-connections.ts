@@ -35,7 +35,7 @@ export type HttpOwner = (connection: Required<BrowserConnection> & { readonly be
  * Resolves with the owner of a connection that starts with these bytes, or with null if this thread serves it. Never
  * rejects.
  */
-export type FindHttpOwner = (begin: Buffer) => Promise<HttpOwner | null>
+export type FindHttpOwner = (begin: Buffer, address: string) => Promise<HttpOwner | null>
 
 export class BrowserConnections implements Disposable {
   /** A string is sent as a fixed response body that explains why HTTP is not served. */
@@ -73,7 +73,7 @@ export class BrowserConnections implements Disposable {
 
   async #serve(connection: Required<BrowserConnection>, handler: HttpHandler): Promise<void> {
     const { socket, begin } = connection
-    const owner = begin && (await this.#findOwner?.(begin))
+    const owner = begin && (await this.#findOwner?.(begin, socket.remoteAddress))
     if (begin !== null && owner != null) {
       if (!this.#open.delete(socket)) return
       this.#handed.add(socket)

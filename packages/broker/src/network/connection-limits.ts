@@ -3,9 +3,8 @@
  * limits. It also holds the resolved addresses for limits that are configured by host name, and the connection and
  * authentication counters.
  */
-import { Counter } from '@ottla/base'
+import { addressKey, Counter } from '@ottla/base'
 import { type BrokerConfig, configForConnections } from '@ottla/config'
-import { addressKey } from '../security/address-range.ts'
 import { ConnectionRates } from './connection-rates.ts'
 
 export class ConnectionLimits {

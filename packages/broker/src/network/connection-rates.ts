@@ -3,11 +3,10 @@
  * (the `connection_creation_rate` quota). Rates are measured in the same way as for other quotas. This module reads no
  * clock, so the caller passes in the monotonic time.
  */
-import { BoundedMap, LayeredMap } from '@ottla/base'
+import { addressKey, BoundedMap, isAddress, LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import type { EntityQuotas } from '../quotas/client-quotas.ts'
 import { SampledRate } from '../quotas/sampled-rate.ts'
-import { addressKey, isAddress } from '../security/address-range.ts'
 
 /** Maximum number of tracked addresses. Above it, the least recently seen address is evicted. */
 const ADDRESSES_MAX = 10_000

@@ -266,6 +266,7 @@ export class SaslAuthenticator {
     }
     this.#exchange = null
     client.principal = principal
+    client.fullName = step.fullName
     client.groups = groups
     client.isTokenAuthenticated = isTokenAuthenticated
     client.isLoggingIn = false

@@ -1,11 +1,10 @@
 /** The authorizer that `authorizer.class.name` enables. Its rules are built from the ACLs in the metadata image. */
-import { ByteBudget, LayeredMap } from '@ottla/base'
+import { ByteBudget, isHostOfClients, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type BrokerConfig, GROUPS_CLAIM, tokenListeners } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
 import { type Acl, isGroupPrincipal, isOfClients } from '@ottla/protocol'
 import { AclRules, type AclRulesOptions } from './acl-rules.ts'
-import { isHostOfClients } from './address-range.ts'
 import type { Authorizer } from './authorizer.ts'
 import { appliesGroups } from './group-acls.ts'
 

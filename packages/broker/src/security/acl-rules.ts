@@ -11,9 +11,8 @@
  * 4. If the resource has no ACL for any principal, `allow.everyone.if.no.acl.found` determines the result.
  */
 
-import { getOrInsert, LayeredMap } from '@ottla/base'
+import { type AddressRange, addressKey, getOrInsert, isInRange, LayeredMap, parseRange } from '@ottla/base'
 import { ACL_OPERATIONS, type Acl, type AclOperationName, isGroupPrincipal } from '@ottla/protocol'
-import { type AddressRange, addressKey, isInRange, parseRange } from './address-range.ts'
 import {
   type AccessRules,
   type AclOperation,

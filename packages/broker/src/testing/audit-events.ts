@@ -12,6 +12,7 @@ export const AUDIT_LOG = '__audit_log'
 
 interface User {
   readonly name: string
+  readonly full_name?: string
   readonly groups?: readonly { readonly name: string }[]
 }
 

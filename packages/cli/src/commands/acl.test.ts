@@ -38,6 +38,20 @@ test('ACLs can be added, listed by matching resource name, and removed', async (
   assert.doesNotMatch(left, /alice/)
 })
 
+test('each of several resources gets the operations that it has', async () => {
+  const add = (allow: string, code = 0) =>
+    ottla(['acl', 'add', 'User:app', '--allow', allow, '--topic', 't', '--group', 'g', '--json'], { code })
+  const added = JSON.parse(await add('read,write')) as { operation: string; resourceType: string }[]
+  assert.deepEqual(added.map((one) => `${one.operation} ${one.resourceType}`).sort(), [
+    'read group',
+    'read topic',
+    'write topic',
+  ])
+  assert.match(await add('write', 2), /"write" is not a valid operation for a group/)
+  assert.match(await add('read,clusterAction', 2), /"clusterAction" is not a valid operation for a topic/)
+  await ottla(['acl', 'remove', 'User:app'])
+})
+
 test('rejects an ACL that would have no effect, and suggests an alternative', async () => {
   const rejected = (...args: string[]) => ottla(['acl', 'add', ...args], { code: 2 })
   assert.match(await rejected('alice', '--topic', 't', '--allow', 'read'), /use User:alice/)

@@ -15,7 +15,7 @@ import type { Texts } from './texts-en.ts'
 import { usePageTitle } from './title.ts'
 
 const FILTERS = ['text', 'user', 'resource', 'kind', 'from', 'until'] as const
-const KINDS = ['', 'change', 'denial', 'login'] as const
+const KINDS = ['', 'change', 'access', 'denial', 'login', 'all'] as const
 const MINUTE_MS = 60_000
 
 export function AuditPage(): JSX.Element {
@@ -23,8 +23,9 @@ export function AuditPage(): JSX.Element {
   usePageTitle(t.audit.title)
   const filter = Object.fromEntries(FILTERS.map((name) => [name, route.query.get(name) ?? '']))
   const search = { ...filter, before: route.query.get('before') }
-  // The API takes the same parameters as the page.
-  const { data, failure, atMs, reload } = useData<Found>(addressOf(['audit'], search))
+  const { data, failure, atMs, reload } = useData<Found>(
+    addressOf(['audit'], { ...search, kind: kindOf(filter['kind']!) }),
+  )
   return h(
     'div',
     { class: 'page audit' },
@@ -35,6 +36,11 @@ export function AuditPage(): JSX.Element {
       ? h(Waiting, { failure, retry: reload })
       : [h(Recording, { found: data }), data.access === 'readable' ? h(Events, { found: data, search }) : null],
   )
+}
+
+/** The page opens without successful authentications, which outnumber all other events. */
+function kindOf(selected: string): string {
+  return selected === '' ? 'notable' : selected === 'all' ? '' : selected
 }
 
 type Search = Readonly<Record<string, string | null>>
@@ -139,7 +145,8 @@ function Events({ found, search }: { found: Found; search: Search }): JSX.Elemen
     ),
     table<AuditEntry>({
       label: t.audit.title,
-      rows: events,
+      // The topic has the events in the order of their arrival, and a broker reports repetitions up to a minute late.
+      rows: events.toSorted((a, b) => b.timeMs - a.timeMs),
       columns: columnsOf(t, format),
       wraps: true,
       rowKey: ({ id }) => id,

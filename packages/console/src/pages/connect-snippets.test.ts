@@ -21,7 +21,12 @@ for (const [security, expected] of [
   ],
   [
     { tls: false, clientCertificate: false, mechanism: 'OAUTHBEARER' },
-    { shell: /SASL_PLAINTEXT.*clientId=/s, java: /token.endpoint.url/, python: /"oidc"/, node: /token: async/ },
+    {
+      shell: /SASL_PLAINTEXT.*clientId=/s,
+      java: /allowed.urls.*token.endpoint.url/s,
+      python: /"oidc"/,
+      node: /token: async/,
+    },
   ],
   [
     { tls: true, clientCertificate: true, mechanism: null },

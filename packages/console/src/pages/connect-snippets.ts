@@ -20,6 +20,8 @@ type Settings = Readonly<Record<string, string>>
 const NEW_TOPIC = 'orders'
 const PLAINTEXT: Security = { tls: false, clientCertificate: false, mechanism: null }
 const TOKEN_URL = 'https://PROVIDER/TOKEN_ENDPOINT'
+/** Java's client connects only to the token endpoints that this system property lists. */
+const ALLOW_TOKEN_URL = `System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", "${TOKEN_URL}");\n`
 
 function protocolOf({ tls, mechanism }: Security): string {
   return `${mechanism === null ? '' : 'SASL_'}${tls ? 'SSL' : 'PLAINTEXT'}`
@@ -38,7 +40,7 @@ export function snippetOf(language: Language, { bootstrap, topic, security = PLA
       return `${file}export OTTLA_BOOTSTRAP=${bootstrap}\n${produce}ottla consume ${name} --follow`
     }
     case 'java':
-      return `var consumer = new KafkaConsumer<String, String>(Map.ofEntries(
+      return `${security.mechanism === 'OAUTHBEARER' ? ALLOW_TOKEN_URL : ''}var consumer = new KafkaConsumer<String, String>(Map.ofEntries(
 ${entries({ ...consumerSettings(bootstrap), ...javaSettings(security) }, (key, value) => `    Map.entry(${key}, ${value})`)}),
     new StringDeserializer(), new StringDeserializer());
 consumer.subscribe(List.of("${name}"));

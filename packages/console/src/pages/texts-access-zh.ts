@@ -109,7 +109,7 @@ export const chineseAccess: typeof englishAccess = {
     title: '审计',
     user: '用户',
     kind: '事件',
-    kinds: { '': '全部', change: '变更', denial: '拒绝', login: '认证' },
+    kinds: { '': '除成功的认证外', change: '变更', access: '读写', denial: '拒绝', login: '认证', all: '全部' },
     from: '开始',
     until: '结束',
     search: '搜索',
@@ -152,12 +152,12 @@ const RESOURCES: Readonly<Record<string, string>> = {
 }
 
 function auditSentence(entry: AuditEntry): string {
-  const { kind, user, operation, status, code, details, broker } = entry
+  const { kind, user, fullName, operation, status, code, details, broker } = entry
   if (kind === 'gap') return '审计记录缺口'
   if (kind === 'lifecycle') return `${broker} 的审计已${operation === 'Start' ? '启动' : '停止'}`
   const outcome = kind === 'denial' ? '无权' : status === 'Success' ? '已' : status === 'Failure' ? '未能' : '可能已'
   const notes = [details, kind === 'denial' ? null : code].filter(Boolean).join('；')
-  return `${user} ${outcome}${auditPhrase(entry)}${notes === '' ? '' : `（${notes}）`}`
+  return `${user}${fullName === undefined ? '' : `（${fullName}）`} ${outcome}${auditPhrase(entry)}${notes === '' ? '' : `（${notes}）`}`
 }
 
 function auditPhrase({ kind, operation, activity = '', resource, acl }: AuditEntry): string {
@@ -169,6 +169,7 @@ function auditPhrase({ kind, operation, activity = '', resource, acl }: AuditEnt
     return `${activity === 'Create' ? '添加' : '删除'} ACL：${rule}${host === '*' ? '' : `，限地址 ${host}`}`
   }
   const target = resource === null ? '' : `${RESOURCES[resource.type] ?? ` ${resource.type}`} ${resource.name}`
+  if (activity === 'Read' || activity === 'Write') return `${activity === 'Read' ? '读取' : '写入'}${target}`
   const isWhole = /^(?:(?:Auto)?CreateTopics|DeleteTopics|DeleteGroups)$/.test(operation) && activity in ACTIVITIES
   return isWhole ? `${ACTIVITIES[activity]}${target}` : `对${target} 执行 ${operation}`
 }

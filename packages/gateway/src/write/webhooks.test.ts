@@ -150,6 +150,7 @@ test('the holder of a token creates a topic only if the audit trail records that
   const events: unknown[] = []
   const audit: FixtureOptions['audit'] = {
     rejected: () => {},
+    accessed: () => {},
     async begin(_, [change]) {
       if (change!.resource.name === 'unrecorded') throw new Error('planted')
       return ({ status, changes }) => void events.push([status, ...changes.map(({ resource }) => resource)])

@@ -60,10 +60,20 @@ export function aclsOf(principal: string, options: AclOptions): Acl[] {
     throw new AccessInputError('Specify a resource: --topic, --group, --transactional-id or --cluster')
   if (permissions.length === 0) throw new AccessInputError('Specify an operation: --allow or --deny OPERATION')
   const whom = { principal: principalOf(principal), host: options.host ?? EVERY }
+  // `read,write` on a topic and a group gives the group only `read`, because groups have no `write`. An operation that
+  // fits no resource, or a resource that no operation fits, is a mistake.
+  const fits = ({ operation }: Right, { resourceType }: Resource): boolean =>
+    OPERATIONS[resourceType]!.includes(operation)
   return resources.flatMap((resource) =>
-    permissions.map(({ permission, operation }) => {
-      return { ...whom, ...resource, permission, operation: operationOf(operation, resource.resourceType) }
-    }),
+    permissions
+      .filter((right) => {
+        const isForOthers =
+          resources.some((other) => fits(right, other)) && permissions.some((other) => fits(other, resource))
+        return fits(right, resource) || !isForOthers
+      })
+      .map(({ permission, operation }) => {
+        return { ...whom, ...resource, permission, operation: operationOf(operation, resource.resourceType) }
+      }),
   )
 }
 

@@ -112,3 +112,20 @@ test('a sentence shows nothing that is masked', () => {
     assert.doesNotMatch(JSON.stringify(entry), /bob/)
   }
 })
+
+test('reads and writes name the person, and are no changes', () => {
+  const person = { ...actor, principal: 'User:3f2b', fullName: 'Ann Lee' }
+  const [read, write] = (['read', 'write'] as const).map((activity) =>
+    stored({ kind: 'action', actor: person, action: { ...action, operation: 'route', activity } }, { timeMs: 1 }),
+  )
+  assert.deepEqual(
+    [read!.sentence, write!.sentence],
+    ['User:3f2b (Ann Lee) read topic orders', 'User:3f2b (Ann Lee) wrote to topic orders'],
+  )
+  const found = (filter: AuditFilter) =>
+    [read!, write!, ENTRIES.change, ENTRIES.login].map((one) => matches(one, filter))
+  assert.deepEqual(found({ kind: 'access' }), [true, true, false, false])
+  assert.deepEqual(found({ kind: 'change' }), [false, false, true, false])
+  assert.deepEqual(found({ kind: 'notable' }), [true, true, true, false])
+  assert.deepEqual(found({ user: 'ann lee' }), [true, true, false, false])
+})

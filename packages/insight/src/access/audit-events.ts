@@ -9,11 +9,12 @@ import { aclOf, detailsOf, sentenceOf } from './audit-sentences.ts'
 export interface AuditFilter {
   /** Words that must all occur in the sentence, the operation or the address, in any case. */
   readonly text?: string
-  /** Text in the principal, in one of its groups, or in the principal of an ACL, in any case. */
+  /** Text in the principal, in the name of the person, in one of its groups, or in the principal of an ACL, in any case. */
   readonly user?: string
   /** Text in the type or the name of the resource, or in the principal of an ACL, in any case. */
   readonly resource?: string
-  readonly kind?: AuditEntry['kind']
+  /** An `access` reads or writes records, and is no `change`. All but successful authentications are `notable`. */
+  readonly kind?: AuditEntry['kind'] | 'access' | 'notable'
   /** Both bounds are inclusive. */
   readonly fromMs?: number
   readonly untilMs?: number
@@ -21,6 +22,7 @@ export interface AuditFilter {
 
 interface User {
   readonly name: string
+  readonly full_name?: string
   readonly groups?: readonly { readonly name: string }[]
 }
 
@@ -90,6 +92,7 @@ function parsed(event: OcsfEvent, offset: number): Fields {
     kind,
     ...(kind === 'change' && { activity: event.activity_name }),
     user: user?.name ?? null,
+    ...(user?.full_name !== undefined && { fullName: user.full_name }),
     groups: user?.groups?.map(({ name }) => name) ?? [],
     address: event.src_endpoint?.ip ?? event.src_endpoint?.name ?? null,
     operation: event.api?.operation ?? event.auth_protocol ?? event.activity_name,
@@ -111,6 +114,8 @@ function masked(entry: Fields, event: Partial<OcsfEvent>): Fields {
   return {
     ...entry,
     user: entry.user === null ? null : (user?.name ?? MASK_TEXT),
+    // The name would reveal a masked user.
+    ...(entry.fullName !== undefined && { fullName: (user?.name === entry.user && user.full_name) || MASK_TEXT }),
     groups: entry.groups.map((_, i) => user?.groups?.[i]?.name ?? MASK_TEXT),
     address: entry.address === null ? null : (event.src_endpoint?.ip ?? event.src_endpoint?.name ?? MASK_TEXT),
     resource: entry.resource === null ? null : { type: resource?.type ?? MASK_TEXT, name: resource?.name ?? MASK_TEXT },
@@ -122,14 +127,7 @@ function masked(entry: Fields, event: Partial<OcsfEvent>): Fields {
  * there.
  */
 export function matches(entry: AuditEntry, filter: AuditFilter): boolean {
-  const {
-    text = '',
-    user = '',
-    resource = '',
-    kind = entry.kind,
-    fromMs = 0,
-    untilMs = Number.POSITIVE_INFINITY,
-  } = filter
+  const { text = '', user = '', resource = '', kind, fromMs = 0, untilMs = Number.POSITIVE_INFINITY } = filter
   // A gap without a beginning may reach back arbitrarily far.
   const sinceMs = entry.sinceMs ?? (entry.kind === 'gap' ? 0 : entry.timeMs)
   if (entry.timeMs < fromMs || sinceMs > untilMs) return false
@@ -137,11 +135,16 @@ export function matches(entry: AuditEntry, filter: AuditFilter): boolean {
   const named = entry.resource === null ? '' : `${entry.resource.type} ${entry.resource.name}`
   const grantee = entry.acl?.principal ?? ''
   return (
-    entry.kind === kind &&
-    has([entry.user ?? '', ...entry.groups, grantee], user) &&
+    (kind === undefined || isOfKind(entry, kind)) &&
+    has([entry.user ?? '', entry.fullName ?? '', ...entry.groups, grantee], user) &&
     has([named, grantee], resource) &&
     text.split(/\s+/).every((word) => has([entry.sentence, entry.operation, entry.address ?? ''], word))
   )
+}
+
+function isOfKind({ kind, activity, status }: AuditEntry, wanted: NonNullable<AuditFilter['kind']>): boolean {
+  if (wanted === 'notable') return kind !== 'login' || status !== 'Success'
+  return wanted === (activity === 'Read' || activity === 'Write' ? 'access' : kind)
 }
 
 function has(texts: readonly string[], wanted: string): boolean {

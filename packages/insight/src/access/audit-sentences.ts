@@ -50,6 +50,8 @@ const PHRASES: Readonly<Record<string, string>> = {
   'UnregisterBroker broker': 'unregister',
   Metadata: 'describe',
   Fetch: 'read',
+  ShareFetch: 'read',
+  'POST /groups/{name}/jobs/retry': 'retry the dead jobs of',
   Produce: 'write to',
 }
 /** The registry's operations are routes, so its changes are distinguished by their activity and type. */
@@ -61,19 +63,36 @@ const REGISTRY_PHRASES: Readonly<Record<string, string>> = {
   'Delete subject-mode': 'reset the mode of',
 }
 const DEFAULT = '<default>'
-const VERBS: Readonly<Record<string, string>> = { Create: 'create', Update: 'change', Delete: 'delete' }
-const PAST: Readonly<Record<string, string>> = { commit: 'committed', reset: 'reset', set: 'set' }
+const VERBS: Readonly<Record<string, string>> = {
+  Create: 'create',
+  Update: 'change',
+  Delete: 'delete',
+  Read: 'read',
+  Write: 'write to',
+}
+const PAST: Readonly<Record<string, string>> = {
+  commit: 'committed',
+  read: 'read',
+  reset: 'reset',
+  retry: 'retried',
+  set: 'set',
+  write: 'wrote',
+}
 
 export function sentenceOf(entry: Described): string {
-  const { kind, user, status, code, operation, details } = entry
+  const { kind, user, fullName, status, code, operation, details } = entry
   if (kind === 'gap') return details || 'An event cannot be read'
   if (kind === 'lifecycle') return `${entry.broker} ${operation === 'Start' ? 'started' : 'stopped'} auditing`
   const [verb, ...rest] = phraseOf(entry).split(' ') as [string, ...string[]]
   const done = PAST[verb] ?? `${verb.replace(/e$/, '')}ed`
   const outcomes: Readonly<Record<string, string>> = { Success: done, Failure: `failed to ${verb}` }
-  const outcome = kind === 'denial' ? `was not allowed to ${verb}` : (outcomes[status] ?? `may have ${done}`)
+  const outcome =
+    kind === 'denial'
+      ? `was not allowed to ${verb}`
+      : (outcomes[status] ?? `may have ${verb === 'write' ? 'written' : done}`)
   const notes = [details, kind === 'denial' ? null : code].filter(Boolean).join('; ')
-  return `${[user, outcome, ...rest].join(' ')}${notes === '' ? '' : ` (${notes})`}`
+  const who = fullName === undefined ? user : `${user} (${fullName})`
+  return `${[who, outcome, ...rest].join(' ')}${notes === '' ? '' : ` (${notes})`}`
 }
 
 function phraseOf({ kind, operation, activity, resource, acl }: Described): string {

@@ -5,6 +5,7 @@
 import { type Deferred, deferred } from '@ottla/base'
 import type { ServiceTrail } from '@ottla/broker/options'
 import {
+  type AuditedAccess,
   type AuditedCaller,
   type AuditedChange,
   type AuditedRejection,
@@ -21,6 +22,7 @@ export type AuditFromThread = { readonly kind: 'audit' } & (
       readonly changes: readonly AuditedChange[]
     }
   | { readonly step: 'end'; readonly id: number; readonly result: ChangeResult }
+  | { readonly step: 'accessed'; readonly caller: AuditedCaller; readonly access: AuditedAccess }
   | { readonly step: 'rejected'; readonly rejection: AuditedRejection }
 )
 
@@ -54,6 +56,10 @@ export class AuditSender implements AuditPort {
     )
   }
 
+  accessed(caller: AuditedCaller, access: AuditedAccess): void {
+    this.#post({ kind: 'audit', step: 'accessed', caller, access })
+  }
+
   rejected(rejection: AuditedRejection): void {
     this.#post({ kind: 'audit', step: 'rejected', rejection })
   }
@@ -85,7 +91,10 @@ export class AuditReceiver implements Disposable {
   receive(message: AuditFromThread): AuditToThread | null {
     if (message.step === 'begin') return { kind: 'audit', id: message.id, isRecorded: this.#begin(message) }
     if (message.step === 'rejected') recordRejection(message.rejection, this.#options)
-    else {
+    else if (message.step === 'accessed') {
+      const { service, trail } = this.#options
+      trail()?.accessedInConsole(actorOf(message.caller), { ...message.access, service })
+    } else {
       this.#unfinished.get(message.id)?.(message.result)
       this.#unfinished.delete(message.id)
     }
@@ -111,19 +120,22 @@ export class AuditReceiver implements Disposable {
 }
 
 export function recordRejection(
-  { caller, status, method, path }: AuditedRejection,
+  { caller, status, method, path, topic, permission }: AuditedRejection,
   { service, trail }: AuditReceiverOptions,
 ): void {
   const actor = actorOf(caller)
   if (status === 401) trail()?.login(actor, { mechanism: 'HTTP', service, failure: 'the credentials were rejected' })
   else {
-    const resource = { type: 'route', name: path }
+    const denied =
+      topic === undefined
+        ? { resource: { type: 'route', name: path } }
+        : { resource: { type: 'topic', name: topic, ...(permission && { data: { permission } }) }, route: path }
     const isRoutine = method === 'GET' || method === 'HEAD' || service === 'gateway'
     const denial = { activity: 'denied', status: 'failure', code: '403', isRoutine } as const
-    trail()?.failed(actor, { ...denial, service, operation: method, resource })
+    trail()?.failed(actor, { ...denial, service, operation: method, ...denied })
   }
 }
 
-function actorOf({ user, groups, address, listener }: AuditedCaller): Parameters<ServiceTrail['begin']>[0] {
-  return { principal: `User:${user ?? 'ANONYMOUS'}`, groups, address, port: 0, clientId: '', listener }
+function actorOf({ user, fullName, groups, address, listener }: AuditedCaller): Parameters<ServiceTrail['begin']>[0] {
+  return { principal: `User:${user ?? 'ANONYMOUS'}`, fullName, groups, address, port: 0, clientId: '', listener }
 }

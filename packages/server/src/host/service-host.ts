@@ -18,7 +18,7 @@ import {
   type SchemaIds,
   type StartOptions,
 } from '@ottla/broker/options'
-import type { Arrival, ServiceRequest } from '@ottla/service/host'
+import type { Arrival, ServiceRequest, TrustedProxies } from '@ottla/service/host'
 import { HEALTH, type ServiceEntry, serviceAt } from '../services.ts'
 import type { HealthMonitor } from './health-monitor.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
@@ -73,6 +73,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   readonly #origins = new Map<string, readonly string[]>()
   /** The schema id validator. It is created lazily, when a topic first requires validation. */
   #registeredIds: SchemaIds | null = null
+  #proxies: TrustedProxies | null = null
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
     this.#options = options
@@ -155,16 +156,34 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
 
   async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
     const { serviceRequestOf } = await this.#load()
-    return await this.#dispatch(serviceRequestOf(request, this.#arrivalOf(request, listener)), request.gone)
+    const proxies = await this.#trustedProxies()
+    const remoteAddress = proxies.callerOf(request.remoteAddress, request.headers['x-forwarded-for'])
+    const arrival = this.#arrivalOf({ remoteAddress, principal: request.principal }, listener)
+    return await this.#dispatch({ ...serviceRequestOf(request, arrival), remoteAddress }, request.gone)
   }
 
-  async ownerOf(begin: Buffer, listener: string): Promise<HttpOwner | null> {
+  async #trustedProxies(): Promise<TrustedProxies> {
+    const library = await this.#load()
+    this.#proxies ??= new library.TrustedProxies(this.#config().list('http.trusted.proxies'))
+    return this.#proxies
+  }
+
+  #config(): ReturnType<typeof configFor>['config'] {
+    return (this.#brokers?.listeners?.()[0] ?? configFor(this.#options)).config
+  }
+
+  async ownerOf(
+    begin: Buffer,
+    { listener, address }: { listener: string; address: string },
+  ): Promise<HttpOwner | null> {
     const path = REQUEST_PATH.exec(begin.toString('latin1', 0, REQUEST_LINE_BYTES_MAX))?.[1]
     const service = path === undefined ? undefined : serviceAt(this.#services, path)?.service
     if (service?.isOnDataPath !== true || this.#brokers === null) return null
     // After a failure the broker's thread serves the connection, and reports the error.
-    const hosted = await this.#open(this.#brokers).catch(() => null)
-    if (hosted === null || this.#brokers === null) return null
+    const [hosted, proxies] = await Promise.all([this.#open(this.#brokers), this.#trustedProxies()]).catch(() => [])
+    if (hosted === undefined || this.#brokers === null) return null
+    // The requests of a proxy's connection have different callers, whose addresses only this thread can sign.
+    if (proxies!.has(address)) return null
     const thread = hosted.threadOf(service)
     return ({ principal, ...connection }) =>
       thread.take(connection, this.#arrivalOf({ remoteAddress: connection.socket.remoteAddress, principal }, listener))
@@ -203,8 +222,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
 
   #isInterBroker({ listener }: ServiceRequest): boolean {
     if (listener === undefined) return false
-    const { config } = this.#brokers?.listeners?.()[0] ?? configFor(this.#options)
-    return config.isOnlyForBrokers(listener)
+    return this.#config().isOnlyForBrokers(listener)
   }
 
   async #forward(

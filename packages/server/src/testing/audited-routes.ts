@@ -51,10 +51,19 @@ export function basic(user: string): string {
 export async function send(
   { port }: Broker,
   line: string,
-  { body, as = basic('root'), cookie }: { body?: unknown; as?: string; cookie?: string } = {},
+  {
+    body,
+    as = basic('root'),
+    cookie,
+    headers: more,
+  }: { body?: unknown; as?: string; cookie?: string; headers?: object } = {},
 ) {
   const [method, path] = line.split(' ') as [string, string]
-  const headers = { ...(cookie === undefined ? { authorization: as } : { cookie }), 'content-type': 'application/json' }
+  const headers = {
+    ...(cookie === undefined ? { authorization: as } : { cookie }),
+    'content-type': 'application/json',
+    ...more,
+  }
   const sent = request({ host: '127.0.0.1', port, method, path, headers, localAddress: CALLER_ADDRESS, agent: false })
   const [response] = (await once(sent.end(JSON.stringify(body)), 'response')) as [IncomingMessage]
   return { status: response.statusCode!, body: await text(response) }

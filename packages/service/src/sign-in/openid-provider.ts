@@ -2,7 +2,7 @@
  * The console's side of OpenID Connect: discovery, the authorization code flow with PKCE, and the address for signing
  * out.
  */
-import { errorMessageOf, unmetClaim } from '@ottla/base'
+import { errorMessageOf, personNameIn, unmetClaim } from '@ottla/base'
 import { type HttpClient, ProviderUrlError, providerUrl } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
 import type { Clock } from '@ottla/base/time'
@@ -165,12 +165,11 @@ export class OpenIdProvider {
         403,
         `This account may not sign in: its claim "${unmet}" is not as console.oidc.required.claims demands`,
       )
-    const { name, preferred_username: username, email } = claims
     return {
       accessToken: tokens.access_token,
       idToken: tokens.id_token!,
       lifetimeMs: (tokens.expires_in ?? Number.POSITIVE_INFINITY) * 1000,
-      name: [name, username, email].find((one): one is string => typeof one === 'string' && one.trim() !== '') ?? null,
+      name: personNameIn(claims) ?? null,
     }
   }
 

@@ -324,10 +324,19 @@ export class AuditedRequests {
   }
 }
 
-function actorOf({ principal, groups, clientAddress, clientPort, clientId, listener }: RequestContext): Actor {
+export function actorOf({
+  principal,
+  fullName,
+  groups,
+  clientAddress,
+  clientPort,
+  clientId,
+  listener,
+}: RequestContext): Actor {
   return {
     // The principal of a service also lists its resources.
     principal: isService(principal) ? principal.split('?', 1)[0]! : principal,
+    fullName,
     groups,
     address: clientAddress,
     port: clientPort,

@@ -33,6 +33,7 @@ import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
 import { ConnectionCloseError, type Handled, type LazyApi, type ServedApi } from '../request/handler.ts'
+import type { AuditedAccess } from './audited-access.ts'
 import type { AuditedRequests } from './audited-requests.ts'
 import { ChangeLog, isChange } from './change-log.ts'
 import { OutdatedClients, ReportedClientError } from './outdated-clients.ts'
@@ -141,6 +142,8 @@ export interface DispatcherOptions {
   readonly clients?: ClientActivity
   /** Set if the broker has an audit trail. */
   readonly audit?: Pick<AuditedRequests, 'served' | 'denied'> | undefined
+  /** Set if the audit trail records the reads and writes of some topics. */
+  readonly access?: Pick<AuditedAccess, 'answered' | 'closed'> | undefined
 }
 
 export class RequestDispatcher {
@@ -155,6 +158,7 @@ export class RequestDispatcher {
   readonly #changes: ChangeLog
   readonly #audit: DispatcherOptions['audit']
   readonly #clients: ClientActivity | undefined
+  readonly #access: DispatcherOptions['access']
   /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
   readonly #splitter: RequestSplitter
@@ -176,6 +180,7 @@ export class RequestDispatcher {
     this.#clusterPartitions = options.clusterPartitions
     this.#audit = options.audit
     this.#clients = options.clients
+    this.#access = options.access
     for (const given of options.served) {
       const served = options.audit?.served(given) ?? given
       const { api, versions } = served
@@ -395,6 +400,7 @@ export class RequestDispatcher {
     const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
     route.latencyMs.record(nowMs - context.receivedMs)
+    this.#access?.answered(route.api.name, call, reply)
     // The connection releases memory only after it sends a response. This request has no response, so release the
     // memory here.
     if (reply === null) {
@@ -473,6 +479,7 @@ export class RequestDispatcher {
     const { route } = call
     if (error instanceof ConnectionCloseError) {
       this.#audit?.denied(route.api.name, call.context, null)
+      this.#access?.closed(route.api.name, call)
       throw error
     }
     route.failures.add()

@@ -27,6 +27,8 @@ export class ClientIdentity {
    * receives any request other than ApiVersions.
    */
   principal = ANONYMOUS
+  /** The name of the person in the client's token, for the audit trail. */
+  fullName: string | undefined = undefined
   /** The groups of the client's current credential. Re-authentication replaces them. */
   groups: Groups = NO_GROUPS
   readonly listener: string
@@ -123,6 +125,7 @@ export class ClientIdentity {
     this.address = address
     if (principal !== null) {
       this.principal = principal
+      this.fullName = undefined
       this.groups = NO_GROUPS
     }
     this.#authorizations[Symbol.dispose]()
@@ -171,6 +174,9 @@ export class ClientRequestContext implements RequestContext {
 
   get principal(): string {
     return this.#client.principal
+  }
+  get fullName(): string | undefined {
+    return this.#client.fullName
   }
   get groups(): Groups {
     return this.#client.groups

@@ -14,6 +14,8 @@ export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 export interface RequestContext {
   /** The client's principal, which is `User:ANONYMOUS` if the listener does not authenticate. */
   readonly principal: string
+  /** The name of the person in the client's token, for the audit trail. */
+  readonly fullName?: string | undefined
   readonly groups: Groups
   /** Whether the client authenticated with a delegation token. */
   readonly isTokenAuthenticated: boolean

@@ -30,6 +30,8 @@ export interface SaslStep {
   readonly challenge: Buffer
   /** The name of the authenticated user, or null until the exchange is complete. */
   readonly user: string | null
+  /** The name of the person, for the audit trail. */
+  readonly fullName?: string
   /** The user's groups. Absent if the credential has none. */
   readonly groups?: Groups
   /** Wall-clock expiry of the user's credential. Absent if the credential does not expire. */

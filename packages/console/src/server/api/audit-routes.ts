@@ -5,7 +5,7 @@ import { type Route, wholeOf } from './route.ts'
 
 const EVENTS_DEFAULT = 200
 const EVENTS_MAX = 1_000
-const KINDS = ['change', 'denial', 'login'] as const
+const KINDS = ['change', 'access', 'denial', 'login', 'notable'] as const
 
 export const AUDIT_ROUTES: readonly Route[] = [
   {
@@ -14,9 +14,9 @@ export const AUDIT_ROUTES: readonly Route[] = [
     summary: 'Search the audit trail, from the newest event backwards. A long search ends with a cursor',
     query: {
       text: 'Words that must all occur in the sentence, the operation or the address of an event',
-      user: 'Text in the principal, in one of its groups, or in the principal of a changed ACL',
+      user: 'Text in the principal, in the name of the person, in one of its groups, or in the principal of a changed ACL',
       resource: 'Text in the type or the name of the resource, or in the principal of an ACL',
-      kind: `One of ${KINDS.join(', ')}`,
+      kind: `One of ${KINDS.join(', ')}. An access is a read or a write of records, and notable is everything but successful authentications`,
       from: 'The earliest time, in milliseconds since the Unix epoch',
       until: 'The latest time',
       before: 'The cursor of an earlier response',

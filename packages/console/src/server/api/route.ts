@@ -24,6 +24,7 @@ export interface ApiContext extends CallerRegistry {
   readonly traffic: ServiceContext['traffic']
   /** Set if the broker has an audit trail. */
   readonly beginChanges?: BeginChanges | undefined
+  readonly recordAccess?: Caller['recordAccess']
   /** Aborts when the browser has disconnected. */
   readonly signal: AbortSignal
 }

@@ -18,6 +18,7 @@ import { GROUP_ROUTES } from './group-routes.ts'
 import { MOVE_ROUTES } from './move-routes.ts'
 import { openApi } from './openapi.ts'
 import { PERMISSION_ROUTES } from './permission-routes.ts'
+import { handleAudited } from './record-audit.ts'
 import { RECORD_ROUTES } from './record-routes.ts'
 import type { ApiCall, ApiContext, Route } from './route.ts'
 import { SCHEMA_ROUTES } from './schema-routes.ts'
@@ -126,7 +127,7 @@ function routeFor(
 }
 
 async function respond(route: Route, call: ApiCall, context: ApiContext): Promise<Response> {
-  const result = route.handle(call, context)
+  const result = handleAudited(route, call, context)
   if (Symbol.asyncIterator in result) return await streamResponse(result, 'application/x-ndjson')
   // Invalidate the cache even if the change fails, because it may have been applied partially or may be applied later.
   const value = await result.finally(() => {

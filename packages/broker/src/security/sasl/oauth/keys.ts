@@ -206,7 +206,10 @@ export class KeyEndpoint implements ProviderKeys {
       })
     if (this.#missing?.isLogged === false) {
       this.#missing.isLogged = true
-      logger.error(this.problem!, { event: 'oauth.keys-missing', ...taskFields('oauth-keys-missing', address) })
+      logger.error(
+        `No OAuth token is accepted, because the keys from ${address} have never been loaded: ${this.#missing.cause}. Check sasl.oauthbearer.jwks.endpoint.url, and restart no other broker`,
+        { event: 'oauth.keys-missing', ...taskFields('oauth-keys-missing', address) },
+      )
     }
     this.#isFailing = error !== null
     this.#refreshed.resolve()

@@ -4,6 +4,7 @@
  *   client  n,[a=<user>],^Aauth=Bearer <token>^A[<extension>=<value>^A…]^A
  *   server  nothing; or {"status":"invalid_token"}, after which the client sends ^A and authentication fails
  */
+import { personNameIn } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { Groups } from '../../authorizer.ts'
 import { SaslError, type SaslExchange, type SaslMechanism, type SaslStep, TransientSaslError } from '../mechanism.ts'
@@ -86,7 +87,9 @@ class OauthBearerExchange implements SaslExchange {
       throw new TokenError('the token is not signed by the identity provider')
     const { user, endMs } = ownerOf(token.claims, rules, clock.wallMs())
     const groups = groupsOf(token.claims)
-    if (authorizationId === '' || authorizationId === user) return { challenge: Buffer.alloc(0), user, groups, endMs }
+    const fullName = personNameIn(token.claims)
+    if (authorizationId === '' || authorizationId === user)
+      return { challenge: Buffer.alloc(0), user, groups, endMs, ...(fullName !== undefined && { fullName }) }
     const why = `Client requested an authorization id (${authorizationId}) that is different from the token's principal name (${user})`
     throw new SaslError(`Authentication failed: ${why}`, user)
   }

@@ -7,10 +7,10 @@ import { systemClock } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
-import { runCommand } from '../../../packages/cli/src/run.ts'
-import { fakeStreams } from '../../../packages/cli/src/testing/cli-fixture.ts'
-import { IdentityProvider } from '../../support/identity-provider.ts'
-import { waitUntil } from '../../support/wait-until.ts'
+import { IdentityProvider } from '../../../../tests/support/identity-provider.ts'
+import { waitUntil } from '../../../../tests/support/wait-until.ts'
+import { runCommand } from '../run.ts'
+import { fakeStreams } from '../testing/cli-fixture.ts'
 
 const URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
 
@@ -57,6 +57,8 @@ async function start() {
   }
   const probe = async (id: number, path: string) =>
     (await fetch(`http://127.0.0.1:${brokers.get(id)!.httpPort}${path}`)).status
+  for (const id of [1, 2, 3])
+    await waitUntil('the keys to be loaded', async () => (await probe(id, '/in-sync')) === 200)
   return Object.assign(stack, { provider, settings, launch, ottla, probe })
 }
 
@@ -86,7 +88,7 @@ test('a wrong URL of the keys reaches one broker, which the corrected rollout re
 test('a rollout continues by itself when the identity provider returns', async () => {
   await using one = await start()
   one.provider.isUnreachable = true
-  const { code, text, restarted } = await one.ottla(`${RESTART} 2 3`, (text) => {
+  const { code, text, restarted } = await one.ottla(`${RESTART} 2 3 --timeout 1m`, (text) => {
     if (text.includes('Waiting: broker 2 is degraded')) one.provider.isUnreachable = false
   })
   assert.deepEqual([code, restarted, one.provider.isUnreachable], [0, [2, 3], false], text)
@@ -94,8 +96,6 @@ test('a rollout continues by itself when the identity provider returns', async (
 
 test('an outage of the identity provider holds up no broker that has keys, and either override skips the wait', async () => {
   await using one = await start()
-  const isInSync = (id: number) => async () => (await one.probe(id, '/in-sync')) === 200
-  await waitUntil('the keys to be loaded', isInSync(1))
   one.provider.isUnreachable = true
   assert.equal((await one.ottla(`${RESTART} 2 --allow-degraded`)).code, 0)
   one.settings['sasl.oauthbearer.jwks.gate.enable'] = 'false'
