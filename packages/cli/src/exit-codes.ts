@@ -84,6 +84,18 @@ const ADVICE: Readonly<Record<string, string>> = {
   SECURITY_DISABLED: 'To enable ACLs, set authorizer.class.name on all brokers (docs/operate/security.md)',
 }
 
+/** Causes of BrokersUnreachableError for which starting a broker is no remedy. The error has them only in its message. */
+const UNREACHABLE_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [
+    /Cannot (?:fetch|get a token from) /,
+    'Check the identity provider, and sasl.oauthbearer.token.endpoint.url. For its private CA, see docs/reference/authentication.md',
+  ],
+  [
+    /the broker closed the connection/,
+    "If a broker runs there, its log says why. Check the settings in --command-config. With OAUTHBEARER, the broker may lack the identity provider's keys",
+  ],
+]
+
 /** Returns the exit code for the first recognized error in the cause chain. */
 export function exitCodeOf(error: unknown): number {
   return entryFor(error, CODES) ?? EXIT_FAILED
@@ -92,7 +104,9 @@ export function exitCodeOf(error: unknown): number {
 /** Returns the error message for the user, with a hint if one is available. */
 export function errorText(error: unknown): string {
   const message = printable(errorMessageOf(error), { lines: true })
-  const advice = entryFor(error, ADVICE)
+  const general = entryFor(error, ADVICE)
+  const causes = general === ADVICE['BrokersUnreachableError'] ? UNREACHABLE_ADVICE : []
+  const advice = causes.find(([pattern]) => pattern.test(message))?.[1] ?? general
   return advice === undefined ? message : `${message}\n${advice}`
 }
 
