@@ -56,7 +56,8 @@ test('the chosen topics get one event for each principal and direction, on every
   await assert.rejects(denied.send('salaries', { value: 'raise' }), /TOPIC_AUTHORIZATION_FAILED/)
   const queue = root.queue('pay-jobs', { value: formats.json<number>() })
   await queue.add(1)
-  const isTaken = async () => (await send(one.broker, 'POST /queues/pay-jobs/take?waitMs=1000')).body.includes('receipt')
+  const isTaken = async () =>
+    (await send(one.broker, 'POST /queues/pay-jobs/take?waitMs=1000')).body.includes('receipt')
   await waitUntil('a job', isTaken)
   assert.deepEqual((await one.events('Read', 'Write')).map(lineOf).sort(), [
     'User:ann Fetch topic salaries Success',
