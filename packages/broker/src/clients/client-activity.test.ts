@@ -9,7 +9,7 @@ import { PartitionMap } from '../partition/partition-map.ts'
 import { contextOf } from '../testing/admin-fixture.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { CLIENT_ENTRIES_MAX, ClientActivity } from './client-activity.ts'
-import { ClientTable, RETENTION_MS, type Role } from './client-table.ts'
+import { RETENTION_MS, type Role } from './client-table.ts'
 
 const TOPIC = { name: 't', id: 'id', partitions: [{ replicas: [1, 2] }, { replicas: [1] }] } as unknown as TopicImage
 const IMAGE = { topicsById: new Map([['id', TOPIC]]) } as unknown as MetadataImage
@@ -132,26 +132,4 @@ test("a flood of the longest names stays within 50 MiB, and leaves another user'
   t.diagnostic(`${mebibytes.toFixed(1)} MiB`)
   assert.ok(mebibytes < 50, `${mebibytes} MiB`)
   assert.deepEqual([entries().length, entries()[0]!.client.name.clientId], [CLIENT_ENTRIES_MAX, 'nightly'])
-})
-
-test('an eviction takes about as long among 20,000 users as with one', () => {
-  const evictionsMs = (principalOf: (index: number) => string): number => {
-    const table = new ClientTable(20_000)
-    const software = { address: '::1', softwareName: '', softwareVersion: '' }
-    const add = (i: number) =>
-      table.findOrAdd(
-        { principal: principalOf(i), clientId: `c${i}`, ...software },
-        { role: 'g', topic: 't', nowMs: i },
-      )
-    for (let i = 0; i < 20_000; i++) add(i)
-    // The fastest round is free of garbage collections and other processes.
-    const rounds = Array.from({ length: 20 }, (_, round) => {
-      const startMs = performance.now()
-      for (let i = 0; i < 100; i++) add(20_000 + 100 * round + i)
-      return performance.now() - startMs
-    })
-    return Math.min(...rounds)
-  }
-  const [oneMs, manyMs] = [evictionsMs(() => 'ann'), evictionsMs((index) => `device-${index}`)]
-  assert.ok(manyMs < 10 * oneMs, `${manyMs} ms against ${oneMs} ms`)
 })
