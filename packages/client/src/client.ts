@@ -227,16 +227,19 @@ export class Client {
   #saslOf({ sasl, customSasl, retriesToken = true }: ClientOptions): AnySasl | undefined {
     if (sasl === undefined) return customSasl ?? this.#kerberos
     if (!('token' in sasl)) return sasl
-    const warn = (error: Error): void => {
-      const message = (): string => `${error.message}. The client retries until it gets a token`
-      this.events.warnAtTimes('OTTLA_TOKEN_FAILED', { key: '', nowMs: this.ports.clock.monotonicMs(), message })
+    const warn = (text: string): void => {
+      const nowMs = this.ports.clock.monotonicMs()
+      this.events.warnAtTimes('OTTLA_TOKEN_FAILED', { key: '', nowMs, message: () => text })
     }
     const timeout = { of: '"sasl" of openClient', name: 'tokenTimeoutMs', byDefault: Number.POSITIVE_INFINITY }
+    const timeoutMs = durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs ?? timeout.byDefault })
     const token = (): string | Promise<string> => sasl.token()
+    const isClosed = (): boolean => this.connections.isDisposed
     return {
       mechanism: sasl.mechanism,
-      token: retriesToken ? retriableToken(token, warn) : token,
-      tokenTimeoutMs: durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs ?? timeout.byDefault }),
+      ...(retriesToken
+        ? { token: retriableToken(token, { timers: this.activeTime, timeoutMs, warn, isClosed }) }
+        : { token, tokenTimeoutMs: timeoutMs }),
       // A token function may set the extensions of its token.
       get extensions() {
         return sasl.extensions ?? {}

@@ -31,7 +31,10 @@ export interface SaslTokenOptions {
    * connection, with the warning `OTTLA_TOKEN_FAILED`. To end the retries, throw AuthenticationError.
    */
   readonly token: () => string | Promise<string>
-  /** How long to wait for `token` before the connection fails with a retriable error. Default: no limit. */
+  /**
+   * How long to wait for `token` before the connection fails with a retriable error. Default: no limit. The client then
+   * warns after 15 seconds. If the function has worked before, it also calls it again, and uses the first token.
+   */
   readonly tokenTimeoutMs?: number
   /** SASL extensions to send with the token. Most brokers require none. */
   readonly extensions?: Readonly<Record<string, string>>

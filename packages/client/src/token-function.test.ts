@@ -1,11 +1,13 @@
 /** Tests applications whose identity provider fails, against a real broker in simulated time. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { seededRandom } from '@ottla/base'
+import { deferred, seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { OauthCluster } from '@ottla/broker/testing/oauth-cluster.ts'
 import { AuthenticationError, BrokersUnreachableError } from './errors.ts'
 import { formats } from './formats.ts'
 import { Kafka, type KafkaOptions } from './kafka.ts'
+import { retriableToken } from './token-function.ts'
 
 const TOKEN_SECONDS = 20
 const SETTINGS = {
@@ -52,6 +54,7 @@ const FETCH_FAILED = new TypeError('fetch failed')
 for (const [failure, fail] of [
   ['fetch failed', () => Promise.reject(FETCH_FAILED)],
   ['returned no token', () => undefined],
+  ['not returned within 15000 ms', () => deferred().promise],
 ] as const) {
   scenario(`consumers, a transaction and a worker outlast an outage of the provider: ${failure}`, async (fixture) => {
     const { time, warnings, provider, own, kafka } = fixture
@@ -87,7 +90,7 @@ for (const [failure, fail] of [
     assert.deepEqual([ended, [...seen].sort()], [[], all])
     const reports = warnings.filter((text) => text.startsWith('OTTLA_TOKEN_FAILED'))
     assert.equal(reports.length, 2)
-    assert.match(reports[0]!, new RegExp(`${failure}. The client retries`))
+    assert.match(reports[0]!, new RegExp(`${failure}. The client (retries|waits)`))
   })
 }
 
@@ -120,3 +123,43 @@ for (const [name, error, options] of [
     options,
   )
 }
+
+/** Wraps a function whose calls have these results, in order. Further calls never settle. */
+function wrapped(time: FakeTime, results: (() => string | Promise<string>)[], timeoutMs = Number.POSITIVE_INFINITY) {
+  const state = { calls: 0, isClosed: false, warnings: [] as string[] }
+  const token = () => results[state.calls++]?.() ?? deferred<string>().promise
+  const warn = (text: string): void => void state.warnings.push(text)
+  return { state, token: retriableToken(token, { timers: time, timeoutMs, warn, isClosed: () => state.isClosed }) }
+}
+
+test('a slow function keeps working, and its first call is not repeated', async () => {
+  const time = new FakeTime()
+  const slow = (value: string) => () => time.sleep(40_000).then(() => value)
+  const { state, token } = wrapped(time, [slow('a'), slow('b'), () => Promise.reject(new Error('busy'))])
+  assert.deepEqual([await time.until(token(), { withinMs: 41_000 }), state.calls], ['a', 1])
+  assert.equal(await time.until(token(), { withinMs: 41_000 }), 'b')
+  await time.run(100_000)
+  assert.equal(state.calls, 4)
+})
+
+test('the repeats of a call that hangs end with a refusal, or with the client', async () => {
+  const time = new FakeTime()
+  const refusal = new AuthenticationError('revoked')
+  const { state, token } = wrapped(time, [() => 'a', () => deferred<string>().promise, () => Promise.reject(refusal)])
+  await token()
+  await time.until(assert.rejects(token(), refusal), { withinMs: 16_000 })
+  void token()
+  state.isClosed = true
+  await time.run(100_000)
+  assert.equal(state.calls, 4)
+})
+
+test('a call that exceeds tokenTimeoutMs is reported, and only the connection repeats it', async () => {
+  const time = new FakeTime()
+  const { state, token } = wrapped(time, [() => 'a'], 20_000)
+  await token()
+  await time.until(assert.rejects(token(), { name: 'ConnectionClosedError' }), { withinMs: 21_000 })
+  await time.run(100_000)
+  assert.equal(state.calls, 2)
+  assert.match(`${state.warnings}`, /timed out after 20000 ms/)
+})
