@@ -1,8 +1,13 @@
 /** Tests incomplete nested options, and what a failed call reports, against a real broker in simulated time. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
+import { formats } from './formats.ts'
 import { completeBackoff } from './nested-options.ts'
+import { PRODUCER_LIMITS } from './producer/producer-options.ts'
+import { SchemaRegistry } from './registry/schema-registry.ts'
 import { Intercepts } from './testing/intercepts.ts'
 import { type Application, runApplication } from './testing/queue-fixture.ts'
 
@@ -119,3 +124,51 @@ test('the client completes its own backoff, and an invalid commit interval is th
     assert.equal(commits, 1)
     assert.match(warnings.join('\n'), /"firstMs".*\n.*"everyMs": .* is NaN, so the default of 5000/)
   }))
+
+test("a producer's limit that is not a number is the default, and a number in a string still works", (t) =>
+  runApplication(async (application) => {
+    const { open, time } = application
+    const { warnings } = await filled(t, application)
+    for (const name of PRODUCER_LIMITS) {
+      for (const given of [Number.NaN, '1 MB', '']) {
+        warnings.length = 0
+        await open({ producer: { [name]: given } }).send('a', { value: 'v' }, { timeoutMs: 1000 })
+        assert.match(`${warnings}`, new RegExp(`^OTTLA_IGNORED_OPTION Producer ignores the option "${name}"`))
+      }
+    }
+    warnings.length = 0
+    const beganMs = time.monotonicMs()
+    await open({ producer: { lingerMs: '500' as never } }).send('a', { value: 'v' })
+    assert.deepEqual([warnings, Math.floor((time.monotonicMs() - beganMs) / 500)], [[], 1])
+  }))
+
+test('a queue adds a job with an id although deliveryTimeoutMs is not a number', (t) =>
+  runApplication(async ({ open, stallBroker }) => {
+    t.mock.method(process, 'emitWarning', () => {})
+    const queue = open({ producer: { deliveryTimeoutMs: Number.NaN } }).queue('jobs', { value: formats.text })
+    await queue.add('v', { id: 'one' })
+    await Promise.all([stallBroker(1000), assert.doesNotReject(queue.add('v', { id: 'two' }))])
+  }))
+
+for (const [given, timeoutMs] of [
+  [Number.NaN, 30_000],
+  ['10000', 10_000],
+] as const) {
+  test(`a registry with the timeoutMs ${given} retries for ${timeoutMs} ms`, async (t) => {
+    t.mock.method(process, 'emitWarning', () => {})
+    const time = new FakeTime()
+    await time.run(1)
+    const ports = {
+      clock: time,
+      timers: time,
+      random: seededRandom(1),
+      request: () => Promise.reject(new Error('down')),
+    }
+    const registry = new SchemaRegistry({ url: 'http://registry:8081', timeoutMs: given as number, ports })
+    const beganMs = time.monotonicMs()
+    const decode = async () =>
+      await registry.avro().decode(Buffer.from([0, 0, 0, 0, 1, 0]), { topic: 'a', part: 'value', headers: [] })
+    await time.until(assert.rejects(decode, /down/), { withinMs: timeoutMs })
+    assert.ok(time.monotonicMs() - beganMs > timeoutMs - 6000)
+  })
+}

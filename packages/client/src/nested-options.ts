@@ -40,3 +40,23 @@ export function completeBackoff(
   const firstMs = field('firstMs', defaults.firstMs)
   return { firstMs, maxMs: field('maxMs', Math.max(firstMs, defaults.maxMs)) }
 }
+
+/**
+ * Converts the named options to numbers. Omits one that is no number, such as the NaN from an unset environment variable,
+ * so that its default applies.
+ */
+export function withNumbers<Options extends object>(
+  client: Reporter,
+  { of, options, names }: { of: string; options: Options; names: readonly (keyof Options & string)[] },
+): Options {
+  const valid = { ...options }
+  for (const name of names) {
+    const given: unknown = options[name]
+    if (given == null) continue
+    const number = given === '' ? Number.NaN : Number(given)
+    Object.assign(valid, { [name]: Number.isNaN(number) ? undefined : number })
+    const advice = (): string => `it must be a number, but is ${shown(given)}, so the default applies`
+    if (Number.isNaN(number)) warnOfOption(client, { of, name, advice })
+  }
+  return valid
+}

@@ -105,6 +105,18 @@ export const PRODUCER_DEFAULTS: ProducerSettings = {
   transactionTimeoutMs: 60_000,
 }
 
+/** The limits that only the client compares. The protocol's own limits are checked in option-values.ts. */
+export const PRODUCER_LIMITS = [
+  'lingerMs',
+  'batchBytesMax',
+  'requestBytesMax',
+  'recordBytesMax',
+  'bufferBytesMax',
+  'waitingSendsMax',
+  'deliveryTimeoutMs',
+  'topicTimeoutMs',
+] as const
+
 /**
  * Compresses one byte, so that a configuration error surfaces before the first send. Throws RangeError for an unknown
  * codec or level.

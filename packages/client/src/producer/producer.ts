@@ -13,6 +13,7 @@ import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError, OverloadError, UsageError } from '../errors.ts'
 import { NO_OPTIONS, SIGNAL, warnOfFields, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
+import { withNumbers } from '../nested-options.ts'
 import { checkOptions, withDefaults } from '../option-names.ts'
 import {
   BatchReport,
@@ -24,7 +25,13 @@ import {
   type Report,
 } from './delivery-reports.ts'
 import type { Delivery } from './producer-batch.ts'
-import { checkCompression, PRODUCER_DEFAULTS, type ProducerOptions, type ProducerSettings } from './producer-options.ts'
+import {
+  checkCompression,
+  PRODUCER_DEFAULTS,
+  PRODUCER_LIMITS,
+  type ProducerOptions,
+  type ProducerSettings,
+} from './producer-options.ts'
 import { checkTypes, type NewRecord, notAnArray, type ProducerRecord, withHeaderLists } from './producer-record.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import { Sender } from './sender.ts'
@@ -69,7 +76,8 @@ export class Producer {
     // The owner of a relay has already reported the application's options.
     if (options.isRelay !== true) warnOfOptions(client, 'Producer', options)
     this.#client = client
-    const settings = withDefaults(PRODUCER_DEFAULTS, options)
+    const valid = withNumbers(client, { of: 'Producer', options, names: PRODUCER_LIMITS })
+    const settings = withDefaults(PRODUCER_DEFAULTS, valid)
     // Accept −1 as an alias for `all`, as other Kafka clients do.
     this.#options = (settings.acks as unknown) === -1 ? { ...settings, acks: 'all' } : settings
     checkCompression(this.#options)

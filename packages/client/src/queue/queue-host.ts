@@ -7,6 +7,7 @@ import { getOrInsert } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '../client.ts'
 import { DisposedError } from '../errors.ts'
+import { withNumbers } from '../nested-options.ts'
 import { withDefaults } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerOptions } from '../producer/producer-options.ts'
@@ -83,8 +84,9 @@ export class QueueConnection {
 
   constructor(client: Client, options: ProducerOptions) {
     this.client = client
+    const valid = withNumbers(client, { of: 'Producer', options, names: ['deliveryTimeoutMs'] })
     this.producerOptions = {
-      ...withDefaults({ deliveryTimeoutMs: DELIVERY_TIMEOUT_MS }, options),
+      ...withDefaults({ deliveryTimeoutMs: DELIVERY_TIMEOUT_MS }, valid),
       acks: 'all',
       autoCreateTopics: false,
       isRelay: true,

@@ -10,6 +10,7 @@ import type { Input, Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
 import { warnOfUnknown } from '../ignored-options.ts'
 import type { LateFormat } from '../legacy/deprecated-types.ts'
+import { withNumbers } from '../nested-options.ts'
 import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
 import { type RegistryAddress, RegistryConnection } from './registry-connection.ts'
@@ -126,7 +127,8 @@ export class SchemaRegistry {
   constructor(options: SchemaRegistryOptions) {
     checkNames(options)
     warnOfUnknown(null, 'SchemaRegistry', { options, known: NAMES })
-    const { url, auth, ssl, address, timeoutMs = TIMEOUT_MS } = options
+    const { url, auth, ssl, address } = options
+    const { timeoutMs = TIMEOUT_MS } = withNumbers(null, { of: 'SchemaRegistry', options, names: ['timeoutMs'] })
     const ports = options.ports ?? SYSTEM
     if (ssl !== undefined) checkOptions('ssl', ssl)
     const urls = [url].flat().flatMap((text) => text.split(',').map((one) => one.trim()))
