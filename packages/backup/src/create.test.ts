@@ -101,6 +101,17 @@ test('a topic that is deleted or recreated during the run does not fail it, and 
   assert.equal(backup.groups[0]!.offsets[0]!.offset, 0)
 })
 
+test('records that the cluster deletes before they are copied are reported', async () => {
+  await using fixture = await withOrders()
+  const deletion = { topic: 'orders', partition: 0, beforeOffset: 1 }
+  await using client = await changingAtFetch(
+    fixture,
+    async () => void (await deleteRecords(fixture.client, [deletion])),
+  )
+  const { backup, notes } = await fixture.create({}, client)
+  assert.deepEqual([stored(fixture, backup), notes[0]], [['b'], 'Truncated at the start during this backup: orders'])
+})
+
 test('a key that compaction replaces during the run is not lost', async () => {
   await using fixture = await BackupFixture.start({ settings: { 'log.cleaner.backoff.ms': '20' } })
   const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' }

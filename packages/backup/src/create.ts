@@ -84,6 +84,8 @@ export async function createBackup(
   const { removed, inUse } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
   if (inUse.length > 0) options.onWarning(`Another command is reading ${listed(inUse)}, so a later run will remove it`)
   const changes = previous === null ? [] : changesSince(previous, { ...options, topics, truncated: copies.truncated })
+  const { overtaken } = copies
+  if (overtaken.length > 0) changes.push(`Truncated at the start during this backup: ${listed(overtaken)}`)
   return { backup, newBytes: copies.newBytes, notes: [...changes, omissions(users)], removed }
 }
 
@@ -139,6 +141,12 @@ class TopicCopies implements Disposable {
 
   get newBytes(): number {
     return this.#copies.reduce((sum, copy) => sum + copy.writtenBytes, 0)
+  }
+
+  /** The topics whose oldest records the cluster has deleted during this run, so that the backup lacks them. */
+  get overtaken(): string[] {
+    const copies = this.#copies.filter(({ startOffset, firstStartOffset }) => startOffset > firstStartOffset!)
+    return [...new Set(copies.map(({ topic }) => topic))]
   }
 
   async copy(): Promise<void> {

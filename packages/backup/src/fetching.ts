@@ -25,7 +25,7 @@ const PARTITIONS_AT_ONCE_MAX = 128
 const STALLED_MS_MAX = 60_000
 /** How long a topic may be missing before the topics are listed again. */
 const MISSING_MS_MAX = 2000
-const FETCH_BYTES_MAX = 8 * 1024 * 1024
+const FETCH_BYTES_MAX = 4 * 1024 * 1024
 /** The rate limit does not sleep for less, because timers are too coarse. */
 const SLEEP_MS_MIN = 10
 
@@ -65,7 +65,7 @@ export class Fetching {
     await using fetcher: Fetcher = new Fetcher(this.#client, {
       showsControl: true,
       fetchBytesMax,
-      bufferBytesMax: 2 * fetchBytesMax,
+      bufferBytesMax: fetchBytesMax,
       topicTimeoutMs: MISSING_MS_MAX,
       onPartitionError: (position, error) => {
         if (!isOneOf(error, ['OFFSET_OUT_OF_RANGE', 'UNKNOWN_TOPIC_OR_PARTITION'])) return fetcher.fail(error)

@@ -68,6 +68,8 @@ export class PartitionCopy implements Disposable {
   hasGaps = false
   /** Whether the cluster has lost or replaced records that were copied. */
   isTruncated = false
+  /** The cluster's start offset at the first cut of this run. */
+  firstStartOffset: number | null = null
   /** Whether a shared segment had to be copied, because the file system has no hard links. */
   lacksHardLinks = false
 
@@ -88,6 +90,7 @@ export class PartitionCopy implements Disposable {
   begin(bounds: OffsetBounds, { isCompacted }: { readonly isCompacted: boolean }): number {
     const { startOffset, endOffset } = bounds
     this.#bounds = bounds
+    this.firstStartOffset ??= startOffset
     this.#isCompacted = isCompacted
     this.hasGaps = false
     const isShorter = endOffset < this.endOffset

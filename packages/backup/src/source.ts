@@ -9,7 +9,6 @@ import {
   type ConfigResource,
   describeConfigs,
   type GroupListing,
-  groupPositions,
   listAcls,
   listConfigResources,
   listGroups,
@@ -19,6 +18,7 @@ import {
   listUserCredentials,
   surveySource,
 } from '@ottla/client/admin'
+import { fetchOnce } from '@ottla/client/consumer'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
@@ -101,11 +101,12 @@ export async function readGroups(
   const configured = await listConfigResources(client, 'group', { signal }).catch(noneIfUnsupported)
   const read = async (groupId: string): Promise<GroupBackup> => {
     const isShare = types.get(groupId) === 'share'
-    const positions = isShare
-      ? await listShareOffsets(new Coordinator(client, groupId), { signal })
-      : types.has(groupId)
-        ? await groupPositions(client, groupId, { signal })
-        : []
+    const coordinator = new Coordinator(client, groupId)
+    const readOffsets = async () =>
+      isShare
+        ? await listShareOffsets(coordinator, { signal })
+        : await fetchOnce(coordinator, { partitions: null, identity: null, signal })
+    const positions = types.has(groupId) ? await persistently(client, readOffsets, { signal }) : []
     const entries = await entriesOf(client, { type: 'group', name: groupId }, signal).catch(noneIfUnsupported)
     return {
       groupId,

@@ -114,6 +114,7 @@ async function cost(): Promise<string> {
   const read = second.readBytes / first.readBytes
   const stored = JSON.parse(second.output).newBytes / JSON.parse(first.output).newBytes
   assert.ok(first.readBytes > 1000 * MB && read <= 0.05 && stored <= 0.05, `Read ${read}, stored ${stored}`)
+  // The heap and the compiled code grow for the first seconds of any run.
   assert.ok(first.peakMb <= 1.25 * small.peakMb, `${small.peakMb} MB, and ${first.peakMb} MB for ten times the data`)
   return [
     `After 1 % of new records, a backup read ${(100 * read).toFixed(1)} % and stored ${(100 * stored).toFixed(1)} % of the first`,
@@ -122,6 +123,8 @@ async function cost(): Promise<string> {
   ].join('. ')
 }
 
+// Each directory and process of two clusters has a listener that removes it when this process exits.
+process.setMaxListeners(100)
 await runParts(
   [
     { name: 'load', run: underLoad },

@@ -45,7 +45,7 @@ async function produceOrders(kafka: Kafka, ledger: Ledger): Promise<AsyncDisposa
   const [orders, producer] = [await ordersOf(kafka), await kafka.producer({ transactionalId: 'shop' })]
   const abort = new Error('Abort')
   return repeating(async (index) => {
-    const keys = ['a', 'b', 'c'].map((part) => `${index % 3 === 2 ? 'aborted' : 'order'}-${index}${part}`)
+    const keys = [...'abcdefghijklmnopqrst'].map((part) => `${index % 3 === 2 ? 'aborted' : 'order'}-${index}${part}`)
     const places = await producer
       .transaction(async (transaction) => {
         const sent = await Promise.all(keys.map((key) => orders.send(transaction, { key, value: { id: key } })))
@@ -59,7 +59,7 @@ async function produceOrders(kafka: Kafka, ledger: Ledger): Promise<AsyncDisposa
 
 function produceOthers(kafka: Kafka, ledger: Ledger): AsyncDisposable {
   const mails = kafka.queue('mails', { value: formats.text })
-  return repeating(async (index) => {
+  const produce = async (index: number): Promise<void> => {
     const key = `key-${index % KEYS}`
     await Promise.all([
       mails.add(`job-${index}`, { id: `job-${index}`, delayMs: index % 5 === 0 ? 3000 : 0 }),
@@ -69,7 +69,8 @@ function produceOthers(kafka: Kafka, ledger: Ledger): AsyncDisposable {
     ledger.jobs.push(`job-${index}`)
     ledger.clicks.push(key)
     ledger.state.set(key, index)
-  })
+  }
+  return repeating((round) => Promise.all([0, 1, 2, 3, 4].map((index) => produce(5 * round + index))))
 }
 
 /** Writes a bill for each order. Without `from`, a group that lacks its offsets would skip records. */
