@@ -63,9 +63,12 @@ async function followPipeline(walk: Walk): Promise<void> {
   }
   let working = Promise.resolve()
   let stepsLeft = 0
+  let purgesLeft = 0
   await using hooked = await hookedClient(fixture.broker.bootstrap, async (api) => {
-    if (/^(Fetch|ListOffsets|OffsetFetch)$/.test(api) && stepsLeft-- > 0)
-      working = working.then(work).then(work).then(work)
+    if (/^(ListOffsets|OffsetFetch)$/.test(api) && stepsLeft-- > 0) working = working.then(work)
+    // The worst moment for a deletion is between the cut and the copy.
+    if (api === 'Fetch' && purgesLeft-- > 0)
+      for (const partition of PARTITIONS) working = working.then(() => process('middle', partition))
     await working
   })
 
@@ -93,7 +96,8 @@ async function followPipeline(walk: Walk): Promise<void> {
   const backUp = async ({ mayFail }: { mayFail: boolean }) => {
     const acknowledged = structuredClone(logs['input']!)
     const before = directory.ids()
-    stepsLeft = 16
+    stepsLeft = 10
+    purgesLeft = walk.random.below(3)
     disk.fails = () => mayFail && walk.oneIn(8, 'the disk fails')
     const hasSucceeded = await fixture.create({ keep: KEEP }, hooked).then(
       () => true,
@@ -112,7 +116,12 @@ async function followPipeline(walk: Walk): Promise<void> {
     }
   }
   await walk.take(15, {
-    'the pipeline works': [3, work],
+    'the pipeline works': [2, work],
+    'a job reaches the second stage': async () => {
+      const partition = walk.pick(PARTITIONS)
+      await append('input', partition, `job ${count++}`)
+      await process('input', partition)
+    },
     'a backup': () => backUp({ mayFail: false }),
     'a backup on a failing disk': () => backUp({ mayFail: true }),
   })
@@ -120,5 +129,5 @@ async function followPipeline(walk: Walk): Promise<void> {
 }
 
 test('a listed backup is complete, stays unchanged, and skips no work', async () => {
-  await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 20 : 2 }, followPipeline)
+  await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 20 : 3 }, followPipeline)
 })
