@@ -183,7 +183,7 @@ class Restore {
     const failure = differences.find(({ name }) => name === 'source')
     if (failure !== undefined)
       throw new Error(
-        `The brokers cannot connect to this machine at ${broker.bootstrap}: ${failure.reason}\n${ADDRESS_ADVICE}`,
+        `The brokers cannot connect to this machine at ${broker.bootstrap}: ${failure.reason.replace(/^Cannot compare: /, '')}\n${ADDRESS_ADVICE}`,
       )
   }
 
