@@ -7,7 +7,7 @@
  * | DuckDB, and so `ottla sql` | `[a, 'b, c', NULL]`, `{k=1}`, `{'id': 7, 'tags': []}` |
  * | PostgreSQL, for an array | `{a,"b, c",NULL}` |
  */
-import type { FieldType, RecordFields } from '../field-types/field-type.ts'
+import type { FieldKind, FieldType, RecordFields } from '../field-types/field-type.ts'
 import type { BytesForm } from './bytes.ts'
 import { TextError } from './text-error.ts'
 
@@ -25,6 +25,9 @@ type ReadScalar = (text: string, type: FieldType, forms: Notation['forms']) => u
 
 const DUCKDB: Notation = { quote: "'", brackets: '[]', ends: ',]}=', forms: { bytes: 'escaped', decimal: 'point' } }
 const POSTGRES: Notation = { quote: '"', brackets: '{}', ends: ',}', forms: { bytes: 'hex', decimal: 'point' } }
+/** DuckDB quotes a value only if it matches this. */
+const NEEDS_QUOTES = /["'(),:=[\\\]{}]|^[\t-\r ]|[\t-\r ]$|^(null)?$/i
+const NUMBER_KINDS: readonly FieldKind[] = ['integer', 'number', 'decimal', 'float', 'double']
 const DEPTH_MAX = 100
 const JSON_TYPE: FieldType = { kind: 'json' }
 
@@ -86,7 +89,9 @@ class Parser {
     const text = this.#token()
     if (first !== this.#notation.quote && text.toUpperCase() === 'NULL') return null
     // Python quotes every string. Its notation is rejected, because its `None` would become text.
-    if (first === "'" && /^(?!null$)\w+( \w+)*$/i.test(text)) throw invalid()
+    if (this.#notation === DUCKDB && first === "'" && !NEEDS_QUOTES.test(text)) throw invalid()
+    // NumPy writes `[100 200]`, which is not one number with a thousands separator.
+    if (NUMBER_KINDS.includes(type.kind) && /\s/.test(text)) throw invalid()
     if (type.isMixed === true) throw new TextError('has a part whose field allows several types. Write it as JSON')
     return this.#scalar(text, type)
   }
@@ -125,7 +130,12 @@ class Parser {
   #token(): string {
     const { quote, ends } = this.#notation
     const text = this.#text
-    if (this.#peek() === quote) return this.#quoted(quote).replaceAll(/\\(.)/gs, '$1')
+    if (this.#peek() === quote)
+      return this.#quoted(quote).replaceAll(/\\(.)/gs, (_, escaped: string) => {
+        // Both databases escape nothing else. Python's `\n` would become `n`.
+        if (escaped !== quote && escaped !== '\\') throw invalid()
+        return escaped
+      })
     const start = this.#at
     while (this.#at < text.length && !ends.includes(text[this.#at]!)) this.#at++
     const token = text.slice(start, this.#at)
