@@ -3,6 +3,9 @@ import { UsageError } from './arguments.ts'
 
 export type LineRange = readonly [first: number, last: number]
 
+/** A longer list would hide the message that it is in. */
+const RANGES_IN_REMEDY_MAX = 20
+
 export class LineRanges {
   /** In ascending order, with a gap between each two. */
   readonly ranges: readonly LineRange[]
@@ -54,4 +57,15 @@ export class LineRanges {
 
 export function rangeText([first, last]: LineRange): string {
   return first === last ? String(first) : `${first}-${last}`
+}
+
+/**
+ * Adds the lines that the next run must skip anyway to a remedy such as `--ignore-lines 57`. Alone, that option would
+ * store them again.
+ */
+export function withSkippedLines(message: string, skipped: LineRanges | undefined): string {
+  if (skipped === undefined || skipped.ranges.length === 0) return message
+  const isLong = skipped.ranges.length > RANGES_IN_REMEDY_MAX
+  const start = isLong ? 'a second option, --ignore-lines ' : `--ignore-lines ${skipped},`
+  return message.replaceAll(/--ignore-lines (?=\d)/g, start)
 }

@@ -6,7 +6,7 @@ import { errorMessageOf, Notifier } from '@ottla/base'
 import { DeliveryTimeoutError, DisposedError, RecordTooLargeError } from '@ottla/client/errors'
 import { type RecordOutcomes, RejectedBatchError } from '@ottla/client/producer'
 import { CommandError } from './exit-codes.ts'
-import { type LineRange, LineRanges, rangeText } from './line-ranges.ts'
+import { type LineRange, LineRanges, rangeText, withSkippedLines } from './line-ranges.ts'
 import { countText } from './output.ts'
 
 /** The maximum number of line ranges in a message. */
@@ -98,7 +98,7 @@ export class SentLines {
     const done = this.#linesExcept([...this.#rejected, ...this.#unsent], rerun)
     const reasons = [
       ...(this.#first === null ? [] : [`Line ${this.#first.line}: ${errorMessageOf(cause)}${advice}`]),
-      ...(ended === null ? [] : [rerun === undefined ? errorMessageOf(ended) : withLines(errorMessageOf(ended), done)]),
+      ...(ended === null ? [] : [withSkippedLines(errorMessageOf(ended), rerun && done)]),
     ]
     const count = `${countText(this.stored)} of ${countText(this.#sent)} records were stored`
     const outcome = [
@@ -135,12 +135,6 @@ export class SentLines {
       `To continue without line ${invalid[0]}, ${run(new LineRanges([...done.ranges, invalid]))}`,
     ]
   }
-}
-
-/** A remedy such as `--ignore-lines 57` is for a first run. Alone, it would store the earlier lines again. */
-function withLines(message: string, done: LineRanges): string {
-  const before = done.ranges.length > RANGES_MAX ? 'the option below and --ignore-lines ' : `--ignore-lines ${done},`
-  return done.ranges.length === 0 ? message : message.replaceAll(/--ignore-lines (?=\d)/g, before)
 }
 
 /** For example, `lines 4, 7-9`. */

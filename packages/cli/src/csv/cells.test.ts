@@ -136,7 +136,40 @@ test("a database's list is read by the type of its items, and a mistake in JSON 
     [listOf({ kind: 'text', isMixed: true }), '[1, a]', /allows several types/],
     [texts, '{a=b,"c\\"",NULL,"NULL"}', '["a=b","c\\"",null,"NULL"]'],
     [listOf(integers), '{{1,2},{}}', '[[1,2],[]]'],
+    [texts, "['a:b', a@b.c, ' ', '']", '["a:b","a@b.c"," ",""]'],
+    // NumPy's and Python's notations.
+    [integers, '[100 200 300]', /is not JSON/],
+    [texts, "['a@b.c', None]", /is not JSON/],
+    [texts, "['a,\\nb']", /is not JSON/],
     [integers, '[1, x]', /has a part that is not a number/],
     ...['["a", "b",]', "['a', None]", '[a', '[a]]', '[a,,b]', "['a"].map((cell): Case => [texts, cell, /is not JSON/]),
   ])
+})
+
+test("if quotes decide, a quoted marker is an enum's symbol", () => {
+  const header = new Header({ cells: ['a'], line: null }, assert.fail)
+  const column = { index: 0, name: 'a', type: { kind: 'symbol', none: 'null' }, scope: 0 } as const
+  const valuesOf = (nulls: CellOptions['nulls']) => {
+    const read = new CellReader({ nullMarker: ['NA'], nulls }, assert.fail).readerOf(column, {
+      header,
+      parse: verbatim,
+    })
+    return [true, false].map((isQuoted) => read({ cells: ['NA'], quoted: [isQuoted], line: 2, nextLine: 3 }))
+  }
+  assert.deepEqual(valuesOf('unquoted'), ['NA', null])
+  assert.deepEqual(valuesOf('any'), [null, null])
+})
+
+test("a BLOB of MySQL's export is rejected if --encoding has converted it", () => {
+  const bytes = { kind: 'text', isBytes: true } as const
+  const options = { backslashEscapes: true, bytes: 'raw', encoding: 'latin1' } as const
+  assertCases(
+    [
+      [bytes, 'é', /--encoding would change/],
+      [bytes, 'e', '"e"'],
+      [{ kind: 'text' }, 'é', '"é"'],
+    ],
+    options,
+  )
+  assertCases([[bytes, 'é', '"é"']], { ...options, encoding: 'UTF-8' })
 })

@@ -12,6 +12,7 @@ import { NOT_UTF8 } from './text-blocks.ts'
 export interface CellOptions extends TextOptions, NullOptions {
   readonly trim?: boolean | undefined
   readonly quotes?: Quotes | undefined
+  readonly encoding?: string | undefined
 }
 
 export interface Column {
@@ -27,7 +28,10 @@ export interface Column {
 /** Returns undefined if the field is to be omitted. Throws InputError. */
 export type ReadCell = (row: Row) => unknown
 
+const QUOTE = 0x22
+const ASCII_END = 0x80
 const AMBIGUOUS_MARK = 'may have a decimal mark or a thousands separator. Add --decimal point or --decimal comma'
+const CONVERTED_BYTES = 'has bytes that --encoding would change. Export the column with HEX(), and add --bytes hex'
 const REMEDIES = {
   spaces: 'To remove them, add --trim',
   quotes: 'If the file encloses cells in quotes, add --quotes backslash. Otherwise, add --quotes none',
@@ -40,6 +44,8 @@ export class CellReader {
   readonly #options: CellOptions
   readonly #warn: Warn
   readonly #texts: TextReader
+  /** MySQL writes a BLOB's bytes as they are, and --encoding converts the whole file. */
+  readonly #convertsBytes: boolean
   /** For each scope: that its decimal mark is a point, or else the error of the first cell that depends on that. */
   readonly #points = new Map<number, 'proven' | InputError>()
 
@@ -47,6 +53,8 @@ export class CellReader {
     this.nulls = new NullRule(options)
     this.#options = options
     this.#warn = warn
+    const { backslashEscapes = false, encoding = 'utf-8' } = options
+    this.#convertsBytes = backslashEscapes && !/^utf[-_]?8/i.test(encoding)
     try {
       this.#texts = new TextReader(options)
     } catch (cause) {
@@ -57,7 +65,10 @@ export class CellReader {
   readerOf(column: Column, { header, parse, convert }: { header: Header } & Destination): ReadCell {
     let current: Row
     const to: Destination = { parse, convert, onPoint: (point) => this.#notePoint(point, { row: current, column }) }
+    const isText = column.type.kind === 'text' && column.type.isBytes !== true && column.type.parts === undefined
     return (row) => {
+      const cell = row.cells[column.index]!
+      if (isText && isOrdinary(cell) && row.binary === undefined && !this.nulls.isMarker(cell)) return cell
       current = row
       try {
         return this.#valueOf(row, column, to)
@@ -79,12 +90,15 @@ export class CellReader {
     if (binary !== undefined && type.isBytes !== true) throw new TextError(NOT_UTF8)
     if (binary !== undefined) return type.parts === undefined ? binary : to.convert?.(binary)
     const cell = row.cells[index]!
+    const isQuoted = row.quoted?.[index] === true
     if (type.kind !== 'text') {
       const text = cell.trim()
-      return text === '' || this.nulls.isMarker(text) ? noValue(type) : this.#texts.read(text, type, to)
+      // The symbol of an enum is text to the writer, so `"NA"` may differ from the marker `NA`.
+      const isSymbol = type.kind === 'symbol' && isQuoted && this.nulls.quotesDecide
+      return text === '' || (!isSymbol && this.nulls.isMarker(text)) ? noValue(type) : this.#texts.read(text, type, to)
     }
+    if (type.isBytes === true && this.#convertsBytes && /\P{ASCII}/u.test(cell)) throw new TextError(CONVERTED_BYTES)
     const text = this.#options.trim === true ? cell.trim() : cell
-    const isQuoted = row.quoted?.[index] === true
     const meaning = this.nulls.meaningOf(text, isQuoted)
     if (meaning === 'value') this.#warnOfText(text, row, column)
     else if (meaning === 'marker' || (type.none !== undefined && !(meaning === 'blank' && column.keepsEmpty))) {
@@ -126,6 +140,13 @@ export class CellReader {
     if (this.nulls.isMarker(DATABASE_NULL)) return !this.nulls.quotesDecide || text !== DATABASE_NULL
     return text === DATABASE_NULL || (text.includes('\\"') && !/^[[{"]/.test(text))
   }
+}
+
+/** A fast test for most cells: text that is not empty, and has nothing to trim or to warn of. */
+function isOrdinary(cell: string): boolean {
+  const first = cell.charCodeAt(0)
+  const last = cell.charCodeAt(cell.length - 1)
+  return first > QUOTE && first < ASCII_END && last > QUOTE && last < ASCII_END && !cell.includes('\\')
 }
 
 function noValue({ none }: TextType): null | undefined {

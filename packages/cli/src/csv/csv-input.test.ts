@@ -395,6 +395,31 @@ test('backslashes escape only on request, and a file that seems to need it gets 
   assert.deepEqual(await textsOf('id\ts\n1\t"Heat", it\n', '--quotes none'), { texts: ['"Heat", it'], err: '' })
 })
 
+test("MySQL's rows may end with CR LF and contain LF, or end with LF and contain CR", async () => {
+  for (const [file, texts] of [
+    ['1,"a\nb"\r\n2,"c"\r\n', ['a\nb', 'c']],
+    ['1\ta\nb\r\n2\tc\r\n', ['a\nb', 'c']],
+    ['1\ta\r\n2\tb\n', ['a\r', 'b']],
+    ['1\ta\n2\tb\r\n', ['a', 'b\r']],
+  ] as const)
+    assert.deepEqual(await textsOf(file, '--backslash-escapes --fields id,s'), { texts, err: '' })
+})
+
+test('a row of only NULL and the empty string shows that the quotes decide', async () => {
+  const [blank, filled] = [
+    { a: '', b: null },
+    { a: 'x', b: 'y' },
+  ]
+  assert.deepEqual(await valuesOf('a,b\n"",\nx,y\n', '--file f'), [blank, filled])
+  assert.deepEqual(await valuesOf('a,b\nx,y\n"",\n', '--file f', 1), [filled, blank])
+  assert.deepEqual(await valuesOf('"a","b"\n"x","y"\n"",""\n,\n', '--file f'), [filled])
+})
+
+test('the remedy for a bad row keeps the lines that the run has skipped', async () => {
+  for (const options of ['', ' --file f'])
+    assert.match(await errorOf('a,b\n1,2\n3,4\n5\n', `--ignore-lines 2-3${options}`), /--ignore-lines 2-3,4\n/)
+})
+
 test("an encoding may have Python's name, and its rare characters are those of the Encoding Standard", async () => {
   for (const [name, hex, text] of [
     ['cp932', '955c', '表'],

@@ -13,7 +13,7 @@ import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { type NumberedRecord, parseHeaders } from '../input-records.ts'
 import { untilAborted } from '../interruption.ts'
-import type { LineRange } from '../line-ranges.ts'
+import { type LineRange, withSkippedLines } from '../line-ranges.ts'
 import { countOf, countText, Progress } from '../output.ts'
 import { type RecordSchemas, throwEncodingError } from '../schemas/record-encoding.ts'
 import { type CellOptions, CellReader } from './cells.ts'
@@ -136,7 +136,7 @@ export class CsvInput {
         if (checked !== null) return checked
       } catch (cause) {
         // A later row may show that the cell is text, and not a null in a required field.
-        if (!(isFile && this.invalid !== null && (await this.#adoptsRest()))) throw withNothingSent(cause)
+        if (!(isFile && this.invalid !== null && (await this.#adoptsRest()))) throw this.#withNothingSent(cause)
         this.invalid = null
       }
     }
@@ -159,6 +159,8 @@ export class CsvInput {
     } finally {
       progress.clear()
     }
+    // Blank rows at the end yield no records.
+    if (isFile && this.#cells.nulls.adopt()) return null
     this.#checkDoubts()
     return { count, preview }
   }
@@ -197,7 +199,7 @@ export class CsvInput {
       if (checked !== null && checked !== this.#checksum)
         throw new CommandError('The file changed after it was checked, so the records may be a mix of both versions')
     } catch (cause) {
-      throw hasRecords ? cause : withNothingSent(cause)
+      throw hasRecords ? cause : this.#withNothingSent(cause)
     }
   }
 
@@ -237,8 +239,12 @@ export class CsvInput {
     for await (const { rows: all, dialect } of csvRows(this.#chunks(), this.#options)) {
       const rows: Row[] = []
       for (const row of all) {
-        // A spreadsheet pads its table with blank rows. In a database's export, such a row is a record of nulls.
-        if (isBlank(row) && !(nulls.quotesDecide && row.cells.length === header?.names.length)) continue
+        // A spreadsheet pads its table with blank rows. In a database's export, such a row is a record.
+        if (isBlank(row)) {
+          if (row.cells.length !== header?.names.length) continue
+          if (row.quoted?.includes(true)) nulls.observe(row, header.names)
+          if (!nulls.quotesDecide) continue
+        }
         if (header === null) header = new Header(row, warn)
         else rows.push(row)
       }
@@ -329,16 +335,17 @@ export class CsvInput {
     throw new InputError(line, `the record needs ${countText(bytes)} bytes, but ${limit}`)
   }
 
+  #withNothingSent(cause: unknown): unknown {
+    if (!(cause instanceof InputError || cause instanceof CommandError)) return cause
+    const message = withSkippedLines(errorMessageOf(cause), this.#options.ignored)
+    return new CommandError(`${message}\nNo record was sent`, { cause })
+  }
+
   readonly #warn: Warn = (cause, text) => {
     if (this.#warned.has(cause)) return
     this.#warned.add(cause)
     this.#context.streams.writeError(`Warning: ${printable(text)}\n`)
   }
-}
-
-function withNothingSent(cause: unknown): unknown {
-  if (!(cause instanceof InputError || cause instanceof CommandError)) return cause
-  return new CommandError(`${errorMessageOf(cause)}\nNo record was sent`, { cause })
 }
 
 function namesOf(lists: readonly string[]): string[] {

@@ -74,12 +74,15 @@ export class RowValues {
         return value === null || (isPlain && typeof value === 'string') ? value : jsonText(value)
       }
     }
-    const members = source.map(({ column, field }) => ({ prefix: `${JSON.stringify(field)}:`, read: readerOf(column) }))
+    const members = source.map(({ column, field }) => {
+      const name = `${JSON.stringify(field)}:`
+      return { first: name, later: `,${name}`, read: readerOf(column) }
+    })
     return (row) => {
       let text = ''
-      for (const { prefix, read } of members) {
+      for (const { first, later, read } of members) {
         const value = read(row)
-        if (value !== undefined) text += (text === '' ? prefix : `,${prefix}`) + jsonText(value)
+        if (value !== undefined) text += (text === '' ? first : later) + jsonText(value)
       }
       return `{${text}}`
     }
@@ -156,9 +159,11 @@ export class RowValues {
       const names = listed(missing.map(({ names }) => names[0]))
       const fields =
         missing.length === 1 ? `field ${names}, which gets its default` : `fields ${names}, which get their defaults`
+      const { line } = this.#header
+      const remedy = `--fields NAME,…${line === null ? '' : ` --ignore-lines ${line}`}`
       this.#options.warn(
         `missing ${part}`,
-        `No column has the ${part}'s ${fields} in every record. To rename the columns, add --fields`,
+        `No column has the ${part}'s ${fields} in every record. To rename the columns, use ${remedy}`,
       )
     }
     return members

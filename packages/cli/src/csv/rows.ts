@@ -111,14 +111,26 @@ function dialectOf(text: Buffer, options: RowOptions & { readonly isAll: boolean
 }
 
 /** Databases that write tabs and backslash escapes add no quotes by default. */
-function quotingOf(text: Buffer, options: RowOptions): Pick<Dialect, 'quotes' | 'escapedEnd'> {
+function quotingOf(text: Buffer, options: RowOptions & { delimiter: string }): Pick<Dialect, 'quotes' | 'escapedEnd'> {
   const {
     delimiter,
     backslashEscapes = false,
     quotes = backslashEscapes && delimiter === '\t' ? 'none' : 'doubled',
   } = options
-  if (!backslashEscapes) return { quotes, escapedEnd: null }
-  return { quotes, escapedEnd: /[^\r\n](\r?\n)/.exec(text.toString('latin1'))?.[1] === '\r\n' ? '\r\n' : '\n' }
+  return { quotes, escapedEnd: backslashEscapes ? escapedEndOf(text, { quotes, delimiter }) : null }
+}
+
+/**
+ * MySQL escapes only the first character of its row end. So a cell may end with CR if rows end with LF, and may
+ * contain LF if rows end with CR LF. If the text has both line ends, it is LF only if that gives rows of one width.
+ */
+function escapedEndOf(text: Buffer, { quotes, delimiter }: { quotes: Quotes; delimiter: string }): '\n' | '\r\n' {
+  const sample = text.toString('latin1')
+  if (!/[^\r\n]\r\n/.test(sample)) return '\n'
+  if (!/(?<![\r\\])\n/.test(sample)) return '\r\n'
+  const dialect = { delimiters: [delimiter], isPadded: false, quotes, escapedEnd: '\n' } as const
+  const { rows, fault } = splitEscaped(text, { dialect, line: 1, isEnd: false })
+  return fault === null && rows.every(({ cells }) => cells.length === rows[0]!.cells.length) ? '\n' : '\r\n'
 }
 
 /** Whether a space follows each delimiter in the first line, as in `id, name`. One may be missing before a quote. */
