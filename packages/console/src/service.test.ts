@@ -162,10 +162,10 @@ test('reports an unresponsive broker promptly, without blocking the statistics o
     [...stats].map(([partition, { end }]) => [partition, end]),
     [[0, 0]],
   )
-  // The cluster may still consider the stopped broker alive for a few seconds.
+  // The cluster may still consider the stopped broker alive for a few seconds. No other broker has its partition.
   assert.deepEqual(
     state.problems.map(({ code, values }) => [code, values]),
-    [['brokers-silent', { broker: String(unresponsive) }]],
+    [['brokers-silent', { broker: String(unresponsive), unserved: true }]],
   )
 })
 
