@@ -75,7 +75,8 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
     const isCopying = topic.isMirror && copy?.state !== 'ending' && copy?.state !== 'ended'
     const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log, topic)
     if (finding !== null) differences.add(`records:${topic.name}`, finding)
-    if (topic.isMirror)
+    // A mirror that cannot catch up is an obstacle already, and its source may be unreadable.
+    if (topic.isMirror && finding?.status !== 'different')
       fingerprints?.add(`records:${topic.name}`, { ...log, offset: await endBeforeAborts(clusters, log) })
   }
   if (topic.isMirror) await noteOpenTransactions(clusters, logs)

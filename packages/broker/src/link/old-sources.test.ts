@@ -1,7 +1,7 @@
 /** Tests the obstacles that only a source of Kafka 2 or 3 has: old message formats, old clients, and quotas of 0. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConfigEntry } from '@ottla/client/admin'
+import type { ConfigEntry, MirrorDescription } from '@ottla/client/admin'
 import { fakeCluster, metadataResponse } from '@ottla/client/testing/fake-broker.ts'
 import { emptyImage } from '@ottla/metadata'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -11,7 +11,9 @@ import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { compareQuotas } from './acl-sync.ts'
+import { compareLogs } from './compare-records.ts'
 import { Differences } from './compared-clusters.ts'
+import { Fingerprints } from './fingerprints.ts'
 import { reportOldClients } from './old-clients.ts'
 import { findOldFormats } from './old-formats.ts'
 
@@ -56,6 +58,26 @@ for (const [rule, { end, oldBelow, setting }, reason] of FORMATS) {
     assert.match(finding!.reason, reason)
   })
 }
+
+test('a mirror that has failed on an old format has one difference, also in the comparison for a promotion', async () => {
+  const { broker, open, time } = await fakeCluster()
+  broker.on(ListOffsets, ({ topics }) => {
+    const offset = topics[0]!.partitions[0]!.timestamp === -1 ? 5 : 0
+    return { topics: [{ name: 't', partitions: [{ partitionIndex: 0, errorCode: 0, offset }] }] }
+  })
+  const partitions = [{ partitionIndex: 0, errorCode: 0, highWatermark: 5, records: OLD_MESSAGE }]
+  broker.on(Fetch, () => ({ responses: [{ topic: 't', partitions }] }))
+  const client = await open()
+  const differences = new Differences()
+  const mirrors = new Map([[0, { state: 'failed', error: 'It has message format 1' } as MirrorDescription]])
+  const topic = { name: 't', partitions: 1, isMirror: true, isCompacted: false, wasCopied: false, mirrors }
+  const clusters = { source: client, own: client, bounds, differences, fingerprints: new Fingerprints() }
+  await time.until(compareLogs(clusters, topic))
+  assert.deepEqual(
+    differences.list().map(({ name, status }) => [name, status]),
+    [['records:t', 'different']],
+  )
+})
 
 test('a quota that this cluster would reject is a difference, and is not pending', async () => {
   const { broker, open, time } = await fakeCluster()
