@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import { isCaughtUp, LinkedClusters, produce } from '@ottla/broker/testing/linked-clusters.ts'
 import { alterGroupOffsets, createTopics, deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { Intercepts } from '@ottla/client/testing/intercepts.ts'
+import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { runInMemory } from './testing/cli-fixture.ts'
 
 const RECORDS = 20
@@ -127,4 +129,26 @@ test("link promote succeeds although the source aborts a stopped producer's tran
   assert.equal(code, 0, text)
   assert.ok(time.monotonicMs() - startMs < 11_000, 'The abort marker has restarted the quiet period')
   await time.until(aborted.then(() => producer[Symbol.asyncDispose]()))
+})
+
+test('a brief difference does not end a long quiet period', async (t) => {
+  const brief = { name: 'records:orders', status: 'pending', reason: 'It starts later', remedy: 'Wait', lag: 0 }
+  let round = 0
+  new Intercepts(t).on(VerifyLink, async (_, send) => {
+    const response = await send()
+    return ++round === 50 ? { ...response, differences: [brief] } : response
+  })
+  const { code, text } = await promoteDuring({ step: ({ commit }) => commit(3), options: '--quiet-period 30s' })
+  assert.equal(code, 0, text)
+  assert.ok(round > 50, `${round} comparisons`)
+})
+
+test('with brokers before 1.1.0, link promote succeeds at once, and says what it has not checked', async (t) => {
+  const { versions } = VerifyLink
+  Object.assign(VerifyLink, { versions: [0, 1] })
+  t.after(() => void Object.assign(VerifyLink, { versions }))
+  const { code, text, seconds } = await promoteDuring({ step: async () => {}, steps: 0 })
+  assert.equal(code, 0, text)
+  assert.match(text, /^Warning: Brokers before 1\.1\.0 cannot tell.*^Promoted orders/ms)
+  assert.ok(seconds <= 2, `${seconds} s`)
 })

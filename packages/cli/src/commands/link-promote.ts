@@ -82,6 +82,8 @@ async function untilEqualAndIdle(promotion: Promotion): Promise<readonly LinkDif
   const { quietPeriod = QUIET_MS } = options
   const progress = new Progress(client)
   const activity = new SourceActivity(quietPeriod)
+  /** When the clusters were last equal. */
+  let equalMs = Number.NEGATIVE_INFINITY
   for (let round = 0; ; round++) {
     const startMs = clock.monotonicMs()
     const comparison = await compare(client, link, { topics: options.topic, fingerprints: quietPeriod > 0, signal })
@@ -89,15 +91,17 @@ async function untilEqualAndIdle(promotion: Promotion): Promise<readonly LinkDif
     const open = unaccepted(differences, options)
     const unsettled = unaccepted(activity.unsettled(fingerprints, { startMs, endMs: clock.monotonicMs() }), options)
     if (open.length === 0 && unsettled.length === 0) {
-      if (quietPeriod > 0 && comparison.fingerprints === undefined && streams.errorIsTerminal)
+      if (quietPeriod > 0 && comparison.fingerprints === undefined && comparison.topics.length > 0)
         streams.writeError(UNCHECKED)
       return differences
     }
     const active = unsettled.filter(({ hasChanged }) => hasChanged)
     const obstacles = [...active, ...open]
     const isStalled = progress.isStalled(open.reduce((sum, { lag }) => sum + lag + 1, 0))
-    // A quiet period that has begun may run to its end, however long the command has waited before.
-    const isQuiet = open.length === 0 && !active.some(({ hasJustChanged }) => hasJustChanged)
+    if (open.length === 0) equalMs = startMs
+    // A quiet period that has begun may run to its end, however long the command has waited before. A brief difference,
+    // such as one from the source's retention, does not end it.
+    const isQuiet = startMs - equalMs <= STALLED_MS_MAX && !active.some(({ hasJustChanged }) => hasJustChanged)
     if (open.some(({ status }) => status !== 'pending') || (isStalled && !isQuiet))
       throw await promotionError(promotion, obstacles)
     if (round === 0 && unsettled.length > 0 && streams.errorIsTerminal)

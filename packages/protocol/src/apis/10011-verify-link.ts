@@ -27,7 +27,7 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 2], flexible
      */
     proposed:   array({ name: string, value: string }).since(1).default([]),
     /** Whether the response should have `fingerprints`. */
-    fingerprints: bool.since(2).default(false),
+    fingerprints: bool.since(2).default(false).ignorable(),
   },
   response: {
     throttleTimeMs: int32.default(0),
