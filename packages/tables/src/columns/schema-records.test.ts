@@ -183,7 +183,9 @@ test("the envelope of Kafka Connect's JsonConverter gives its payload the types 
   await table.commit([
     envelope({ day: 1, at: '1970-01-01T00:00:01Z' }),
     envelope({ day: 2_146_033_979, at: 'infinity' }),
+    envelope({ day: 1, at: '1970-01-01T02:00:01+02:00' }),
   ])
+  assert.deepEqual((await table.rows()).at(2), (await table.rows()).at(0))
   assert.deepEqual((await table.rows()).at(1), { payload: { day_string: 'infinity', at_string: 'infinity' } })
   assert.match(table.types['payload']!, /^\{day: date, at: timestamptz, /)
 })
