@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
-import { type InputForm, inputLines } from './input-text.ts'
+import { checkEncoding, type InputForm, inputLines } from './input-text.ts'
 import { splitLines } from './lines.ts'
 
 const PLAIN: InputForm = { encoding: undefined, isText: false }
@@ -33,10 +33,7 @@ test('converts input in a given encoding to UTF-8, and rejects invalid input', a
     linesOf(Buffer.from([0xc4, 10]), { ...PLAIN, encoding: 'utf-8' }),
     /not valid utf-8: specify another/,
   )
-  assert.throws(
-    () => inputLines(streamOf(Buffer.alloc(0), 1), { ...PLAIN, encoding: 'x' }),
-    /"x" is not a known encoding/,
-  )
+  await assert.rejects(checkEncoding('x'), /"x" is not a known encoding/)
 })
 
 test('the raw encoding preserves the byte order mark and carriage returns', async () => {

@@ -3,7 +3,7 @@
  * returns. These are removed or converted before lines become records. All other bytes stay unchanged.
  */
 import { markedEncoding, textEncoding } from '@ottla/base'
-import { type Decoder, decoderOf } from './encodings.ts'
+import type { Decoder } from './encodings.ts'
 import { CommandError } from './exit-codes.ts'
 import { unzipped } from './gzip-input.ts'
 import { LINE_BYTES_MAX, splitLines } from './lines.ts'
@@ -27,30 +27,32 @@ const MARK_BYTES_MAX = 3
 const MARK_STARTS: readonly (number | undefined)[] = [0xef, 0xfe, 0xff]
 const RETURN = 13
 
+/** Rejects with UsageError if the name is unknown. Without this check, the first read would. */
+export async function checkEncoding(encoding: string | undefined): Promise<void> {
+  if (encoding !== undefined && encoding !== RAW) await decoderNamed(encoding)
+}
+
 /** Yields lines as `splitLines` does, converted to UTF-8 if their encoding is known. */
 export function inputLines(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer[]> {
-  const { encoding } = form
-  if (encoding === RAW) return splitLines(chunks)
-  const given = encoding === undefined ? null : decoderOf(encoding)
-  return withoutReturns(
-    splitLines(inUtf8(form.isText ? unzipped(chunks) : chunks, (start) => given ?? decoderFor(start, form))),
-  )
+  return form.encoding === RAW ? splitLines(chunks) : withoutReturns(splitLines(converted(chunks, form)))
 }
 
 /** Yields the whole input as one line. It may be any binary file, so it is converted only if it is known to be text. */
 export function wholeInput(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer[]> {
   const { encoding, isText } = form
   if (encoding === RAW || (encoding === undefined && !isText)) return joined(chunks)
-  const given = encoding === undefined ? null : decoderOf(encoding)
-  return joined(inUtf8(isText ? unzipped(chunks) : chunks, (start) => given ?? decoderFor(start, form)))
+  return joined(converted(chunks, form))
 }
 
 /** Yields text in UTF-8, without validating it. A byte order mark takes precedence over `encoding`. */
 export function textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
-  const given = encoding === undefined ? null : decoderOf(encoding)
-  return inUtf8(unzipped(chunks), (start) => {
-    return given === null || markedEncoding(start) !== null ? decoderFor(start, { encoding, isText: true }) : given
-  })
+  return inUtf8(unzipped(chunks), (start) =>
+    decoderFor(start, { encoding: markedEncoding(start) === null ? encoding : undefined, isText: true }),
+  )
+}
+
+function converted(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer> {
+  return inUtf8(form.isText ? unzipped(chunks) : chunks, (start) => decoderFor(start, form))
 }
 
 async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
@@ -67,14 +69,20 @@ async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> 
 /**
  * Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere.
  */
-function decoderFor(start: Buffer, { isText }: InputForm): Decoder | null {
-  const encoding = isText ? textEncoding(start) : markedEncoding(start)
-  return encoding === null || encoding === 'utf-8' ? null : decoderOf(encoding)
+async function decoderFor(start: Buffer, { encoding, isText }: InputForm): Promise<Decoder | null> {
+  if (encoding !== undefined) return await decoderNamed(encoding)
+  const found = isText ? textEncoding(start) : markedEncoding(start)
+  return found === null || found === 'utf-8' ? null : await decoderNamed(found)
+}
+
+/** The tables of the encodings have 300 KB, which UTF-8 does not need. */
+async function decoderNamed(name: string): Promise<Decoder> {
+  return (await import('./encodings.ts')).decoderOf(name)
 }
 
 async function* inUtf8(
   chunks: AsyncIterable<Buffer>,
-  decoderAt: (start: Buffer) => Decoder | null,
+  decoderAt: (start: Buffer) => Promise<Decoder | null>,
 ): AsyncGenerator<Buffer> {
   let start: Buffer | null = Buffer.alloc(0)
   let decoder: Decoder | null = null
@@ -87,12 +95,12 @@ async function* inUtf8(
     // Wait for more bytes only if the input so far may be the start of a byte order mark, so that a line typed
     // interactively is processed immediately.
     if (start.length === 0 || (start.length < MARK_BYTES_MAX && MARK_STARTS.includes(start[0]))) continue
-    decoder = decoderAt(start)
+    decoder = await decoderAt(start)
     yield* decoded(withoutMark(start, decoder), decoder)
     start = null
   }
   if (start !== null && start.length > 0) {
-    decoder = decoderAt(start)
+    decoder = await decoderAt(start)
     yield* decoded(start, decoder)
   }
   yield* decoded(null, decoder)

@@ -14,7 +14,7 @@ import type { CommandContext } from '../context.ts'
 import type { CsvInput, CsvOptions, TopicRules } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
 import { type LineParser, type NumberedRecord, parseHeaders, plainLines } from '../input-records.ts'
-import { inputLines, wholeInput } from '../input-text.ts'
+import { checkEncoding, inputLines, wholeInput } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { LineRanges } from '../line-ranges.ts'
 import { LINE_BYTES_MAX } from '../lines.ts'
@@ -79,6 +79,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
   checkCsvOptions(options)
+  await checkEncoding(options.encoding)
   // The null marker of a CSV file has no escape sequences, because databases write `\N`.
   const parse = options.csv === true ? null : (options.parse ?? parserOf(context, options, leftOut))
   const schemas = await schemasOf(context, topic, options)
