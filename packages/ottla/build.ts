@@ -34,11 +34,12 @@ const PUBLIC = {
   streams: join(SOURCES, 'streams/src/index.ts'),
 }
 const BROKER = join(SOURCES, 'broker/src/')
+const CLI = join(SOURCES, 'cli/src/')
 const SERVER = join(SOURCES, 'server/src/')
 const STORAGE = join(SOURCES, 'storage/src/')
 const SERVER_SIDE = [SERVER, BROKER, STORAGE, join(SOURCES, 'metadata/src/'), join(SOURCES, 'config/src/')]
 const PAGES = join(SOURCES, 'console/src/pages')
-const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
+const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(CLI, 'main.ts') }
 
 /**
  * The suffix of every file that is loaded on first use. A running process thus never loads a file of a version that was
@@ -106,8 +107,31 @@ const threadModules: Rolldown.Plugin = {
   },
 }
 
+/**
+ * Checks that only the command can load the command's files, at once or on first use. One of them runs the command when
+ * it is loaded, and most others import that one. The bundler may put a library's module into such a file if only the
+ * command uses it.
+ */
+const separateCommand: Rolldown.Plugin = {
+  name: 'separate-command',
+  generateBundle(_options, bundle) {
+    const chunks = Object.values(bundle).filter((file) => file.type === 'chunk')
+    const entries = chunks.filter(({ isEntry, facadeModuleId }) => isEntry && !facadeModuleId!.startsWith(CLI))
+    const ways = new Map(entries.map(({ fileName }) => [fileName, [fileName]]))
+    for (const [name, way] of ways) {
+      const chunk = bundle[name]
+      if (chunk?.type !== 'chunk') continue
+      if (chunk.moduleIds.some((id) => id.startsWith(CLI)))
+        throw new Error(`A program that uses the library could run the command: ${way.join(' → ')}`)
+      for (const next of [...chunk.imports, ...chunk.dynamicImports])
+        if (!ways.has(next)) ways.set(next, [...way, next])
+    }
+  },
+}
+
 const ENTRY_IMPORT = /^(import|export) \{([^}]*)\} from '(@ottla\/[^']+)'$/gm
 const LAZY_ENTRY_IMPORT = /(const \{([^}]*)\} = await import\()'(@ottla\/[^']+)'/g
+const LAZY_MEMBER_IMPORT = /\(await import\('(@ottla\/[^']+)'\)\)\.(\w+)/g
 const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
 
 /**
@@ -127,6 +151,9 @@ const directImports: Rolldown.Plugin = {
         .replaceAll(LAZY_ENTRY_IMPORT, (call, start: string, list: string, specifier: string) => {
           const [source, ...others] = new Set(namesOf(list).map((name) => sourceOf(name, specifier)))
           return others.length === 0 ? start + source : call
+        })
+        .replaceAll(LAZY_MEMBER_IMPORT, (_call, specifier: string, name: string) => {
+          return `(await import(${sourceOf(name, specifier)})).${name}`
         }),
       map: null,
     }),
@@ -310,6 +337,7 @@ async function main(): Promise<void> {
     plugins: [
       directImports,
       threadModules,
+      separateCommand,
       embeddedWasm,
       nodeModules,
       importsOnce,
