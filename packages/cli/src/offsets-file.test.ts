@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UsageError } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
-import { offsetsFile, offsetsFileWithTimes, parseOffsetsFile } from './offsets-file.ts'
+import { nameCell, offsetsFile, offsetsFileWithTimes, parseOffsetsFile } from './offsets-file.ts'
 
 const EXPECTED = [
   { topic: 'a-long.name-of-a-topic-here', partition: 0, offset: 12 },
@@ -60,14 +60,14 @@ test('an offsets file with timestamps round-trips', () => {
   )
 })
 
-test('a name that looks like a formula is written with an apostrophe, and is read with or without it', () => {
-  const offsets = ['-A1', 'a-b'].map((topic) => ({ topic, partition: 0, offset: 5 }))
-  assert.equal(offsetsFile(offsets), "'-A1,0,5\na-b,0,5\n")
-  const texts = [
-    offsetsFile(offsets),
-    '-A1,0,5\na-b,0,5',
-    "'=g,'-A1,0,5\n'=g,a-b,0,5\nh,a-b,0,9",
-    '=g,-A1,0,5\n=g,a-b,0,5',
-  ]
-  for (const text of texts) assert.deepEqual(parseOffsetsFile(text, '=g'), offsets, text)
+test("a name gets an apostrophe only if it may be a harmful formula, because Kafka's tool does not strip it", () => {
+  const offsets = ['-orders', 'a-b'].map((topic) => ({ topic, partition: 0, offset: 5 }))
+  assert.equal(offsetsFile(offsets), '-orders,0,5\na-b,0,5\n')
+  for (const name of ['-A1', '--', '-1.5', '@shop/billing', '+eu:账单']) assert.equal(nameCell(name), name)
+  for (const name of ['=1+1', '-SUM(1)', "+cmd|'/c calc'!A0", '@f(x)']) assert.equal(nameCell(name), `'${name}`)
+  assert.equal(nameCell('x;=f(1,2)'), `"x;'=f(1,2)"`)
+  for (const group of ['=g', "'=g"]) {
+    const text = `${group},-orders,0,5\n${group},a-b,0,5\nh,a-b,0,9`
+    assert.deepEqual(parseOffsetsFile(text, '=g'), offsets, text)
+  }
 })

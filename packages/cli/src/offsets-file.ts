@@ -6,9 +6,6 @@
  * that the group has not read. If the group has read all records, `last-time` is the timestamp of the last record
  * instead. Both are empty for a partition without records. These timestamps locate the group's position in a copy of
  * the topic that has different offsets.
- *
- * A name that a spreadsheet would take for a formula, such as the topic `-A1`, is written with an apostrophe. It is read
- * with or without that.
  */
 import { csvCell, withoutFormulas } from '@ottla/insight/csv-cell'
 import { parseWhole, UsageError } from './arguments.ts'
@@ -25,15 +22,25 @@ export interface GivenOffset {
 
 /** Matches valid topic names. Used to reject title rows and summary rows that a spreadsheet may add. */
 const TOPIC_NAME = /^[\w.-]+$/
+/** Matches names such as `-orders` or `@shop/billing`, which can neither call a function nor refer to a file or a program. */
+const HARMLESS_NAME = /^[-+@]?[\p{L}\p{N}_./: -]+$/u
 const COLUMNS = ['group', 'topic', 'partition', 'offset']
 const [NEXT_TIME, LAST_TIME] = ['next-time', 'last-time']
 
+/**
+ * Formats a group or topic name as a cell. Kafka's tool reads an apostrophe as a part of the name, so only a name that
+ * may be a harmful formula gets one. No valid topic name does.
+ */
+export function nameCell(name: string): string {
+  return HARMLESS_NAME.test(name) ? name : csvCell(name)
+}
+
 export function offsetsFile(rows: readonly GivenOffset[]): string {
-  return rows.map(({ topic, partition, offset }) => `${csvCell(topic)},${partition},${offset}\n`).join('')
+  return rows.map(({ topic, partition, offset }) => `${nameCell(topic)},${partition},${offset}\n`).join('')
 }
 
 export function offsetsFileWithTimes(rows: readonly (GivenOffset & ReadTimes)[]): string {
-  const lines = rows.map((row) => [csvCell(row.topic), row.partition, row.offset, row.nextMs, row.lastMs].join(','))
+  const lines = rows.map((row) => [nameCell(row.topic), row.partition, row.offset, row.nextMs, row.lastMs].join(','))
   return `${[[...COLUMNS.slice(1), NEXT_TIME, LAST_TIME].join(','), ...lines].join('\n')}\n`
 }
 
@@ -45,8 +52,9 @@ export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
   const rows = parseRows(text)
   const named = columnsOf(rows[0])
   const given = (named === null ? rows : rows.slice(1)).map((row) => offsetOf(row, named))
-  const escaped = withoutFormulas(groupId)
-  const name = given.some(({ group }) => group === escaped) ? escaped : groupId
+  // Kafka's tool writes every name without an apostrophe.
+  const isVerbatim = HARMLESS_NAME.test(groupId) || given.some(({ group }) => group === groupId)
+  const name = isVerbatim ? groupId : withoutFormulas(groupId)
   const mine = given.filter(({ group }) => group === null || group === name)
   if (given.length === 0) throw new UsageError('The file has no offsets')
   if (mine.length === 0) {
@@ -69,8 +77,7 @@ function columnsOf(first: Row | undefined): readonly string[] | null {
 function offsetOf({ cells, line }: Row, named: readonly string[] | null) {
   const columns = named ?? (cells.length === COLUMNS.length ? COLUMNS : COLUMNS.slice(1))
   const cell = (name: string): string | null => cells[columns.indexOf(name)] ?? null
-  const topic = cell('topic')?.replace(/^'-/, '-') ?? null
-  const [partition, offset] = [cell('partition'), cell('offset')]
+  const [topic, partition, offset] = [cell('topic'), cell('partition'), cell('offset')]
   const isWhole = topic !== null && topic !== '' && partition !== null && offset !== null
   if (!isWhole || cells.length > columns.length)
     throw new UsageError(

@@ -2,11 +2,11 @@
 import type { Client } from '@ottla/client'
 import { partitionKey } from '@ottla/client/consumer'
 import { errorsOf, executeOffsetReset, planOffsetReset, type ResetTarget } from '@ottla/insight/changes'
-import { csvCell } from '@ottla/insight/csv-cell'
 import { parsePosition, UsageError } from '../arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
+import { nameCell } from '../offsets-file.ts'
 import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
 import { columnsText, linesText } from './java-text.ts'
 import type { ScriptOptions } from './options.ts'
@@ -91,7 +91,7 @@ function offsetsText(
         rows.map((row) =>
           row
             .slice(groups.length === 1 ? 1 : 0)
-            .map((cell) => (typeof cell === 'string' ? csvCell(cell) : cell))
+            .map((cell) => (typeof cell === 'string' ? nameCell(cell) : cell))
             .join(),
         ),
       )}\n`
