@@ -121,6 +121,12 @@ const JSON_SCHEMAS: readonly [schema: unknown, sample: unknown][] = [
     },
     { next: null, all: [] },
   ],
+  [{ anyOf: [{ type: 'object', properties: { not: { $ref: '#' } }, required: ['not'] }, { type: 'integer' }] }, 0],
+  [
+    { type: 'object', properties: { a: {}, b: {}, c: {} }, oneOf: [{ required: ['a'] }, { required: ['b'] }] },
+    { a: '', c: '' },
+  ],
+  [{ $schema: 'http://json-schema.org/draft-04/schema#', type: 'integer', minimum: 0, exclusiveMinimum: true }, 1],
 ]
 
 test('the sample of a JSON Schema satisfies its bounds, references and unions', async () => {

@@ -51,11 +51,28 @@ class Generator {
 
   value(schemas: readonly Subschema[]): unknown {
     if (schemas.some(({ json }) => json === false)) return undefined
-    const parts = this.#partsOf(schemas)
+    const parts = this.#partsOf(schemas, 0)
+    const union = parts.map(({ json }) => choicesOf(json)).find((choices) => withoutNull(choices).length > 1)
+    const value =
+      union === undefined
+        ? this.#unlessNested(parts)
+        : this.#sampling.value(union, () => this.#firstChoice(schemas, union.length))
+    return value === undefined && allowsNull(parts) ? null : value
+  }
+
+  /** A choice has no value if it requires the union again, as an operator of an expression does. */
+  #firstChoice(schemas: readonly Subschema[], count: number): unknown {
+    for (let choice = 0; choice < count; choice++) {
+      const value = this.#unlessNested(this.#partsOf(schemas, choice))
+      if (value !== undefined) return value
+    }
+    return undefined
+  }
+
+  #unlessNested(parts: Parts): unknown {
     // The part with the properties identifies a recursive type, however it is referred to.
     const identity = (parts.find(({ json }) => json.has('properties')) ?? parts[0])?.json ?? {}
-    const value = this.#sampling.value(identity, () => this.#valueOf(parts))
-    return value === undefined && allowsNull(parts) ? null : value
+    return this.#sampling.value(identity, () => this.#valueOf(parts))
   }
 
   #valueOf(parts: Parts): unknown {
@@ -72,14 +89,17 @@ class Generator {
   }
 
   #object(parts: Parts): unknown {
-    const required = new Set(parts.flatMap(({ json }) => itemsOf(json.get('required'))).map(String))
+    const required = new Set(parts.flatMap(({ json }) => requiredBy(json)))
+    // A value with the properties that two choices of `oneOf` require would match both.
+    const exclusive = new Set(parts.flatMap(({ json }) => itemsOf(json.get('oneOf')).flatMap(requiredBy)))
     const declared = parts.flatMap(({ json, resource }) => {
       const properties = json.get('properties')
       return isObject(properties) ? Array.from(properties, ([name, one]) => ({ name, json: one, resource })) : []
     })
     this.#budget.spend(declared.length + required.size)
     const byName = Map.groupBy(declared, ({ name }) => name)
-    const fields = [...new Set([...byName.keys(), ...required])].map((name) => {
+    const shown = [...byName.keys()].filter((name) => required.has(name) || !exclusive.has(name))
+    const fields = [...new Set([...shown, ...required])].map((name) => {
       const generate = () => this.value(byName.get(name) ?? subschemas(parts, 'additionalProperties'))
       const isRequired = required.has(name)
       return { name, value: isRequired ? generate() : this.#sampling.optional(generate), isRequired }
@@ -111,8 +131,8 @@ class Generator {
     )
   }
 
-  /** Returns the schemas, those that they include, and the first choice of each union that is not null. */
-  #partsOf(schemas: readonly Subschema[]): Parts {
+  /** Returns the schemas, those that they include, and of each union the choice with this index, or else its first. */
+  #partsOf(schemas: readonly Subschema[], index: number): Parts {
     const found = new Map<JsonObject, Subschema<JsonObject>>()
     const pending = [...schemas]
     // The loop also visits the schemas that it adds.
@@ -124,7 +144,8 @@ class Generator {
       const target = json.get('$ref')
       const lookup = typeof target === 'string' ? this.#index.find(target, resource) : null
       if (lookup?.kind === 'found') pending.push(lookup.located)
-      const choice = choicesOf(json).find((one) => !isNull(one))
+      const choices = withoutNull(choicesOf(json))
+      const choice = choices[index] ?? choices[0]
       for (const one of [...itemsOf(json.get('allOf')), choice]) pending.push({ json: one, resource })
     }
     return [...found.values()]
@@ -141,7 +162,9 @@ function typeOf(parts: Parts): JsonValue {
 
 /** Returns 0 if that is allowed, and otherwise the allowed number that is nearest to it. */
 function numberOf(parts: Parts, type: 'integer' | 'number'): number {
-  const [above, below] = [boundOf(parts, 'exclusiveMinimum'), boundOf(parts, 'exclusiveMaximum')]
+  // In draft 4, `exclusiveMinimum: true` modifies `minimum`.
+  const excluded = (name: string, bound: string) => boundOf(parts, keyword(parts, name) === true ? bound : name)
+  const [above, below] = [excluded('exclusiveMinimum', 'minimum'), excluded('exclusiveMaximum', 'maximum')]
   const [least, most] = [
     boundOf(parts, 'minimum') ?? above ?? -Infinity,
     boundOf(parts, 'maximum') ?? below ?? Infinity,
@@ -159,6 +182,14 @@ function allowsNull(parts: Parts): boolean {
 
 function choicesOf(json: JsonObject): readonly JsonValue[] {
   return itemsOf(json.get('oneOf') ?? json.get('anyOf'))
+}
+
+function withoutNull(choices: readonly JsonValue[]): JsonValue[] {
+  return choices.filter((one) => !isNull(one))
+}
+
+function requiredBy(json: JsonValue): string[] {
+  return isObject(json) ? itemsOf(json.get('required')).map(String) : []
 }
 
 function isNull(json: JsonValue): boolean {
