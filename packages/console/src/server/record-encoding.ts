@@ -31,9 +31,12 @@ export async function encodeJson(json: string, { context, body, place }: Encodin
   if (typeof protobufJson !== 'boolean') throw new HttpError(400, '"protobufJson" must be true or false')
   const ownId = choice.id ?? choice.guid
   return await readSubject(context, subject, async (registry) => {
-    // With the console's credentials, an id reaches the schemas of all subjects. A reader of records sees those anyway.
-    if (ownId !== undefined && isFiltered(context))
+    // With the console's credentials, an id reaches the schemas of all subjects, and an error names their fields. So it
+    // needs the permissions of a resend: to read records, which are decoded with any id, and to write them.
+    if (ownId !== undefined && isFiltered(context)) {
       await authorizeTopic(context.client, { topic: topicOf(subject)!, operation: 'read' })
+      await authorizeTopic(context.client, { topic: place.topic, operation: 'write' })
+    }
     const found = await findSchema(registry, choice)
     const { id, schemaType: type } = found
     if (message !== undefined && type !== 'PROTOBUF')

@@ -6,6 +6,7 @@ import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import type { ApiContext } from './api/route.ts'
 import { SCHEMA_ROUTES } from './api/schema-routes.ts'
+import { encodeJson } from './record-encoding.ts'
 import { needOf } from './subject-access.ts'
 
 for (const [subject, resource] of [
@@ -82,6 +83,7 @@ test(
       ['GET /subjects', '/subjects, a-value'],
       ['GET /subjects/hidden-value/versions/1', '403'],
       ['GET /subjects/a/versions/1', '403'],
+      ['GET /subjects/hidden-value/sample', '403'],
       ['DELETE /subjects/a-value', `attempt, ${deletion}, success`],
       [
         'DELETE /subjects/a-key/versions/2?permanent=true',
@@ -119,5 +121,26 @@ test(
       deletion,
       'The built-in registry authorizes and audits by itself',
     )
+  }),
+)
+
+test(
+  'an external registry is asked for a schema id only if the user may read the source and write the target',
+  onTwoBrokers(async (fixture) => {
+    const { client } = fixture
+    await createTopics(
+      client,
+      ['a', 'read', 'write'].map((name) => ({ name })),
+    )
+    for (const operation of ['read', 'write']) await fixture.deny(`${operation} topic ${operation}`)
+    const registry = { requestObject: () => Promise.reject(new Error('The registry was asked')) }
+    const context = { client, user: 'User:ANONYMOUS', isShared: true, registry } as unknown as ApiContext
+    const send = (source: string, topic: string) => {
+      const body = { valueSchema: { subject: `${source}-value`, id: 7 } }
+      return encodeJson('{}', { context, body, place: { topic, part: 'value', headers: [] } })
+    }
+    await assert.rejects(send('write', 'read'), /The registry was asked/)
+    await assert.rejects(send('read', 'a'), { permission: 'read' })
+    await assert.rejects(send('a', 'write'), { permission: 'write' })
   }),
 )
