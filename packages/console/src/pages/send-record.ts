@@ -11,7 +11,7 @@ import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand, shellQuote } from './format.ts'
-import { Field, Icon, inputOf } from './parts.ts'
+import { Caution, Field, Icon, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { bytesOf, bytesOfContent, type Draft, draftOf } from './record-draft.ts'
 import type { jsonContent } from './record-export.ts'
@@ -33,9 +33,12 @@ interface HeaderDraft extends Draft {
  */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
-  // With masks, JSON that follows a schema id comes without its original bytes, and its text lacks that id.
-  const isPlain = ({ as, schemaId }: Content): boolean =>
-    as === 'json' ? schemaId === undefined : ['null', 'text', 'hex'].includes(as)
+  // With masks, decoded JSON comes without its original bytes. Its text lacks the schema id that preceded it, or has
+  // dates where an envelope of Kafka Connect has numbers.
+  const isPlain = ({ as, schemaId, text, bytes }: Content): boolean =>
+    as === 'json'
+      ? schemaId === undefined && new TextEncoder().encode(text).length === bytes
+      : ['null', 'text', 'hex'].includes(as)
   const isExact = (content: Content): boolean =>
     !content.cut && content.masked !== true && (content.original !== undefined || isPlain(content))
   return [key, value, ...headers.map((header) => header.value)].every(isExact)
@@ -124,6 +127,9 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     h(PartField, { title: t.value, part: value, rows: 6, hint: t.tombstoneExplained }),
     key.isProtobuf || value.isProtobuf
       ? h(Check, { label: t.protobufJson, checked: protobufJson, onChange: setProtobufJson })
+      : null,
+    protobufJson && [key, value].some((part) => part.isProtobuf && part.original?.as === 'protobuf')
+      ? h(Caution, {}, t.protobufJsonOfOriginal)
       : null,
     h(HeaderFields, { headers, change: setHeaders }),
   )

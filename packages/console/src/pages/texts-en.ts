@@ -319,6 +319,8 @@ export const english = {
   labelOfPart: (title: string, label: string) => `${title} ${label.toLowerCase()}`,
   useSample: 'Replace with a sample',
   protobufJson: 'Bytes are base64, as Protobuf’s libraries write them',
+  protobufJsonOfOriginal:
+    'The original is not shown in that JSON. Rewrite all its bytes fields and Struct values, or they will be stored with other values.',
   sentWithoutSchema: (subject: string) =>
     `This text is sent as typed, so consumers that expect the schema ${subject} cannot read it. To encode JSON, choose Schema.`,
   addHeader: 'Add a header',

@@ -390,6 +390,7 @@ export const chinese: Texts = {
   labelOfPart: (title, label) => `${title}：${label}`,
   useSample: '替换为示例',
   protobufJson: '字节为 base64，与 Protobuf 库写出的 JSON 一致',
+  protobufJsonOfOriginal: '原消息不是以这种 JSON 显示的。请改写其中所有字节字段和 Struct 值，否则它们将被存为其他值。',
   sentWithoutSchema: (subject) =>
     `此文本将原样发送，使用 schema ${subject} 的消费者无法读取。要对 JSON 编码，请选择 Schema。`,
   addHeader: '添加消息头',

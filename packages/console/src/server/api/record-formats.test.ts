@@ -238,12 +238,13 @@ test('a record names its schema and message, and is sent with the chosen ones', 
   )
 })
 
-test('with masks, JSON that follows a schema id cannot be resent, because its text lacks the id', async () => {
-  const records = ['\0\0\0\0\x03{"id":5}', '{"id":5}'].map((value) => ({ value }))
+test('with masks, JSON can be resent only if its text is all of its bytes', async () => {
+  const envelope = '{"schema":{"type":"int32","optional":false,"name":"io.debezium.time.Date"},"payload":20574}'
+  const records = ['\0\0\0\0\x03{"id":5}', envelope, '{"id": "账单"}\n'].map((value) => ({ value }))
   await using masked = await open(records, { hidden: ['email'], shown: [] })
-  assert.deepEqual((await masked.search('')).map(canSendAgain), [false, true])
+  assert.deepEqual((await masked.search('')).map(canSendAgain), [false, false, true])
   await using plain = await open(records)
-  assert.deepEqual((await plain.search('')).map(canSendAgain), [true, true])
+  assert.deepEqual((await plain.search('')).map(canSendAgain), [true, true, true])
 })
 
 test('truncates a list of thousands of headers, and reports the number omitted', async () => {
