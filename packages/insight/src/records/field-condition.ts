@@ -24,7 +24,7 @@ const OPERATORS = {
 }
 /** The spellings of JavaScript and SQL. */
 const SYNONYMS: Readonly<Record<string, string>> = { '===': '==', '!==': '!=', '<>': '!=' }
-const NUMBER = /^([+-]?)(\d+)(?:\.(\d+))?(?:e([+-]?\d+))?$/i
+const NUMBER = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d+))?(?:e([+-]?\d+))?$/i
 /** Text such as the postal code 01234 does not equal the number 1234. */
 const PADDED = /^0\d|^\+/
 
