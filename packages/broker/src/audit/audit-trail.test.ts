@@ -202,6 +202,17 @@ test('a flood of denials displaces no change', async () => {
   assert.deepEqual(cluster.lines.slice(-2), ['User:ann DeleteTopics topic real Success', 'Gap EVENTS_LOST'])
 })
 
+for (const method of ['accessed', 'accessedInConsole'] as const) {
+  test(`a flood of reads displaces no denied change: ${method}`, async () => {
+    const cluster = new Cluster()
+    const trail = await cluster.start(1, 20_000)
+    for (let i = 0; i < 500; i++) trail[method](ANN, { ...deletion(`t${i}`), operation: 'Fetch', activity: 'read' })
+    trail.failed(ANN, deletion('attempted', { status: 'failure' }))
+    await cluster.run(0)
+    assert.deepEqual(cluster.lines.slice(-2), ['User:ann DeleteTopics topic attempted Failure', 'Gap EVENTS_LOST'])
+  })
+}
+
 test('the counts of logins add up, and their events are bounded', async () => {
   const cluster = new Cluster()
   const trail = await cluster.start(1)

@@ -106,7 +106,7 @@ export class AuditTrail implements AsyncDisposable {
 
   /** Records a read or a write of records. The caller limits how often it reports the same one. */
   accessed(sender: Actor, action: Action): void {
-    this.queue.offer(this.#event({ kind: 'action', actor: copyOf(sender), action }), 'attempt')
+    this.queue.offer(this.#event({ kind: 'action', actor: copyOf(sender), action }), 'access')
   }
 
   /** Records what a person has done with records in the console. Repetitions are counted. */
@@ -230,7 +230,8 @@ function tallyOf({ isRoutine }: Action): TallyName {
 }
 
 function classOf(tally: string): EventClass {
-  return tally === 'attempts' || tally === 'console' ? 'attempt' : 'routine'
+  if (tally === 'console') return 'access'
+  return tally === 'attempts' ? 'attempt' : 'routine'
 }
 
 function keyOf({ service, operation, code, resource, route }: Action): unknown[] {

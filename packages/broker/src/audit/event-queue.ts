@@ -12,9 +12,9 @@ import { type AuditEvent, encodeEvent, type RunName } from './events.ts'
 export const QUEUE_BYTES_MAX = 32 * 1_048_576
 /**
  * The part of the queue that each class of events may fill. A flood of authentications or denied reads displaces no
- * attempted change, and a flood of attempts displaces no change.
+ * access to records, a flood of accesses no attempted change, and a flood of attempts no change.
  */
-const SHARES = { change: 1, attempt: 3 / 4, routine: 1 / 2 }
+const SHARES = { change: 1, attempt: 3 / 4, access: 5 / 8, routine: 1 / 2 }
 export type EventClass = keyof typeof SHARES
 /** A batch ends with the event that reaches this size. Encoding it takes a few milliseconds. */
 const BATCH_BYTES = 256 * 1024
