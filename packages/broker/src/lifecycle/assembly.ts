@@ -157,7 +157,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
   readonly controller: Controller
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
-  readonly restartProblem: BrokerParts['restartProblem']
+  readonly restartProblem: (asker: { readonly isProbe: boolean }) => string | null
   /**
    * This stack is disposed after all client-facing components and before the controller, so that the broker has a
    * session while it serves requests.
@@ -286,7 +286,8 @@ export async function assemble(
     makeForwarding(basis, { watcher, controller, network, controllerWatch }),
   )
   const addressProblem = () => basis.checked?.exchange.problem(basis.checked.clock) ?? null
-  const restartProblem = () => restartProblemOf({ brokerId, image, session, remoteStorage, addressProblem, listeners })
+  const restartProblem: Assembly['restartProblem'] = (asker) =>
+    restartProblemOf({ brokerId, image, session, remoteStorage, addressProblem, listeners }, asker)
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer, given, Audit, restartProblem }
   const handling: Handling = makeHandling(basis, made)
   const { groups, transactions, shares, links } = handling
@@ -652,7 +653,7 @@ function makeHandling(
     verifyLink: (request) => links.verify(request),
     electionOutlooks: () => localController.electionOutlooks(),
     health: lifetime.health,
-    restartProblem: parts.restartProblem,
+    restartProblem: () => parts.restartProblem({ isProbe: false }),
     eventLoopBusyMs: ports.eventLoopBusyMs,
     balancerStatus: () => services?.balancerStatus?.() ?? null,
     controllerAs,

@@ -279,7 +279,7 @@ async function serveHttp(
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
     replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
-    problem: parts.restartProblem,
+    problem: () => parts.restartProblem({ isProbe: true }),
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,

@@ -57,8 +57,7 @@ async function start() {
   }
   const probe = async (id: number, path: string) =>
     (await fetch(`http://127.0.0.1:${brokers.get(id)!.httpPort}${path}`)).status
-  for (const id of [1, 2, 3])
-    await waitUntil('the keys to be loaded', async () => (await probe(id, '/in-sync')) === 200)
+  await waitUntil('the keys to be loaded', async () => !(await ottla('broker can-stop 1')).text.includes('degraded'))
   return Object.assign(stack, { provider, settings, launch, ottla, probe })
 }
 
@@ -101,4 +100,15 @@ test('an outage of the identity provider holds up no broker that has keys, and e
   one.settings['sasl.oauthbearer.jwks.gate.enable'] = 'false'
   assert.equal((await one.ottla(`${RESTART} 3`)).code, 0)
   assert.deepEqual(await Promise.all([1, 2, 3].map((id) => one.probe(id, '/in-sync'))), [200, 503, 200])
+})
+
+test('if all brokers start during an outage, the oldest passes the probe, but the command still waits for it', async () => {
+  await using one = await start()
+  one.provider.isUnreachable = true
+  const probes = async () => (await Promise.all([1, 2, 3].map((id) => one.probe(id, '/in-sync')))).join()
+  for (const id of [2, 3, 1]) await one.launch(id)
+  await waitUntil('only broker 2 to pass', async () => (await probes()) === '503,200,503')
+  assert.match((await one.ottla('broker can-stop 1')).text, /Warning: broker 2 is degraded/)
+  await one.launch(2)
+  await waitUntil('only broker 3 to pass', async () => (await probes()) === '503,503,200')
 })

@@ -37,9 +37,12 @@ export function domainCount(image: MetadataImage, ids: readonly number[] = [...i
  * replicas survive. Default: all registered brokers.
  */
 export function independentCount(image: MetadataImage, ids: readonly number[] = [...image.brokers.keys()]): number {
-  const firstOf = (id: number): number =>
-    hostOfBroker(image, id % HOST_ID_STEP) === hostOfBroker(image, id) ? id % HOST_ID_STEP : id
-  return new Set(ids.map(firstOf)).size
+  return new Set(ids.map((id) => firstOfPod(image, id))).size
+}
+
+/** Returns the first of the brokers that always restart together with this one, which may be the broker itself. */
+export function firstOfPod(image: MetadataImage, id: number): number {
+  return hostOfBroker(image, id % HOST_ID_STEP) === hostOfBroker(image, id) ? id % HOST_ID_STEP : id
 }
 
 /**
