@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { globSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -7,7 +7,7 @@ import { DiskError, NodeDisk } from '@ottla/base/disk'
 import { alterGroupOffsets, createAcls, deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { waitUntil } from '../../../tests/support/wait-until.ts'
-import { chooseBackup } from './directory.ts'
+import { chooseBackup, olderTopics } from './directory.ts'
 import type { Backup } from './manifest.ts'
 import { AUTHORIZED, BackupFixture, hookedClient, rowsOf, storedRows, valuesOf } from './testing/backup-fixture.ts'
 import { Verifier } from './verification.ts'
@@ -206,7 +206,7 @@ test('another cluster cannot displace the backups', async () => {
   assert.deepEqual(fixture.directory.ids(), [backup.id])
 })
 
-test('--keep spares a backup while it is being read, and does not count a damaged one', async () => {
+test('--keep spares a backup while it is being read, and neither counts nor removes a damaged one', async () => {
   await using fixture = await withOrders()
   const { directory } = fixture
   const next = async (keep?: number) => (await fixture.create({ keep })).backup.id
@@ -216,10 +216,60 @@ test('--keep spares a backup while it is being read, and does not count a damage
   assert.deepEqual(directory.ids(), [first, second, third])
   const reading = directory.beginReading(first, 'test')
   const fourth = await next(1)
-  assert.deepEqual(directory.ids(), [first, fourth])
+  assert.deepEqual(directory.ids(), [first, second, fourth])
   await reading[Symbol.asyncDispose]()
   const fifth = await next(1)
-  assert.deepEqual(directory.ids(), [fifth])
+  assert.deepEqual(directory.ids(), [second, fifth])
+})
+
+test("--keep removes neither a foreign directory nor another cluster's backup", async () => {
+  await using fixture = await withOrders()
+  const { directory } = fixture
+  const { backup } = await fixture.create()
+  const [foreign, other] = ['2020-01-01T00-00-00Z', '2020-01-02T00-00-00Z'] as const
+  mkdirSync(directory.pathOf(foreign))
+  mkdirSync(directory.incompletePath)
+  directory.publish({ ...backup, id: other, clusterId: 'other' })
+  const { id } = (await fixture.create({ keep: 1 })).backup
+  assert.deepEqual(directory.ids(), [foreign, other, id])
+  assert.equal(fixture.warnings.filter((text) => text.startsWith('--keep does not remove')).length, 2)
+})
+
+test('--keep lets no narrower or empty backup displace a full one', async () => {
+  await using fixture = await withOrders()
+  await fixture.createTopic({ name: 'mails' })
+  await fixture.send('mails', ['x'])
+  const next = async (selection = {}) => (await fixture.create({ keep: 1, ...selection })).backup.id
+  const full = await next()
+  for (const selection of [{ topic: ['mails'] }, { exclude: ['orders'] }]) {
+    const narrow = await next(selection)
+    assert.deepEqual(fixture.directory.ids(), [full, narrow])
+  }
+  await fixture.deleteTopic('mails')
+  const last = await next()
+  assert.deepEqual(fixture.directory.ids(), [last])
+  await fixture.deleteTopic('orders')
+  await next()
+  const empty = await next()
+  assert.deepEqual(fixture.directory.ids(), [last, empty])
+})
+
+test('a restore names the older backup that has a recreated topic, or one that was left out', async () => {
+  await using fixture = await withOrders()
+  const { directory } = fixture
+  const older = (selection = {}) => olderTopics(directory, chooseBackup(directory, selection), selection)
+  await fixture.createTopic({ name: 'mails' })
+  await fixture.send('mails', ['x'])
+  await fixture.create()
+  const { id } = (await fixture.create()).backup
+  assert.deepEqual(older(), [])
+  await fixture.deleteTopic('orders')
+  await fixture.createTopic({ name: 'orders' })
+  await fixture.create({ topic: ['orders'] })
+  const sentence = (names: string) =>
+    `Deleted, recreated or left out before this backup: ${names}. For the earlier records, add --backup ${id}`
+  assert.deepEqual([older({ topic: ['orders'] }), older()], [[sentence('orders')], [sentence('mails, orders')]])
+  assert.deepEqual(older({ topic: ['mails'] }), [])
 })
 
 test('any flipped byte is found by name, and the next backup does not inherit it', async () => {

@@ -30,7 +30,7 @@ import {
 import { Verifier } from './verification.ts'
 
 export interface CreateOptions extends SourceOptions, FetchingOptions {
-  /** Afterwards, removes all but this many backups. */
+  /** Afterwards, removes each backup that this many newer ones replace. */
   readonly keep?: number | undefined
   /** Shares nothing with the previous backup. */
   readonly full?: boolean | undefined
@@ -78,11 +78,21 @@ export async function createBackup(
   const isReplaced = ({ name, topicId }: TopicBackup) =>
     copies.truncatedMeanwhile.has(name) || (topicIds.get(name) ?? topicId) !== topicId
   const id = directory.nextId(timeMs)
-  const backup = { id, timeMs, clusterId, topics, groups: withinTopics(groups, topics, isReplaced), acls, quotas }
+  const selection = { topic: options.topic, exclude: options.exclude }
+  const backup = {
+    id,
+    timeMs,
+    clusterId,
+    selection,
+    topics,
+    groups: withinTopics(groups, topics, isReplaced),
+    acls,
+    quotas,
+  }
   options.signal.throwIfAborted()
   directory.publish(backup)
-  const { removed, inUse } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
-  if (inUse.length > 0) options.onWarning(`Another command is reading ${listed(inUse)}, so a later run will remove it`)
+  const { removed, spared } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
+  for (const sentence of spared) options.onWarning(sentence)
   const changes = previous === null ? [] : changesSince(previous, { ...options, topics, truncated: copies.truncated })
   const { overtaken } = copies
   if (overtaken.length > 0) changes.push(`Truncated at the start during this backup: ${listed(overtaken)}`)

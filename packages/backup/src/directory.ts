@@ -14,8 +14,17 @@
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
 import { type DirectoryLock, DiskError, type NodeDisk } from '@ottla/base/disk'
-import { type Backup, decodeManifest, encodeManifest, MANIFEST_NAME } from './manifest.ts'
-import { isSelected, isWanted, listed, noSuchTopic, type Selection, unmatchedPatterns } from './selection.ts'
+import {
+  type Backup,
+  bytesOf,
+  decodeManifest,
+  encodeManifest,
+  MANIFEST_NAME,
+  SCHEMAS_TOPIC,
+  type Selection,
+  type TopicBackup,
+} from './manifest.ts'
+import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
 
 const ID = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/
 const READER_PREFIX = '.reading-'
@@ -92,26 +101,34 @@ export class BackupDirectory {
   }
 
   /**
-   * Removes the backups that are older than the newest `keep` ones. A backup with an unreadable manifest does not count
-   * towards `keep`. One that is being read stays until a later run.
+   * Removes each backup that `keep` newer ones replace. Returns a sentence for each other backup beyond the newest
+   * `keep`. A directory without a readable manifest is never removed, because it may be anything.
    */
-  async prune(keep: number): Promise<{ removed: string[]; inUse: string[] }> {
+  async prune(keep: number): Promise<{ removed: string[]; spared: string[] }> {
     const ids = this.ids()
-    for (let kept = 0; kept < keep && ids.length > 0; ) if (!(this.read(ids.pop()!) instanceof Error)) kept++
+    const kept: Backup[] = []
     const removed: string[] = []
-    const inUse: string[] = []
+    const spared: string[] = []
     const removedPath = join(this.path, '.removed')
-    for (const id of ids) {
-      if (await this.#isBeingRead(id)) {
-        inUse.push(id)
-        continue
+    const advice = 'Delete that directory when you no longer need it'
+    for (const id of ids.length > keep ? ids.toReversed() : []) {
+      const backup = this.read(id)
+      if (backup instanceof Error) {
+        spared.push(`--keep does not remove ${this.pathOf(id)}, because ${backup.message}. ${advice}`)
+      } else if (kept.filter((newer) => replaces(newer, backup)).length < keep) {
+        const reason = 'newer backups are empty, leave out some of its topics, or are of another cluster'
+        if (kept.length >= keep) spared.push(`--keep does not remove ${this.pathOf(id)}, because ${reason}. ${advice}`)
+        kept.push(backup)
+      } else if (await this.#isBeingRead(id)) {
+        spared.push(`Another command is reading ${id}, so a later run will remove it`)
+      } else {
+        this.disk.rename(this.pathOf(id), removedPath)
+        this.disk.syncDirectory(this.path)
+        await this.disk.removeTree(removedPath)
+        removed.unshift(id)
       }
-      this.disk.rename(this.pathOf(id), removedPath)
-      this.disk.syncDirectory(this.path)
-      await this.disk.removeTree(removedPath)
-      removed.push(id)
     }
-    return { removed, inUse }
+    return { removed, spared }
   }
 
   /** Protects a backup from `prune` until the disposal. Throws if a reader of the same name is running. */
@@ -159,6 +176,41 @@ export class BackupDirectory {
       throw error
     }
   }
+}
+
+/** Whether the newer backup counts towards `--keep` for the older one. A topic that was deleted does not prevent that. */
+function replaces(newer: Backup, older: Backup): boolean {
+  const hasRecords = ({ topics }: Backup) =>
+    topics.some((topic) => topic.name !== SCHEMAS_TOPIC && bytesOf([topic]) > 0)
+  return (
+    newer.clusterId === older.clusterId &&
+    older.topics.every(({ name }) => isWanted(newer.selection, name)) &&
+    (hasRecords(newer) || !hasRecords(older))
+  )
+}
+
+/**
+ * Returns a sentence for each older backup that is the last one with the records of a selected topic. A producer soon
+ * creates a deleted topic again, so the newest backup with that name may not have what the user is looking for.
+ */
+export function olderTopics(directory: BackupDirectory, chosen: Backup, selection: Selection): string[] {
+  const keyOf = ({ name, topicId }: TopicBackup) => `${name} ${topicId}`
+  const seen = new Set(chosen.topics.map(keyOf))
+  const sentences: string[] = []
+  for (const id of directory.ids().toReversed()) {
+    const backup = id < chosen.id ? directory.read(id) : null
+    if (backup === null || backup instanceof Error) continue
+    const topics = backup.topics.filter(
+      (topic) => isSelected(selection, topic.name) && !seen.has(keyOf(topic)) && bytesOf([topic]) > 0,
+    )
+    if (topics.length === 0) continue
+    for (const topic of topics) seen.add(keyOf(topic))
+    const names = listed(topics.map(({ name }) => name))
+    sentences.push(
+      `Deleted, recreated or left out before this backup: ${names}. For the earlier records, add --backup ${id}`,
+    )
+  }
+  return sentences
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The library of `ottla backup`. */
 export { createBackup } from './create.ts'
-export { BackupDirectory, chooseBackup } from './directory.ts'
+export { BackupDirectory, chooseBackup, olderTopics } from './directory.ts'
 export { type Backup, bytesOf, offsetCountOf } from './manifest.ts'
 export { executeRestore } from './restore.ts'
 export { planRestore, type RestorePlan } from './restore-plan.ts'

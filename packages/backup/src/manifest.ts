@@ -68,11 +68,20 @@ export interface Quota {
   readonly values: Readonly<Record<string, number>>
 }
 
+/** The patterns of `--topic` and `--exclude`. */
+export interface Selection {
+  /** Default: all topics. */
+  readonly topic?: readonly string[] | undefined
+  readonly exclude?: readonly string[] | undefined
+}
+
 export interface Backup {
   readonly id: string
   /** When the command began, in ms since the Unix epoch. */
   readonly timeMs: number
   readonly clusterId: string | null
+  /** What the run was asked to copy. It tells a topic that was left out from one that was deleted. */
+  readonly selection: Selection
   readonly topics: readonly TopicBackup[]
   readonly groups: readonly GroupBackup[]
   readonly acls: readonly Acl[]

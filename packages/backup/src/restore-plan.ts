@@ -9,11 +9,12 @@ import {
   partitionsOf,
   type Quota,
   SCHEMAS_TOPIC,
+  type Selection,
   type Settings,
   sizeOf,
   type TopicBackup,
 } from './manifest.ts'
-import { listed, type Selection } from './selection.ts'
+import { isSelected, listed } from './selection.ts'
 import { allOf, entriesOf, RESTORE_LINK_PREFIX, readQuotas, valuesOf } from './source.ts'
 import { restoredSettings } from './topic-settings.ts'
 
@@ -53,6 +54,9 @@ export interface RestorePlan {
  */
 export const COPIED = { groups: 'ottla-restore-copied' }
 
+export const EXISTING_ADVICE =
+  'A producer may have created a deleted topic again. Stop its clients, save its records if you need them ("ottla consume TOPIC --json"), delete it, and run this command again. To keep a topic as it is, add --exclude TOPIC'
+
 /** `backup` has only the selected topics. Rejects if the restore would fail or harm a running application. */
 export async function planRestore(client: Client, backup: Backup, options: PlanOptions): Promise<RestorePlan> {
   const { signal } = options
@@ -64,15 +68,17 @@ export async function planRestore(client: Client, backup: Backup, options: PlanO
   const groups = groupsToRestore(backup, options)
   if (!isCopied) await checkStopped(client, groups, signal)
   const access = options.topic === undefined ? await planAccess(client, backup, { signal, warnings }) : null
-  if (
-    !names.has(SCHEMAS_TOPIC) &&
-    (await describeCluster(client, { signal })).clusterId !== backup.clusterId &&
-    options.topic !== undefined
-  )
+  const { acls = [], quotas = [] } = access ?? {}
+  const isOriginal = (await describeCluster(client, { signal })).clusterId === backup.clusterId
+  if (!isOriginal && !isSelected(options, SCHEMAS_TOPIC))
     warnings.push(
-      `The backup is from another cluster. If the records have schemas, also restore --topic ${SCHEMAS_TOPIC}`,
+      `The backup is from another cluster, where a schema id may mean another schema. If the records have schemas, also restore the topic ${SCHEMAS_TOPIC}`,
     )
-  return { backup, link, isCopied, topics, groups, acls: access?.acls ?? [], quotas: access?.quotas ?? [], warnings }
+  if (isOriginal && acls.length > 0)
+    warnings.push(
+      `This adds ACLs of ${listed([...new Set(acls.map(({ principal }) => principal))])} that were deleted after the backup. To leave them out, choose the topics with --topic`,
+    )
+  return { backup, link, isCopied, topics, groups, acls, quotas, warnings }
 }
 
 /** Returns the link of each of these topics that exists, or null for one that is no mirror. */
@@ -103,7 +109,7 @@ async function checkExisting(
   const interrupted = taken.find(([, other]) => other?.startsWith(RESTORE_LINK_PREFIX))?.[1]
   const advice =
     interrupted == null
-      ? 'A producer may have created a deleted topic again. Stop its clients, save its records if you need them ("ottla consume TOPIC --json"), delete it, and run this command again. To keep a topic as it is, add --exclude TOPIC'
+      ? EXISTING_ADVICE
       : `Another restore is running, or was interrupted. Run its command again with --backup ${interrupted.slice(RESTORE_LINK_PREFIX.length, interrupted.lastIndexOf('-'))}, or delete its topics and its link ${interrupted}`
   const what =
     taken.length === 1 ? `The topic ${taken[0]![0]} exists` : `The topics ${listed(taken.map(([name]) => name))} exist`

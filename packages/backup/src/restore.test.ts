@@ -8,6 +8,7 @@ import {
   alterGroupOffsets,
   alterQuotas,
   createAcls,
+  deleteAcls,
   deleteRecords,
   deleteTopics,
   describeGroups,
@@ -153,6 +154,31 @@ test('the plan says if retention would delete restored records', async () => {
   assert.match((await fixture.plan()).warnings.join(), /records of orders at once.*--set retention.ms=-1/)
   assert.deepEqual((await fixture.plan({ settings: { 'retention.ms': '-1' } })).warnings, [])
   assert.deepEqual((await fixture.plan({ settings: { 'cleanup.policy': 'compact' } })).warnings, [])
+})
+
+test('the plan warns of revoked ACLs, and of records without their schemas', async () => {
+  await using fixture = await withOrders(AUTHORIZED)
+  const who = { principal: 'User:former', host: '*', permission: 'allow', patternType: 'literal' } as const
+  const acl = { ...who, resourceType: 'topic', resourceName: 'orders', operation: 'read' } as const
+  await createAcls(fixture.client, [acl])
+  await fixture.create()
+  await deleteAcls(fixture.client, [acl])
+  await fixture.deleteTopic('orders')
+  assert.match((await fixture.plan()).warnings.join(), /ACLs of User:former that were deleted/)
+  assert.deepEqual((await fixture.plan({ topic: ['orders'] })).warnings, [])
+  await fixture.loseCluster(AUTHORIZED)
+  assert.deepEqual((await fixture.plan()).warnings, [])
+  assert.match((await fixture.plan({ exclude: ['_schemas'] })).warnings.join(), /may mean another schema/)
+})
+
+test('a topic that a producer creates after the plan keeps its records, and the error has the remedy', async () => {
+  await using fixture = await deletedAfterBackup()
+  const { client, directory, signal } = fixture
+  const plan = await fixture.plan()
+  await fixture.createTopic({ name: 'orders' })
+  await fixture.send('orders', ['new'])
+  await assert.rejects(executeRestore(client, plan, { directory, signal }), /orders was created meanwhile.*delete it/)
+  assert.deepEqual([await valuesOf(client, 'orders'), await listConfigResources(client, 'link')], [['new'], []])
 })
 
 test('an unreachable address, a missing file and Ctrl-C leave no topic and no link', async () => {

@@ -34,7 +34,7 @@ import { retryChange } from '@ottla/insight/changes'
 import { ProtocolError } from '@ottla/protocol'
 import type { BackupDirectory } from './directory.ts'
 import { bytesOf, type GroupBackup, partitionsOf, type Settings } from './manifest.ts'
-import { COPIED, linksOf, type PlannedTopic, type RestorePlan } from './restore-plan.ts'
+import { COPIED, EXISTING_ADVICE, linksOf, type PlannedTopic, type RestorePlan } from './restore-plan.ts'
 import { listed } from './selection.ts'
 import { check, randomName, ServedBackup } from './served-backup.ts'
 import { allOf, entriesOf, persistently, valuesOf } from './source.ts'
@@ -195,8 +195,11 @@ class Restore {
     const topic = { name: stored.name, partitions: stored.partitions.length, replicationFactor, configs }
     const create = async (mayBeDone: boolean): Promise<void> => {
       const { error } = (await createTopics(client, [topic], { signal }))[0]!
-      // `#awaitRecords` fails if the topic that exists is no mirror of this link.
-      if (error !== null && !(mayBeDone && error.error === 'TOPIC_ALREADY_EXISTS')) throw error
+      if (error === null) return
+      if (error.error !== 'TOPIC_ALREADY_EXISTS') throw error
+      // After an unknown outcome, `#awaitRecords` fails if the topic that exists is no mirror of this link.
+      if (!mayBeDone)
+        throw new ProtocolError(error.error, `The topic ${stored.name} was created meanwhile. ${EXISTING_ADVICE}`)
     }
     await retryChange(client, create, { signal })
   }

@@ -1,13 +1,7 @@
 /** Selects topics by the patterns of `--topic` and `--exclude`, and names them in messages. */
 import { matchesAny } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
-import { SCHEMAS_TOPIC } from './manifest.ts'
-
-export interface Selection {
-  /** Default: all topics. */
-  readonly topic?: readonly string[] | undefined
-  readonly exclude?: readonly string[] | undefined
-}
+import { SCHEMAS_TOPIC, type Selection } from './manifest.ts'
 
 const LISTED_MAX = 20
 

@@ -23,8 +23,8 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import type { SourceTopic } from './cut.ts'
-import type { GroupBackup, Quota, Settings } from './manifest.ts'
-import { isWanted, listed, type Selection } from './selection.ts'
+import type { GroupBackup, Quota, Selection, Settings } from './manifest.ts'
+import { isWanted, listed } from './selection.ts'
 
 export interface SourceOptions extends Selection {
   readonly signal: AbortSignal

@@ -8,6 +8,7 @@ import {
   createBackup,
   executeRestore,
   offsetCountOf,
+  olderTopics,
   planRestore,
   type RestorePlan,
   ServedBackup,
@@ -125,6 +126,7 @@ export async function restore(context: CommandContext, path: string, options: Re
   await using client = await context.openClient(options.bootstrap)
   const plan = await planRestore(client, backup, { ...options, settings, signal })
   await printPlan(context, plan)
+  if (options.backup === undefined) for (const text of olderTopics(directory, backup, options)) warn(context, text)
   if (options.execute !== true) return await print(context, 'Nothing was restored. To restore, add --execute.\n')
   const progress = new Progress(context.streams, context.clock)
   const onProgress = (step: string, share: number) => progress.show(() => `${step}: ${Math.floor(100 * share)} %`)
