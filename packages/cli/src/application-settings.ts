@@ -1,4 +1,5 @@
 /** Writes the settings with which a client connects as a SCRAM user, in the format of each client library. */
+import { javaSettings, librdkafkaSettings } from '@ottla/insight/client-settings'
 
 export type ClientKind = 'java' | 'ottla' | 'librdkafka' | 'kcat'
 
@@ -15,19 +16,11 @@ export interface Access {
 export function applicationSettings(kind: ClientKind, access: Access): string {
   const { brokers, tls, mechanism, username, password } = access
   const ca = tls?.ca ?? null
-  const common = {
-    'bootstrap.servers': brokers.join(','),
-    'security.protocol': tls === null ? 'SASL_PLAINTEXT' : 'SASL_SSL',
-    'sasl.mechanism': mechanism,
-  }
-  const librdkafka = { ...common, 'sasl.username': username, 'sasl.password': password }
+  const security = { tls: tls !== null, mechanism, ca }
+  const bootstrap = { 'bootstrap.servers': brokers.join(',') }
   switch (kind) {
     case 'java':
-      return propertiesText({
-        ...common,
-        'sasl.jaas.config': `org.apache.kafka.common.security.scram.ScramLoginModule required username=${quoted(username)} password=${quoted(password)};`,
-        ...(ca !== null && { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': ca.trim() }),
-      })
+      return propertiesText({ ...bootstrap, ...javaSettings(security, access) })
     case 'ottla':
       return jsonText({
         brokers: brokers.join(','),
@@ -35,12 +28,14 @@ export function applicationSettings(kind: ClientKind, access: Access): string {
         sasl: { mechanism, username, password },
       })
     case 'librdkafka':
-      return jsonText({ ...librdkafka, ...(ca !== null && { 'ssl.ca.pem': ca }) })
-    case 'kcat':
+      return jsonText({ ...bootstrap, ...librdkafkaSettings(security, access) })
+    case 'kcat': {
       // kcat's format has no escapes, and so no value with several lines.
-      return Object.entries({ ...librdkafka, ...(ca !== null && { 'ssl.ca.location': tls?.caFile }) })
+      const settings = { ...bootstrap, ...librdkafkaSettings({ ...security, ca: null }, access) }
+      return Object.entries({ ...settings, ...(ca !== null && { 'ssl.ca.location': tls?.caFile }) })
         .map(([name, value]) => `${name}=${value}\n`)
         .join('')
+    }
   }
 }
 
@@ -55,11 +50,6 @@ export function propertiesText(settings: Readonly<Record<string, string>>): stri
   return Object.entries(settings)
     .map(([name, value]) => `${name}=${escaped(value)}\n`)
     .join('')
-}
-
-/** A string of JAAS. */
-function quoted(text: string): string {
-  return `"${text.replaceAll(/["\\]/g, '\\$&')}"`
 }
 
 function jsonText(value: object): string {

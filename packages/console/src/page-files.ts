@@ -35,6 +35,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   preact: 'preact.mjs',
   'preact/hooks': 'hooks.mjs',
   '@ottla/base/json-reader': 'json-reader.ts',
+  '@ottla/insight/client-settings': 'client-settings.ts',
   '@ottla/insight/csv-cell': 'csv-cell.ts',
   '@ottla/insight/json-text': 'json-text.ts',
 }

@@ -2,6 +2,7 @@
  * Sample consumers for the "Connect a client" panel, with the TLS and SASL settings of the listener. Secrets are
  * placeholders.
  */
+import { javaSettings, librdkafkaSettings, type Settings, TOKEN_URL } from '@ottla/insight/client-settings'
 import type { ClusterOverview } from '../api.ts'
 
 export type Language = 'shell' | 'java' | 'python' | 'node'
@@ -15,23 +16,18 @@ export interface Target extends Pick<ClusterOverview, 'bootstrap' | 'security'> 
 }
 
 type Security = NonNullable<ClusterOverview['security']>
-type Settings = Readonly<Record<string, string>>
 
 const NEW_TOPIC = 'orders'
 const PLAINTEXT: Security = { tls: false, clientCertificate: false, mechanism: null }
-const TOKEN_URL = 'https://PROVIDER/TOKEN_ENDPOINT'
+const LOGIN = { username: 'USER', password: 'PASSWORD' }
 /** Java's client connects only to the token endpoints that this system property lists. */
 const ALLOW_TOKEN_URL = `System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", "${TOKEN_URL}");\n`
-
-function protocolOf({ tls, mechanism }: Security): string {
-  return `${mechanism === null ? '' : 'SASL_'}${tls ? 'SSL' : 'PLAINTEXT'}`
-}
 
 export function snippetOf(language: Language, { bootstrap, topic, security = PLAINTEXT }: Target): string {
   const name = topic ?? NEW_TOPIC
   switch (language) {
     case 'shell': {
-      const lines = Object.entries(javaSettings(security)).map(([key, value]) => `${key}=${value}\n`)
+      const lines = Object.entries(javaSettings(security, LOGIN)).map(([key, value]) => `${key}=${value}\n`)
       const file =
         lines.length === 0
           ? ''
@@ -41,7 +37,7 @@ export function snippetOf(language: Language, { bootstrap, topic, security = PLA
     }
     case 'java':
       return `${security.mechanism === 'OAUTHBEARER' ? ALLOW_TOKEN_URL : ''}var consumer = new KafkaConsumer<String, String>(Map.ofEntries(
-${entries({ ...consumerSettings(bootstrap), ...javaSettings(security) }, (key, value) => `    Map.entry(${key}, ${value})`)}),
+${entries({ ...consumerSettings(bootstrap), ...javaSettings(security, LOGIN) }, (key, value) => `    Map.entry(${key}, ${value})`)}),
     new StringDeserializer(), new StringDeserializer());
 consumer.subscribe(List.of("${name}"));
 while (true) {
@@ -52,7 +48,7 @@ while (true) {
       return `from confluent_kafka import Consumer
 
 consumer = Consumer({
-${entries({ ...consumerSettings(bootstrap), ...librdkafkaSettings(security) }, (key, value) => `    ${key}: ${value}`)},
+${entries({ ...consumerSettings(bootstrap), ...librdkafkaSettings(security, LOGIN) }, (key, value) => `    ${key}: ${value}`)},
 })
 consumer.subscribe(["${name}"])
 while True:
@@ -81,50 +77,6 @@ function entries(settings: Settings, line: (key: string, value: string) => strin
 
 function consumerSettings(bootstrap: string): Settings {
   return { 'bootstrap.servers': bootstrap, 'group.id': 'my-program', 'auto.offset.reset': 'earliest' }
-}
-
-function commonSettings(security: Security): Settings {
-  const { tls, mechanism } = security
-  if (!tls && mechanism === null) return {}
-  return { 'security.protocol': protocolOf(security), ...(mechanism !== null && { 'sasl.mechanism': mechanism }) }
-}
-
-/** The command line reads the same settings as Java's client. */
-function javaSettings(security: Security): Settings {
-  const { clientCertificate, mechanism } = security
-  const module = (name: string): string => `org.apache.kafka.common.security.${name}`
-  const login = module(mechanism === 'PLAIN' ? 'plain.PlainLoginModule' : 'scram.ScramLoginModule')
-  const sasl =
-    mechanism === 'OAUTHBEARER'
-      ? {
-          'sasl.oauthbearer.token.endpoint.url': TOKEN_URL,
-          'sasl.login.callback.handler.class': module('oauthbearer.OAuthBearerLoginCallbackHandler'),
-          'sasl.jaas.config': `${module('oauthbearer.OAuthBearerLoginModule')} required clientId="CLIENT_ID" clientSecret="SECRET";`,
-        }
-      : { 'sasl.jaas.config': `${login} required username="USER" password="PASSWORD";` }
-  return {
-    ...commonSettings(security),
-    ...(mechanism !== null && sasl),
-    ...(clientCertificate && { 'ssl.keystore.type': 'PEM', 'ssl.keystore.location': 'client.pem' }),
-  }
-}
-
-function librdkafkaSettings(security: Security): Settings {
-  const { clientCertificate, mechanism } = security
-  const sasl =
-    mechanism === 'OAUTHBEARER'
-      ? {
-          'sasl.oauthbearer.method': 'oidc',
-          'sasl.oauthbearer.token.endpoint.url': TOKEN_URL,
-          'sasl.oauthbearer.client.id': 'CLIENT_ID',
-          'sasl.oauthbearer.client.secret': 'SECRET',
-        }
-      : { 'sasl.username': 'USER', 'sasl.password': 'PASSWORD' }
-  return {
-    ...commonSettings(security),
-    ...(mechanism !== null && sasl),
-    ...(clientCertificate && { 'ssl.certificate.location': 'client.crt', 'ssl.key.location': 'client.key' }),
-  }
 }
 
 function nodeOptions({ tls, clientCertificate, mechanism }: Security): string[] {
