@@ -172,6 +172,13 @@ test("a company's certificates serve the listener, and its CA gives no access to
   await create(operator, 'setup create /prod --renew --certificates /company')
 })
 
+test("a company's ca.pem needs its root", async () => {
+  const { operator } = new FakeSite()
+  const intermediate = issued('intermediate', { ca: true, issuer: issued('root', { ca: true }) })
+  operator.files.set('/company/ca.pem', leafOf(intermediate.chain).toString())
+  await isRefused(operator, `${CREATE} --certificates /company`, /Add the root CA's/)
+})
+
 test('a certificate needs its intermediate CA, and must be for servers', () => {
   const root = issued('root', { ca: true })
   const issuer = issued('intermediate', { ca: true, issuer: root })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
+import { issue, newAuthority } from '../setup/certificate-authority.ts'
 import { type FakeHost, FakeSite, WAL } from '../testing/fake-hosts.ts'
 
 const NAMES = ['kafka1', 'kafka2', 'kafka3']
@@ -39,6 +40,7 @@ test('the first host returns at once, and the last one reports a whole cluster',
   const site = await siteWith([])
   const startMs = site.nowMs
   assert.match(await succeeds(site.install('kafka3')), /waiting for etcd.*\nInstall kafka1 and kafka2 next/)
+  assert.match(await succeeds(site.install('kafka3')), /^No file needs a change.*replaces a dead one/s)
   assert.equal(site.nowMs, startMs)
   assert.match(await succeeds(site.install('kafka1')), /2 of 3 members are healthy, without kafka2/)
   assert.match(await succeeds(site.install('kafka2')), /3 of 3 members are healthy\nbroker 2: ready and in sync/)
@@ -163,6 +165,46 @@ test('a second run changes nothing, and leaves a stopped broker stopped', async 
   assert.match(await succeeds(site.install('kafka2')), /^No file needs a change/)
   host.services.ottla.isRunning = false
   await isRefused(site, /ottla is not running/)
+  host.services.ottla.isEnabled = false
+  await isRefused(site, /ottla is not running/)
+})
+
+test('a host whose service was enabled beforehand is installed after --root /', async () => {
+  const site = await siteWith(['kafka1', 'kafka3'])
+  site.host('kafka2').services.ottla.isEnabled = true
+  await succeeds(site.install('kafka2', { options: '--root /' }))
+  await succeeds(site.install('kafka2'))
+  assertWhole(site)
+})
+
+test('--root / does not hide foreign data, or an etcd that is in use, from the checks', async () => {
+  const site = await siteWith(['kafka1'])
+  for (const path of [WAL, '/var/lib/private/ottla/meta.properties', '/var/lib/ottla-identity/cluster.id']) {
+    site.boot('kafka2').files.set(path, '1')
+    await isRefused(site, /has data/, { options: '--root /' })
+  }
+  const host = site.boot('kafka2')
+  host.services.etcd.isRunning = true
+  host.files.set('/var/lib/etcd/default/key', '')
+  await succeeds(site.install('kafka2', { options: '--root /' }))
+  await isRefused(site, /may be in use/)
+})
+
+test("a renewal keeps the operator's own certificate, and renews etcd's", async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  const ours = { certificate: site.operator.read('/prod/ca.pem')!, key: site.operator.read('/prod/ca.key')! }
+  for (const [authority, name] of [
+    [await newAuthority('Company', site.nowMs), 'kafka2'],
+    [ours, 'kafka2.example.com'],
+  ] as const) {
+    const own = await issue(authority, { host: name, nowMs: site.nowMs })
+    host.files.set('/etc/ottla/broker.pem', own)
+    site.nowMs += DAY_MS
+    await succeeds(site.operator.ottla('setup create /prod --renew'))
+    assert.match(await succeeds(site.install('kafka2')), /^Renewed \S*etcd.*\nKept \S*ottla.*Renew it yourself/)
+    assert.equal(host.read('/etc/ottla/broker.pem'), own)
+  }
 })
 
 test('a renewal changes only the certificates, and an earlier file does not undo it', async () => {
@@ -225,6 +267,18 @@ test('a wiped host needs --replace, which waits for its replicas', async () => {
   assertWhole(site)
   site.changesLeft = 0
   await succeeds(site.install('kafka2', REPLACE))
+})
+
+test('a host without the data of etcd is refused while only brokers answer, or if its broker has run', async () => {
+  const site = await siteWith(NAMES)
+  for (const { services } of site.hosts.values()) services.etcd.isRunning = false
+  const host = site.host('kafka2')
+  site.boot('kafka2')
+  await isRefused(site, /etcd does not answer on kafka1 and kafka3/)
+  site.hosts.set('kafka2', host)
+  host.files.delete(WAL)
+  for (const { services } of site.hosts.values()) services.ottla.isRunning = false
+  await isRefused(site, /etcd does not answer/)
 })
 
 test('a host that has lost only the data of etcd needs --replace too', async () => {

@@ -4,9 +4,10 @@
  *
  * 1. It writes the marker, by which a later run knows the host as its own, and then the other files.
  * 2. With `--replace`, it moves etcd's old data aside, and replaces the member.
- * 3. It starts etcd and the broker.
- * 4. It enables the broker's service, which marks the installation as complete. A later run then starts nothing,
- *    because the operator may have stopped the broker for a restore.
+ * 3. It enables and starts etcd and the broker.
+ *
+ * The installation is complete once the broker has recorded its cluster. A later run then starts nothing, because the
+ * operator may have stopped the broker for a restore, or removed it from the cluster.
  */
 import { join, resolve } from 'node:path'
 import { assert, decodeText, errorMessageOf } from '@ottla/base'
@@ -27,7 +28,7 @@ import {
   withoutSecrets,
   writeFiles,
 } from '../setup/file-changes.ts'
-import { checkHost, DATA, dataIn } from '../setup/host-checks.ts'
+import { CLUSTER_ID_FILE, checkHost, DATA_DIRECTORIES, dataIn, foreignDataText } from '../setup/host-checks.ts'
 import { type HostFile, PORTS, parseHostFile } from '../setup/host-file.ts'
 import { HostStatus } from '../setup/host-status.ts'
 import type { Machine } from '../setup/machine.ts'
@@ -83,9 +84,9 @@ async function readHostFile({ streams, signal }: CommandContext, path: string): 
 /** Files below another root get their owners only if that root has the users, as an image does. */
 async function planRoot({ clock }: CommandContext, target: Target): Promise<Plan> {
   const { machine, root } = target
-  const data = join(root, DATA)
-  if (!isMarked(target) && dataIn(machine, data).length > 0)
-    throw new CommandError(`${data} has data that may belong to another cluster`)
+  // A later run takes all data below a marker for its own.
+  const used = DATA_DIRECTORIES.map((path) => join(root, path)).find((path) => dataIn(machine, path).length > 0)
+  if (!isMarked(target) && used !== undefined) throw new CommandError(foreignDataText(used))
   const changes = planFiles(target, { isComplete: false, nowMs: clock.wallMs() })
   const accounts = machine.isRoot ? accountsIn(machine.read(join(root, 'etc/passwd')) ?? '') : {}
   return { changes, accounts, startsServices: false, replacement: null }
@@ -96,11 +97,12 @@ async function planHost(context: CommandContext, target: Target, { replace = fal
   if (!machine.isRoot) throw new DeniedError('Run this command as root, or write the files elsewhere with --root')
   const isFirstRun = !isMarked(target)
   const [ottla, etcd] = await Promise.all([serviceOf(machine, 'ottla'), serviceOf(machine, 'etcd')])
-  const isComplete = !isFirstRun && ottla.isEnabled
+  const isComplete = !isFirstRun && machine.read(CLUSTER_ID_FILE) !== null
   const nowMs = () => context.clock.wallMs()
   if (!isComplete) {
     const clusterId = () => runningClusterId(context, file)
-    const findings = await checkHost({ machine, file, ottla, etcd, isFirstRun, nowMs, clusterId })
+    const hasMemberData = hasEtcdData(machine)
+    const findings = await checkHost({ machine, file, ottla, etcd, isFirstRun, hasMemberData, nowMs, clusterId })
     const problems = findings.filter(({ kind }) => kind === 'problem').map(({ text }) => text)
     if (problems.length > 0) throw new CommandError(problems.join('\n'))
     for (const { text } of findings) context.streams.writeError(`Warning: ${text}\n`)
@@ -111,7 +113,7 @@ async function planHost(context: CommandContext, target: Target, { replace = fal
   const members = new EtcdMembers(machine, file)
   if (!replace) {
     if (hasEtcdData(machine)) return plan
-    const bootstrap = await members.bootstrap()
+    const bootstrap = await members.bootstrap({ hasBrokerJoined: isComplete })
     return isComplete ? plan : withEtcdBootstrap(machine, plan, bootstrap)
   }
   // If an earlier replacement has come as far as starting its member, this run only finishes it.
@@ -189,8 +191,8 @@ async function startServices({ machine, file }: Target): Promise<void> {
     await systemctl(machine, 'enable', 'etcd')
     await systemctl(machine, 'start', '--no-block', 'etcd')
   }
-  await systemctl(machine, 'start', 'ottla')
   await systemctl(machine, 'enable', 'ottla')
+  await systemctl(machine, 'start', 'ottla')
 }
 
 async function showPlan(context: CommandContext, file: HostFile, plan: Plan): Promise<void> {
@@ -201,16 +203,14 @@ async function showPlan(context: CommandContext, file: HostFile, plan: Plan): Pr
   await print(context, 'Nothing was changed.\n')
 }
 
-async function showChanges(context: CommandContext, target: Target, { changes, accounts }: Plan): Promise<void> {
-  const { machine, root } = target
+async function showChanges(context: CommandContext, { root }: Target, { changes, accounts }: Plan): Promise<void> {
   const written = changes.filter(({ action }) => action === 'write')
   const renewed = changes.filter(({ action }) => action === 'renew')
   const rows = written.map((change) => [join(root, change.path), ...ownershipOf(change).split(' ')])
   if (rows.length > 0) await print(context, table(['FILE', 'OWNER', 'MODE'], rows))
   for (const { path, text } of renewed) await print(context, `Renewed ${join(root, path)} until ${expiryOf(text)}\n`)
-  for (const { path, text } of changes.filter(({ caPath }) => caPath !== undefined)) {
-    if ((machine.read(join(root, path)) ?? text) !== text)
-      await print(context, `Kept ${join(root, path)}, which was issued later than the certificate in this file\n`)
+  for (const { path, keptBecause } of changes) {
+    if (keptBecause !== undefined) await print(context, `Kept ${join(root, path)}, because ${keptBecause}\n`)
   }
   if (written.length + renewed.length === 0) await print(context, 'No file needs a change.\n')
   if ([...written, ...renewed].some(({ reader }) => reader !== null && accounts[reader] === undefined))

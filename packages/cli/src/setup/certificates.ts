@@ -17,6 +17,10 @@ export function leafOf(identity: string): X509Certificate {
   return new X509Certificate(certificatesIn(identity))
 }
 
+export function hasRoot(ca: string): boolean {
+  return allOf(ca).some(({ issuer, subject }) => issuer === subject)
+}
+
 export function expiryOf(identity: string): string {
   return dayOf(leafOf(identity).validToDate)
 }

@@ -2,14 +2,14 @@
  * Inspects the cluster's etcd, and replaces this host's member, through etcd's HTTP API.
  *
  * Invariant: a member that has served, and has lost its data, never starts under its old id, because Raft relies on the
- * votes and entries of that id. It holds whenever another member answers. If none does, the host cannot be told from
- * the first host of a new cluster.
+ * votes and entries of that id. It holds whenever another member or a broker answers. If none does, an empty host cannot
+ * be told from the first host of a new cluster, and the command's report says so.
  */
 import { errorMessageOf } from '@ottla/base'
 import { retry } from '@ottla/base/time'
 import { CommandError } from '../exit-codes.ts'
 import { tlsOf } from './certificates.ts'
-import type { HostFile } from './host-file.ts'
+import { type HostFile, PORTS } from './host-file.ts'
 import type { Machine } from './machine.ts'
 import { clientUrlOf, type EtcdBootstrap, firstBootstrap, peerUrlOf } from './system-files.ts'
 
@@ -60,8 +60,14 @@ export class EtcdMembers {
   }
 
   /** Decides how this host's member starts without data. Throws CommandError if it must be replaced instead. */
-  async bootstrap(): Promise<EtcdBootstrap> {
+  async bootstrap({ hasBrokerJoined }: { readonly hasBrokerJoined: boolean }): Promise<EtcdBootstrap> {
+    // The brokers are asked first, because in a new cluster they answer only after the members.
+    const hadQuorum = hasBrokerJoined || (await this.#doesBrokerAnswer())
     const owns = (await this.#viewsOfOthers()).map((members) => members.find((member) => this.#isOwn(member)))
+    if (hadQuorum && owns.length === 0)
+      throw new CommandError(
+        `This cluster has already run, but etcd does not answer on ${this.#otherNames.join(' and ')}. Start it there, and check that ports 2379 and 2380 are open. If this machine replaces a dead one, also add --replace`,
+      )
     if (owns.some((own) => own === undefined || own.clientURLs?.length))
       throw new CommandError(
         `${this.#name} has already been a member of this cluster's etcd, but this machine lacks that member's data. If it replaces a dead machine, add --replace`,
@@ -133,6 +139,14 @@ export class EtcdMembers {
 
   #isOwn({ peerURLs }: Member): boolean {
     return peerURLs.includes(this.#peerUrl)
+  }
+
+  /** A broker listens only after it has read its cluster from etcd. */
+  async #doesBrokerAnswer(): Promise<boolean> {
+    const { cluster, listener } = this.#file
+    const urls = cluster.hosts.map(({ name }) => new URL(`https://${name}:${PORTS.clients}/live`))
+    const asked = urls.map((url) => this.#machine.http({ url, tls: tlsOf(listener), timeoutMs: RESPONSE_MS_MAX }))
+    return (await Promise.allSettled(asked)).some(({ status }) => status === 'fulfilled')
   }
 
   async #viewsOfOthers(): Promise<Member[][]> {

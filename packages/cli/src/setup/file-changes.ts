@@ -1,16 +1,18 @@
 /**
  * Decides which of a host's files `ottla setup install` writes, and writes them. Once a file is installed it belongs to
- * the operator: only a certificate is ever replaced, and only by a later one.
+ * the operator: only a certificate is ever replaced, and only by its renewal.
  */
 import { dirname, join } from 'node:path'
 import { CommandError } from '../exit-codes.ts'
-import { certificateProblem, leafOf } from './certificates.ts'
-import type { HostFile } from './host-file.ts'
+import { certificateProblem, expiryOf, leafOf } from './certificates.ts'
+import { type HostFile, SETTINGS_DIRECTORY } from './host-file.ts'
 import type { Machine, Permissions } from './machine.ts'
-import { ETCD_DIRECTORY, MARKER, markerText, type SystemFile, systemFiles } from './system-files.ts'
+import { MARKER, markerText, type SystemFile, systemFiles } from './system-files.ts'
 
 export interface FileChange extends SystemFile {
   readonly action: 'write' | 'renew' | 'keep'
+  /** For a certificate that differs from the host file's, why it stays. */
+  readonly keptBecause?: string
 }
 
 export interface Target {
@@ -39,19 +41,21 @@ export function isMarked({ machine, file, root }: Target): boolean {
 export function planFiles(target: Target, { isComplete, nowMs }: { isComplete: boolean; nowMs: number }): FileChange[] {
   const { machine, file, root } = target
   const isOurs = isMarked(target)
-  const actionOf = ({ path, text, caPath }: SystemFile): FileChange['action'] => {
+  const decide = ({ path, text, caPath }: SystemFile): Pick<FileChange, 'action' | 'keptBecause'> => {
     const present = machine.read(join(root, path))
-    if (present === text) return 'keep'
-    if (present === null) return isComplete ? 'keep' : 'write'
+    if (present === text) return { action: 'keep' }
     // The packages of Ottla and etcd install files that have only comments.
-    if (!/^\s*[^#\s]/m.test(present)) return isComplete ? 'keep' : 'write'
+    if (present === null || !/^\s*[^#\s]/m.test(present)) return { action: isComplete ? 'keep' : 'write' }
     if (!isOurs)
       throw new CommandError(
         `${join(root, path)} exists, so this host may belong to another cluster. If nothing needs that file, move it away`,
       )
-    return caPath !== undefined && isSuperseded(present, text) ? 'renew' : 'keep'
+    if (caPath === undefined) return { action: 'keep' }
+    const isSupplied = file.cluster.hasCompanyCa && caPath === `${SETTINGS_DIRECTORY}/ca.pem`
+    const keptBecause = reasonToKeep(present, { offered: text, isSupplied })
+    return keptBecause === null ? { action: 'renew' } : { action: 'keep', keptBecause }
   }
-  const changes = systemFiles(file).map((one) => ({ ...one, action: actionOf(one) }))
+  const changes = systemFiles(file).map((one) => ({ ...one, ...decide(one) }))
   for (const { action, caPath, text } of changes) {
     if (action === 'keep' || caPath === undefined) continue
     const ca = changes.find(({ path }) => path === caPath)!
@@ -62,21 +66,28 @@ export function planFiles(target: Target, { isComplete, nowMs }: { isComplete: b
   return changes
 }
 
-/** A certificate that cannot be parsed is of no use to the host. */
-function isSuperseded(present: string, offered: string): boolean {
+/**
+ * Clients may rely on the issuer and the names of a certificate that the operator has put on the host. So only one that
+ * the operator has supplied may change them. A certificate that cannot be parsed is of no use to the host.
+ */
+function reasonToKeep(
+  present: string,
+  { offered, isSupplied }: { offered: string; isSupplied: boolean },
+): string | null {
   try {
-    return leafOf(present).validFromDate <= leafOf(offered).validFromDate
+    const [old, next] = [leafOf(present), leafOf(offered)]
+    if (!isSupplied && (old.issuer !== next.issuer || old.subjectAltName !== next.subjectAltName))
+      return `it has another issuer or other names than the certificate in this file. Renew it yourself before ${expiryOf(present)}`
+    return old.validFromDate > next.validFromDate ? 'it was issued later than the certificate in this file' : null
   } catch {
-    return true
+    return null
   }
 }
 
 export function writeFiles({ machine, root }: Target, changes: readonly FileChange[], accounts: Accounts): void {
   for (const change of changes) {
     if (change.action === 'keep') continue
-    const directory = dirname(change.path)
-    const ofDirectory = directory === ETCD_DIRECTORY ? { mode: 0o700, owner: accounts.etcd } : { mode: 0o755 }
-    machine.makeDirectory(join(root, directory), ofDirectory)
+    machine.makeDirectory(join(root, dirname(change.path)), { mode: 0o755 })
     machine.write(join(root, change.path), change.text, permissionsOf(change, accounts))
   }
 }

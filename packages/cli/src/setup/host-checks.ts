@@ -21,12 +21,20 @@ export interface Inspected {
   readonly etcd: Service
   /** Whether no earlier run has written a file. */
   readonly isFirstRun: boolean
+  /** Whether this host's member of etcd has ever started. */
+  readonly hasMemberData: boolean
   readonly nowMs: () => number
   /** Asks the other brokers for Kafka's cluster id. Resolves with null if none answers. */
   readonly clusterId: () => Promise<string | null>
 }
 
-export const DATA = '/var/lib/ottla'
+const DATA = '/var/lib/ottla'
+/** An earlier unit has kept the data here. */
+const PRIVATE_DATA = '/var/lib/private/ottla'
+const IDENTITY = `${DATA}-identity`
+/** The broker writes this file when it first joins its cluster. */
+export const CLUSTER_ID_FILE = `${IDENTITY}/cluster.id`
+export const DATA_DIRECTORIES = [DATA, PRIVATE_DATA, IDENTITY, ETCD_DATA]
 const FREE_BYTES_MIN = 2 ** 30
 const CLOCK_SKEW_MS_MAX = 30_000
 /** The address of the etcd that Debian's package starts. */
@@ -69,13 +77,13 @@ async function checkOtherNames({ machine, file }: Inspected): Promise<Finding[]>
   return (await Promise.all(othersOf(file).map(check))).flat()
 }
 
-async function checkServices({ machine, file, ottla, etcd, isFirstRun }: Inspected): Promise<Finding[]> {
+async function checkServices({ machine, file, ottla, etcd, isFirstRun, hasMemberData }: Inspected): Promise<Finding[]> {
   if (!ottla.isInstalled)
     return [problem("The service ottla is not installed. Install Ottla's package: deploy/README.md")]
   if (isFirstRun && ottla.isRunning) return [problem('The service ottla already runs, with other settings')]
   if (!isEtcdMember(file)) return []
   if (!etcd.isInstalled) return [problem('etcd is not installed. On Debian: apt-get install etcd-server etcd-client')]
-  if (!isFirstRun || !etcd.isRunning) return []
+  if (hasMemberData || !etcd.isRunning) return []
   // Debian's package starts an empty etcd, which may be restarted with other settings unless somebody uses it.
   const body = JSON.stringify({ key: 'AA==', range_end: 'AA==', count_only: true })
   const request = { url: new URL(`${PACKAGED_ETCD}/v3/kv/range`), body, timeoutMs: RESPONSE_MS_MAX }
@@ -114,12 +122,10 @@ async function checkDisk({ machine }: Inspected): Promise<Finding[]> {
 /** A data disk may outlive its machine, so data of this very broker is accepted. */
 async function checkData({ machine, file, isFirstRun, clusterId }: Inspected): Promise<Finding[]> {
   if (!isFirstRun) return []
-  const foreign = (path: string) =>
-    problem(`${path} has data that may belong to another cluster or broker. If nothing needs it, move it away`)
+  const foreign = (path: string) => problem(foreignDataText(path))
   if (isEtcdMember(file) && dataIn(machine, ETCD_DATA).length > 0) return [foreign(ETCD_DATA)]
-  const identity = `${DATA}-identity/cluster.id`
-  const recorded = machine.read(identity)?.trim()
-  const directory = [DATA, '/var/lib/private/ottla'].find((path) => dataIn(machine, path).length > 0)
+  const recorded = machine.read(CLUSTER_ID_FILE)?.trim()
+  const directory = [DATA, PRIVATE_DATA].find((path) => dataIn(machine, path).length > 0)
   if (recorded === undefined && directory === undefined) return []
   const running = await clusterId()
   if (directory !== undefined) {
@@ -127,7 +133,11 @@ async function checkData({ machine, file, isFirstRun, clusterId }: Inspected): P
     const setting = (name: string) => meta.find(({ key }) => key === name)?.value
     if (setting('cluster.id') !== running || setting('node.id') !== `${file.host.nodeId}`) return [foreign(directory)]
   }
-  return recorded === undefined || recorded === running ? [] : [foreign(identity)]
+  return recorded === undefined || recorded === running ? [] : [foreign(CLUSTER_ID_FILE)]
+}
+
+export function foreignDataText(path: string): string {
+  return `${path} has data that may belong to another cluster or broker. If nothing needs it, move it away`
 }
 
 /** The hosts that already run show whether this file is of their cluster, and what time it is. */

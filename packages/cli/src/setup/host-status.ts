@@ -62,7 +62,8 @@ export class HostStatus {
     if (awaited.length > 0)
       await print(
         this.#context,
-        `Install ${awaited.join(' and ')} next. If you have, open ports ${PORTS.etcdClients} and ${PORTS.etcdPeers} between the hosts.\n`,
+        `Install ${awaited.join(' and ')} next. If you have, open ports ${PORTS.etcdClients} and ${PORTS.etcdPeers} between the hosts.\n` +
+          'If this machine replaces a dead one, first run "systemctl stop etcd ottla". Then open the ports, and install it with --replace.\n',
       )
   }
 

@@ -19,7 +19,7 @@ export interface Machine {
   /** Creates or replaces a file, atomically and durably. The file never has other permissions. */
   write(path: string, text: string, permissions: Permissions): void
   /** Creates the directory and its parents. An existing directory keeps its permissions. */
-  makeDirectory(path: string, permissions: Permissions): void
+  makeDirectory(path: string, permissions: Pick<Permissions, 'mode'>): void
   rename(from: string, to: string): void
   freeBytes(path: string): number
   /** Runs a program without a shell. The output includes standard error. A missing program fails like any other. */

@@ -61,13 +61,12 @@ function write(path: string, text: string, { mode, owner }: Permissions): void {
   rename(temporary, path)
 }
 
-/** The directory gets its name last, so that a killed command leaves none with the wrong owner. */
-function makeDirectory(path: string, { mode, owner }: Permissions): void {
+/** The directory gets its name last, so that a killed command leaves none with the wrong mode. */
+function makeDirectory(path: string, { mode }: Pick<Permissions, 'mode'>): void {
   if (fs.existsSync(path)) return
   makeDirectory(dirname(path), { mode: PARENT_MODE })
   const temporary = `${path}.setup-tmp`
   fs.mkdirSync(temporary, { recursive: true, mode })
-  if (owner !== undefined) fs.chownSync(temporary, owner.uid, owner.gid)
   fs.chmodSync(temporary, mode)
   rename(temporary, path)
 }

@@ -6,16 +6,14 @@ export type ServiceName = 'ottla' | 'etcd'
 
 export interface Service {
   readonly isInstalled: boolean
-  readonly isEnabled: boolean
   /** Also true while the service starts, as etcd does until it has a quorum. */
   readonly isRunning: boolean
 }
 
 export async function serviceOf(machine: Machine, name: ServiceName): Promise<Service> {
-  const lines = (await systemctl(machine, 'show', '--property=LoadState,UnitFileState,ActiveState', name)).split('\n')
+  const lines = (await systemctl(machine, 'show', '--property=LoadState,ActiveState', name)).split('\n')
   return {
     isInstalled: lines.includes('LoadState=loaded'),
-    isEnabled: lines.includes('UnitFileState=enabled'),
     isRunning: lines.includes('ActiveState=active') || lines.includes('ActiveState=activating'),
   }
 }

@@ -4,7 +4,7 @@ import { type Certificates, DATABASE_FILES, type HostFile, PORTS, SETTINGS_DIREC
 
 export const MARKER = `${SETTINGS_DIRECTORY}/setup.id`
 export const ETCD_SETTINGS = '/etc/default/etcd'
-export const ETCD_DIRECTORY = '/etc/etcd'
+const ETCD_DIRECTORY = '/etc/etcd'
 export const ETCD_DATA = '/var/lib/etcd/ottla'
 
 export interface SystemFile {

@@ -20,6 +20,7 @@ interface Member {
 }
 
 export const WAL = '/var/lib/etcd/ottla/member/wal/0.wal'
+const CLUSTER_ID = '/var/lib/ottla-identity/cluster.id'
 /** Such ids lose digits in a double. */
 const FIRST_ID = 2n ** 63n + 1n
 
@@ -85,6 +86,8 @@ export class FakeSite {
   publish(): void {
     for (const member of this.hasQuorum ? this.running : [])
       Object.assign(member, { name: member.host, hasServed: true })
+    for (const { services, files } of this.hasQuorum || this.members.length === 0 ? this.hosts.values() : [])
+      if (services.ottla.isRunning) files.set(CLUSTER_ID, 'ours\n')
   }
 
   answerOfEtcd({ url, body }: OutgoingRequest): string {
@@ -218,7 +221,6 @@ export class FakeHost implements Machine {
     if (action === 'show') {
       const lines = [
         `LoadState=${service.isInstalled ? 'loaded' : 'not-found'}`,
-        `UnitFileState=${service.isEnabled ? 'enabled' : 'disabled'}`,
         `ActiveState=${service.isRunning ? 'active' : 'inactive'}`,
       ]
       return { isOk: true, output: lines.join('\n') }
@@ -249,6 +251,7 @@ export class FakeHost implements Machine {
     const peer = hostname === '127.0.0.1' ? this : site.hosts.get(hostname)
     const isEtcd = port.startsWith('23')
     if (peer?.services[isEtcd ? 'etcd' : 'ottla'].isRunning !== true) throw new Error('connection refused')
+    if (port === '9093' && peer.read(CLUSTER_ID) === null) throw new Error('connection refused')
     if (isEtcd && peer.memberId === null) {
       // The etcd of Debian's package serves only its own machine, without TLS.
       if (request.tls !== undefined) throw new Error('connection refused')
