@@ -39,7 +39,7 @@ export async function companyCluster(site: Site): Promise<void> {
   await site.operate(block('production', 'create prod --hosts').replace('prod', 'trial'))
   await site.onAll(({ name }) => site.operate(installOn(name, { file: `trial/${name}.host` })))
   await site.untilInSync()
-  await site.onAll((machine) => machine.run(block('manual-setup', 'ottla-trial')))
+  await site.onAll((machine) => machine.run(block('setup-options', 'ottla-trial')))
   const addresses = await site.onAll(
     async (machine) => (await machine.run(`getent hosts ${machine.name}`)).split(' ')[0]!,
   )
