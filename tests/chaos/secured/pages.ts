@@ -23,13 +23,7 @@ const BILLING = 'ottla group reset-offsets billing --topic orders --to earliest 
 const WITHOUT_ORDERS = 'ottla topic delete orders'
 
 const STEPS: readonly Step[] = [
-  {
-    page: 'production',
-    block: 'user set shop',
-    before: 'echo secret > password.txt',
-    omit: /^export/,
-    prints: /orders/,
-  },
+  { page: 'production', block: 'user set shop', prints: /orders/ },
   { page: 'security', block: 'user set carol', prints: /carol +SCRAM-SHA-256/ },
   { page: 'security', block: 'user remove carol', prints: /carol can no longer/ },
   { page: 'security', block: 'User:alice', prints: /User:bob/ },
