@@ -177,6 +177,8 @@ test("a company's ca.pem needs its root", async () => {
   const intermediate = issued('intermediate', { ca: true, issuer: issued('root', { ca: true }) })
   operator.files.set('/company/ca.pem', leafOf(intermediate.chain).toString())
   await isRefused(operator, `${CREATE} --certificates /company`, /Add the root CA's/)
+  operator.files.set('/company/ca.pem', intermediate.chain.replace(/\n.*\n/, '\n'))
+  await isRefused(operator, `${CREATE} --certificates /company`, /ca.pem has a damaged certificate/)
 })
 
 test('a certificate needs its intermediate CA, and must be for servers', () => {

@@ -11,7 +11,7 @@ import { type CommandContext, print } from '../context.ts'
 import { ExistsError, NotFoundError } from '../exit-codes.ts'
 import { table } from '../output.ts'
 import { type Authority, issue, newAuthority } from '../setup/certificate-authority.ts'
-import { certificateProblem, certificatesIn, expiryOf, hasRoot } from '../setup/certificates.ts'
+import { caProblem, certificateProblem, certificatesIn, expiryOf } from '../setup/certificates.ts'
 import {
   type Certificates,
   type Cluster,
@@ -194,11 +194,8 @@ async function hostFilesOf(
 function caIn(machine: Machine, directory: string): string {
   const path = join(directory, 'ca.pem')
   const ca = certificatesIn(required(machine, path))
-  if (ca === '') throw new UsageError(`${path} has no certificate in PEM format`)
-  if (!hasRoot(ca))
-    throw new UsageError(
-      `${path} has only intermediate certificates. Add the root CA's, which librdkafka and kcat need`,
-    )
+  const problem = caProblem(ca)
+  if (problem !== null) throw new UsageError(`${path} ${problem}`)
   return ca
 }
 

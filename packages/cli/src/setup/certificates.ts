@@ -17,8 +17,15 @@ export function leafOf(identity: string): X509Certificate {
   return new X509Certificate(certificatesIn(identity))
 }
 
-export function hasRoot(ca: string): boolean {
-  return allOf(ca).some(({ issuer, subject }) => issuer === subject)
+/** Returns why clients cannot trust these certificates, as the end of a sentence about their file, or null. */
+export function caProblem(ca: string): string | null {
+  if (ca === '') return 'has no certificate in PEM format'
+  try {
+    const hasRoot = allOf(ca).some(({ issuer, subject }) => issuer === subject)
+    return hasRoot ? null : "has only intermediate certificates. Add the root CA's, which librdkafka and kcat need"
+  } catch (error) {
+    return `has a damaged certificate: ${errorMessageOf(error)}`
+  }
 }
 
 export function expiryOf(identity: string): string {

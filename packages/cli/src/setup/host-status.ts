@@ -62,8 +62,12 @@ export class HostStatus {
     if (awaited.length > 0)
       await print(
         this.#context,
-        `Install ${awaited.join(' and ')} next. If you have, open ports ${PORTS.etcdClients} and ${PORTS.etcdPeers} between the hosts.\n` +
-          'If this machine replaces a dead one, first run "systemctl stop etcd ottla". Then open the ports, and install it with --replace.\n',
+        `Install ${awaited.join(' and ')} next. If you have, open ports ${PORTS.etcdClients} and ${PORTS.etcdPeers} between the hosts.\n`,
+      )
+    if (awaited.length > 0 && isEtcdMember(this.#file))
+      await print(
+        this.#context,
+        'If this machine replaces a dead one, first run "systemctl stop etcd ottla". Then open the ports, and install it with --replace.\n',
       )
   }
 
