@@ -89,6 +89,7 @@ export async function killedRestore(): Promise<string> {
     if (/ottla-restore/.test(await site.ottla('admin', 'link list'))) withLink++
     if (!command.output.includes('Restored')) await site.ottla('admin', restore)
     assert.deepEqual(await stateOf(), before)
+    console.error(`The restore has completed after ${kills} kills, of which ${withLink} left a link`)
   }
   await site.ottla('backup', `backup verify ${path}`)
   assertAtLeast(3, { 'kills that left a link': withLink })
