@@ -251,9 +251,14 @@ async function keepDataDisk(site: Site): Promise<void> {
   await site.operate(installOn('kafka4'))
 }
 
+/** Only the controller reports a missing broker, and it may be on kafka4, which Prometheus does not scrape. */
+async function untilFailedOver(site: Site, host: string): Promise<void> {
+  await site.untilMetric(`ottla_under_replicated_partitions > 0 and on () up{instance="${host}:9644"} == 0`)
+}
+
 async function replaceWithEmpty(site: Site): Promise<Machine> {
   await site.machines[1]![Symbol.asyncDispose]()
-  await site.untilMetric('ottla_problem{kind="brokers-missing"}')
+  await untilFailedOver(site, 'kafka2')
   const machine = await site.boot('kafka2')
   site.machines[1] = machine
   await prepare(site, machine)
@@ -285,7 +290,7 @@ async function stopAnother(site: Site, untilFlowing: () => Promise<void>): Promi
   const machine = site.machines[0]!
   const services = site.options.store === 'etcd' ? 'etcd ottla' : 'ottla'
   await machine.run(`systemctl kill --signal STOP ${services}`)
-  await site.untilMetric('ottla_problem{kind="brokers-missing"}')
+  await untilFailedOver(site, machine.name)
   await site.operate('ottla topic create late')
   await untilFlowing()
   await machine.run(`systemctl kill --signal KILL ${services}; systemctl start ${services}`)
