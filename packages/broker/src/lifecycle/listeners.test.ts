@@ -354,7 +354,7 @@ test('an HTTP connection goes to the service that owns it, and otherwise its req
       reached.resolve(`${url} on ${listener}`)
       return { status: 204 }
     }
-    const ownerOf = async (_: Buffer, listener: string) =>
+    const ownerOf = async (_: Buffer, { listener }: { listener: string }) =>
       ownership === 'owns' ? () => reached.resolve(`owned on ${listener}`) : null
     await fixture.open({ services: { respond, ...(ownership !== 'lacks the method' && { ownerOf }) } as never })
     fixture.listeners.serve()
