@@ -81,7 +81,7 @@ export function memberTasks(started: () => OperatedCluster): void {
     await console.request('mia', `${origin}/api/v1/topics/salaries`, { method: 'DELETE' })
     const attempt = [
       'User:mia DeleteTopics topic salaries TOPIC_AUTHORIZATION_FAILED',
-      'User:mia DELETE route /api/v1/topics/salaries 403',
+      'User:mia DELETE topic salaries 403',
     ]
     const events = await untilAudited(console.client, (all) => attempt.every((line) => all.map(lineOf).includes(line)))
     const denials = events.filter(({ activity_name }) => activity_name === 'Denied').map(lineOf)
