@@ -4,8 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { seededRandom } from '@ottla/base'
 import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
-import type { ClusterState } from '../cluster-state.ts'
+import { type ClusterState, keyOf } from '../cluster-state.ts'
 import { type Move, planBalance } from '../plan.ts'
 import { runDays } from '../testing/balancer-days.ts'
 import { afterMoves } from '../testing/generated-clusters.ts'
@@ -69,4 +70,24 @@ test('one topic with traffic by day only, whose partitions do not divide by the 
   const trafficAt = (hour: number) => (hour >= 8 && hour < 20 ? busy : new Map())
   const days = { count: 3, startHour: 9, movingMinutes: 1, idleMinutes: 30 }
   assert.deepEqual(runDays({ state: { brokers, partitions }, trafficAt }, days).copies.flat(), [])
+})
+
+test('noise in the traffic causes no later copies, although a few large partitions keep the load uneven', () => {
+  const random = seededRandom(1)
+  const brokers = Array.from({ length: 9 }, (_, at) => ({ id: at + 1, rack: null }))
+  const partitions = Array.from({ length: 24 }, (_, at) => {
+    const replicas = [0, 1, 2].map((next) => 1 + ((at + next) % 6))
+    const topic = at < 12 ? 'small' : 'large'
+    const bytes = Math.round((at < 12 ? 35e9 : 110e9) * (0.9 + 0.2 * random.float()))
+    return { topic, partition: at % 12, replicas, leader: replicas[0]!, bytes, isMoving: false }
+  })
+  const trafficAt = () =>
+    new Map(
+      partitions.map((one) => {
+        const bytesIn = (one.bytes / (one.topic === 'large' ? 14_000 : 50_000)) * (0.75 + 0.5 * random.float())
+        return [keyOf(one), { bytesIn, bytesOut: 2 * bytesIn, requests: 5 }]
+      }),
+    )
+  const days = { count: 6, startHour: 0, movingMinutes: 1, idleMinutes: 55 }
+  assert.deepEqual(runDays({ state: { brokers, partitions }, trafficAt }, days).copies.slice(3).flat(), [])
 })

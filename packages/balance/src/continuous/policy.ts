@@ -362,7 +362,7 @@ export class Policy {
       this.#ledMs = nowMs
     } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, measures))) {
       if (this.#dailyTraffic.ageMs >= HOUR_MS)
-        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.mean())))
+        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.steadyMean())))
     }
     if (measures.bytes !== null) return `No move is possible now, although ${measures.bytes}. ${LIMITS_OF_BYTES}`
     const overload = unevenTraffic(state)

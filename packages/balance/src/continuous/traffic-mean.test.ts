@@ -42,3 +42,12 @@ test("the day's mean is the same at every hour if the traffic repeats daily, and
   assert.deepEqual(new Set(means.slice(29, 90)), new Set([100]))
   assert.equal(means.at(-1), 0)
 })
+
+test("the steady mean ignores small changes of a partition's traffic, until they add up", () => {
+  const daily = new DailyTraffic()
+  const means = [100, 110, 90, 119, 125, 0].map((bytesIn) => {
+    daily.add(new Map([['t-0', { bytesIn, bytesOut: 0, requests: 0 }]]), 24 * 60 * 60_000)
+    return Math.round(daily.steadyMean().get('t-0')?.bytesIn ?? 0)
+  })
+  assert.deepEqual(means, [100, 100, 100, 100, 125, 0])
+})

@@ -9,6 +9,9 @@ const BYTES_MIN = 0.01
 /** The day's mean advances in this many steps. Each keeps one entry for every partition with traffic. */
 const PERIODS_PER_DAY = 8
 
+/** A partition's daily mean is taken to be unchanged within this fraction. */
+const NOISE_SHARE = 0.2
+
 /** An exponential moving average. Until it is as old as its time constant, it is the plain mean. */
 export class TrafficMean {
   readonly byPartition = new Map<string, Traffic>()
@@ -43,6 +46,7 @@ export class DailyTraffic {
   /** The completed periods, oldest first. */
   readonly #periods: TrafficMean[] = []
   #current = new TrafficMean(Number.POSITIVE_INFINITY)
+  #steady: TrafficByPartition = new Map()
   /** The time that has been observed. */
   ageMs = 0
 
@@ -66,4 +70,26 @@ export class DailyTraffic {
     for (const { byPartition, ageMs } of periods) whole.add(byPartition, ageMs)
     return whole.byPartition
   }
+
+  /**
+   * The mean without its noise: after the first day, a partition keeps its previous value until its traffic has really
+   * changed. The planner is greedy, so slightly different values give different plans. With fresh noise every few hours,
+   * it would find another small gain now and then, and copy for weeks.
+   */
+  steadyMean(): TrafficByPartition {
+    if (this.#periods.length < PERIODS_PER_DAY) return this.mean()
+    this.#steady = new Map(
+      Array.from(this.mean(), ([key, now]) => {
+        const old = this.#steady.get(key)
+        return [key, old !== undefined && isAbout(now, old) ? old : now]
+      }),
+    )
+    return this.#steady
+  }
+}
+
+function isAbout(now: Traffic, old: Traffic): boolean {
+  return (['bytesIn', 'bytesOut', 'requests'] as const).every(
+    (name) => Math.abs(now[name] - old[name]) <= NOISE_SHARE * old[name],
+  )
 }
