@@ -91,3 +91,17 @@ test('noise in the traffic causes no later copies, although a few large partitio
   const days = { count: 6, startHour: 0, movingMinutes: 1, idleMinutes: 55 }
   assert.deepEqual(runDays({ state: { brokers, partitions }, trafficAt }, days).copies.slice(3).flat(), [])
 })
+
+test('a new broker gets replicas although the traffic suggests other leaders after each round of them', () => {
+  const brokers = [1, 2, 3, 4].map((id) => ({ id, rack: null }))
+  const partitions = Array.from({ length: 18 }, (_, partition) => {
+    const replicas = [0, 1, 2].map((at) => 1 + ((partition + at) % 3))
+    return { topic: 't', partition, replicas, leader: replicas[0]!, bytes: 1e9, isMoving: false }
+  })
+  const state = { brokers, partitions }
+  const random = seededRandom(1)
+  const trafficAt = () =>
+    new Map(partitions.map((one) => [keyOf(one), { bytesIn: 0, bytesOut: 1e7 * random.float() ** 4, requests: 0 }]))
+  const { copies } = runDays({ state, trafficAt }, { count: 1, startHour: 0, movingMinutes: 10, idleMinutes: 55 })
+  assert.ok(copies.flat().some(({ to }) => to.includes(4)))
+})

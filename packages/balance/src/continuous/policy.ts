@@ -114,6 +114,8 @@ export class Policy {
   /** Changes with the brokers' states and the settings, which outdates a plan. */
   #circumstances = ''
   #isInOutage = false
+  /** Whether the last plan for evenness was a round of leadership changes. */
+  #hasJustLed = false
   #observedMs: number | null = null
   #changedMs = 0
   #joinedMs = 0
@@ -358,12 +360,16 @@ export class Policy {
     const state = withTraffic(usable, this.#recentTraffic.byPartition)
     const measures = unevenness(state, { isAfterJoin: nowMs - this.#joinedMs < HOUR_MS })
     const uneven = measures.bytes ?? measures.replicas ?? measures.leaders
-    if (nowMs - this.#ledMs >= LEADERSHIP_MS && this.#adopt('evenness', aims.evenLeadership(state))) {
-      this.#ledMs = nowMs
-    } else if (uneven === null || !this.#adopt('evenness', aims.evenPlacement(state, measures))) {
-      if (this.#dailyTraffic.ageMs >= HOUR_MS)
-        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.steadyMean())))
-    }
+    const planLeaders = (): boolean =>
+      nowMs - this.#ledMs >= LEADERSHIP_MS && this.#adopt('evenness', aims.evenLeadership(state))
+    const planCopies = (): boolean =>
+      (uneven !== null && this.#adopt('evenness', aims.evenPlacement(state, measures))) ||
+      (this.#dailyTraffic.ageMs >= HOUR_MS &&
+        this.#adopt('evenness', aims.evenTraffic(withTraffic(usable, this.#dailyTraffic.steadyMean()))))
+    // Changing traffic may always suggest other leaders, so copies get the first turn after a round of those.
+    const turns = this.#hasJustLed ? [planCopies, planLeaders] : [planLeaders, planCopies]
+    this.#hasJustLed = turns.find((plan) => plan()) === planLeaders
+    if (this.#hasJustLed) this.#ledMs = nowMs
     if (measures.bytes !== null) return `No move is possible now, although ${measures.bytes}. ${LIMITS_OF_BYTES}`
     const overload = unevenTraffic(state)
     if (overload !== null) return `No move is possible now, although ${overload}. ${LIMITS_OF_TRAFFIC}`
