@@ -107,7 +107,6 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
         ...within('tests/chaos', 'faults/ledger', 'growth/snapshot', 'hosts/tally'),
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
-        'tests/e2e/production',
         'tests/mutation/mutation-report',
         ...within(
           'tests/compat',
