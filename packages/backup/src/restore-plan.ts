@@ -1,8 +1,17 @@
 /** Plans a restore, and finds what would make it fail, without changing the cluster. */
 import { crc32 } from 'node:zlib'
 import { type Client, isOneOf } from '@ottla/client'
-import { createTopics, describeCluster, describeGroups, listAcls, listTopics, matchesAny } from '@ottla/client/admin'
+import {
+  createTopics,
+  describeCluster,
+  describeGroups,
+  listAcls,
+  listConfigResources,
+  listTopics,
+  matchesAny,
+} from '@ottla/client/admin'
 import { type Acl, ProtocolError } from '@ottla/protocol'
+import { type BackupDirectory, chooseBackup } from './directory.ts'
 import {
   type Backup,
   type GroupBackup,
@@ -14,8 +23,8 @@ import {
   sizeOf,
   type TopicBackup,
 } from './manifest.ts'
-import { isSelected, listed } from './selection.ts'
-import { allOf, entriesOf, RESTORE_LINK_PREFIX, readQuotas, valuesOf } from './source.ts'
+import { isSelected, listed, unmatchedPatterns } from './selection.ts'
+import { allOf, entriesOf, noneIfUnsupported, RESTORE_LINK_PREFIX, readQuotas, valuesOf } from './source.ts'
 import { restoredSettings } from './topic-settings.ts'
 
 export interface PlanOptions extends Selection {
@@ -49,10 +58,10 @@ export interface RestorePlan {
 }
 
 /**
- * The link mirrors no groups, so its setting `groups` is free to record the progress of the restore. With this value,
+ * The link mirrors no groups, so its setting `groups` is free to record the progress of the restore. With this prefix,
  * each topic is a complete mirror, or has been promoted.
  */
-export const COPIED = { groups: 'ottla-restore-copied' }
+const COPIED = 'ottla-restore-copied-'
 
 export const EXISTING_ADVICE =
   'A producer may have created a deleted topic again. Stop its clients, save its records if you need them ("ottla consume TOPIC --json"), delete it, and run this command again. To keep a topic as it is, add --exclude TOPIC'
@@ -61,9 +70,9 @@ export const EXISTING_ADVICE =
 export async function planRestore(client: Client, backup: Backup, options: PlanOptions): Promise<RestorePlan> {
   const { signal } = options
   const names = new Set(backup.topics.map(({ name }) => name))
-  const link = `${RESTORE_LINK_PREFIX}${backup.id}-${crc32([...names].join()).toString(16)}`
+  const link = linkNameOf(backup)
   const { isCopied, existing } = await checkExisting(client, { names, link, signal })
-  const warnings: string[] = []
+  const warnings = isCopied ? ['An interrupted restore has copied the records, so this command only finishes it'] : []
   const topics = await planTopics(client, backup, { ...options, existing, warnings })
   const groups = groupsToRestore(backup, options)
   if (!isCopied) await checkStopped(client, groups, signal)
@@ -79,6 +88,43 @@ export async function planRestore(client: Client, backup: Backup, options: PlanO
       `This adds ACLs of ${listed([...new Set(acls.map(({ principal }) => principal))])} that were deleted after the backup. To leave them out, choose the topics with --topic`,
     )
   return { backup, link, isCopied, topics, groups, acls, quotas, warnings }
+}
+
+/**
+ * Returns the backup from which an interrupted restore has copied the selected topics. A newer backup may have these
+ * topics by now, but the same command must still finish that restore, and delete its link.
+ */
+export async function interruptedBackup(
+  client: Client,
+  directory: BackupDirectory,
+  options: Selection & { readonly backup?: string; readonly signal: AbortSignal },
+): Promise<Backup | null> {
+  const { signal } = options
+  if (options.backup !== undefined) return null
+  const links = await listConfigResources(client, 'link', { signal }).catch(noneIfUnsupported)
+  for (const link of links.filter((name) => name.startsWith(RESTORE_LINK_PREFIX))) {
+    const stored = directory.read(backupIdOf(link))
+    if (stored instanceof Error || unmatchedPatterns(options, stored.topics).length > 0) continue
+    const backup = chooseBackup(directory, { ...options, backup: stored.id })
+    if (linkNameOf(backup) !== link) continue
+    const { groups } = valuesOf(await entriesOf(client, { type: 'link', name: link }, signal))
+    if (groups?.startsWith(COPIED)) return backup
+  }
+  return null
+}
+
+function linkNameOf({ id, topics }: Backup): string {
+  return `${RESTORE_LINK_PREFIX}${id}-${crc32(topics.map(({ name }) => name).join()).toString(16)}`
+}
+
+function backupIdOf(link: string): string {
+  return link.slice(RESTORE_LINK_PREFIX.length, link.lastIndexOf('-'))
+}
+
+/** The mark depends on the topics' ids, so that a topic that was created again does not pass for the restored one. */
+export async function copiedMark(client: Client, names: ReadonlySet<string>, signal: AbortSignal): Promise<string> {
+  const ids = (await listTopics(client, { signal })).filter(({ name }) => names.has(name)).map(({ topicId }) => topicId)
+  return COPIED + crc32(ids.sort().join()).toString(16)
 }
 
 /** Returns the link of each of these topics that exists, or null for one that is no mirror. */
@@ -98,11 +144,13 @@ async function checkExisting(
     throw new Error('Only an Ottla cluster can restore a backup, because that needs a cluster link', { cause: error })
   })
   const links = await linksOf(client, names, signal)
-  const isCopied = valuesOf(entries)['groups'] === COPIED.groups
-  const deleted = [...names].filter((name) => !links.has(name))
-  if (isCopied && deleted.length > 0) {
+  const mark = valuesOf(entries)['groups'] ?? ''
+  const isCopied = mark.startsWith(COPIED)
+  if (isCopied && mark !== (await copiedMark(client, names, signal))) {
+    const deleted = [...names].filter((name) => !links.has(name))
+    const what = deleted.length > 0 ? listed(deleted) : `a topic among ${listed([...names])}`
     const advice = `Run "ottla link promote ${link} --now" if it has mirrors left, and "ottla link delete ${link}". Then restore the deleted topics with --topic`
-    throw new Error(`An interrupted restore had copied ${listed(deleted)}, which has been deleted since. ${advice}`)
+    throw new Error(`An interrupted restore had copied ${what}, which has been deleted since. ${advice}`)
   }
   const taken = [...links].filter(([, other]) => other !== link && !(isCopied && other === null))
   if (taken.length === 0) return { isCopied, existing: new Set(links.keys()) }
@@ -110,7 +158,7 @@ async function checkExisting(
   const advice =
     interrupted == null
       ? EXISTING_ADVICE
-      : `Another restore is running, or was interrupted. Run its command again with --backup ${interrupted.slice(RESTORE_LINK_PREFIX.length, interrupted.lastIndexOf('-'))}, or delete its topics and its link ${interrupted}`
+      : `Another restore is running, or was interrupted. Run its command again with --backup ${backupIdOf(interrupted)}, or delete its topics and its link ${interrupted}`
   const what =
     taken.length === 1 ? `The topic ${taken[0]![0]} exists` : `The topics ${listed(taken.map(([name]) => name))} exist`
   throw new ProtocolError('TOPIC_ALREADY_EXISTS', `${what} already, so nothing was restored. ${advice}`)

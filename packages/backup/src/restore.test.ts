@@ -197,6 +197,17 @@ test('an unreachable address, a missing file and Ctrl-C leave no topic and no li
   await assertUntouched(fixture)
 })
 
+/** Makes the restore lose the cluster after this many changes of settings. */
+async function interruptRestore(fixture: BackupFixture, changes: number): Promise<void> {
+  const { directory, signal } = fixture
+  let count = 0
+  await using client = await hookedClient(fixture.broker.bootstrap, (api) => {
+    if (api === 'IncrementalAlterConfigs') count++
+    if (count > changes) throw new Error('Cut off')
+  })
+  await assert.rejects(executeRestore(client, await fixture.plan(), { directory, signal }), /same command again/)
+}
+
 for (const [changes, moment] of [
   [1, 'during the copy'],
   [2, 'before the promotion'],
@@ -204,16 +215,10 @@ for (const [changes, moment] of [
 ] as const) {
   test(`the same restore completes after it has lost the cluster ${moment}`, async () => {
     await using fixture = await deletedAfterBackup()
-    const { directory, signal } = fixture
-    let count = 0
-    await using client = await hookedClient(fixture.broker.bootstrap, (api) => {
-      if (api === 'IncrementalAlterConfigs') count++
-      if (count > changes) throw new Error('Cut off')
-    })
-    await assert.rejects(executeRestore(client, await fixture.plan(), { directory, signal }), /same command again/)
+    await interruptRestore(fixture, changes)
     if (changes === 3) await fixture.send('orders', ['new'], 1)
     // A backup in between must not take an incomplete topic for the newest state.
-    else assert.deepEqual((await fixture.create()).backup.topics, [])
+    assert.equal((await fixture.create()).backup.topics.length, changes === 3 ? 1 : 0)
     await fixture.restore({ topic: ['orders'] })
     assert.deepEqual(await valuesOf(fixture.client, 'orders'), [...'abcabc', ...(changes === 3 ? ['new'] : [])])
     assert.deepEqual(await offsetsOf(fixture.client, 'billing'), [1, 1])
@@ -221,6 +226,16 @@ for (const [changes, moment] of [
     assert.deepEqual(await listConfigResources(fixture.client, 'link'), [])
   })
 }
+
+test('a topic that was created again does not pass for that of an interrupted restore', async () => {
+  await using fixture = await deletedAfterBackup()
+  await interruptRestore(fixture, 3)
+  await waitUntil('the promotion', async () => !('mirror.link' in (await overridesOf(fixture, 'topic', 'orders'))))
+  await fixture.deleteTopic('orders')
+  await assert.rejects(fixture.plan(), /copied orders, which has been deleted since.*ottla link delete/)
+  await fixture.createTopic({ name: 'orders', partitions: 2 })
+  await assert.rejects(fixture.plan(), /among orders, which has been deleted since.*ottla link delete/)
+})
 
 test('a served backup shows what a restore would, and can be neither written nor deleted', async () => {
   await using fixture = await withOrders()

@@ -34,7 +34,7 @@ import { retryChange } from '@ottla/insight/changes'
 import { ProtocolError } from '@ottla/protocol'
 import type { BackupDirectory } from './directory.ts'
 import { bytesOf, type GroupBackup, partitionsOf, type Settings } from './manifest.ts'
-import { COPIED, EXISTING_ADVICE, linksOf, type PlannedTopic, type RestorePlan } from './restore-plan.ts'
+import { copiedMark, EXISTING_ADVICE, linksOf, type PlannedTopic, type RestorePlan } from './restore-plan.ts'
 import { listed } from './selection.ts'
 import { check, randomName, ServedBackup } from './served-backup.ts'
 import { allOf, entriesOf, persistently, valuesOf } from './source.ts'
@@ -124,16 +124,18 @@ class Restore {
     await using served = await ServedBackup.open(directory, backup, { purpose: 'restore', signal })
     await using broker = await Broker.start(served.brokerOptions(listener))
     const sourceIds = new Map(broker.partitions().map(({ topicName, topicId }) => [topicName, topicId]))
+    let mark: string
     try {
       await this.#deleteMirrors(signal)
       await this.#alter(this.#link, { ...linkSettings, 'bootstrap.servers': broker.bootstrap })
       await allOf(topics, (topic) => this.#createMirror(topic, sourceIds.get(topic.stored.name)!), signal)
       await this.#awaitRecords()
       await allOf(this.#plan.groups, (group) => this.#restoreGroup(group), signal)
+      mark = await persistently(this.#client, () => copiedMark(this.#client, this.#names, signal), { signal })
     } catch (error) {
       throw await this.#undo(error)
     }
-    await resumable(this.#alter(this.#link, COPIED))
+    await resumable(this.#alter(this.#link, { groups: mark }))
     await resumable(this.#promote())
   }
 

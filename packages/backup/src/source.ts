@@ -177,7 +177,7 @@ export async function allOf<Item, Result>(
 }
 
 /** An earlier version of Kafka lacks the API or the type of resource, and so has nothing of this kind. */
-function noneIfUnsupported(error: unknown): never[] {
+export function noneIfUnsupported(error: unknown): never[] {
   if (error instanceof UnsupportedVersionError || isOneOf(error, ['INVALID_REQUEST', 'UNSUPPORTED_VERSION'])) return []
   throw error
 }

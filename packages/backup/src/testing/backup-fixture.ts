@@ -15,7 +15,7 @@ import { type CreateOptions, createBackup } from '../create.ts'
 import { BackupDirectory, chooseBackup } from '../directory.ts'
 import { type Backup, partitionsOf, type Settings, segmentPath } from '../manifest.ts'
 import { executeRestore, type RestoreOptions } from '../restore.ts'
-import { type PlanOptions, planRestore } from '../restore-plan.ts'
+import { interruptedBackup, type PlanOptions, planRestore } from '../restore-plan.ts'
 import { check } from '../served-backup.ts'
 
 const SETTINGS = {
@@ -73,8 +73,10 @@ export class BackupFixture implements AsyncDisposable {
     return createBackup(client, this.directory, { signal: this.signal, onWarning, ...options })
   }
 
-  plan(options: Partial<PlanOptions> & { backup?: string } = {}) {
-    return planRestore(this.client, chooseBackup(this.directory, options), { signal: this.signal, ...options })
+  async plan(options: Partial<PlanOptions> & { backup?: string } = {}) {
+    const { client, directory, signal } = this
+    const interrupted = await interruptedBackup(client, directory, { signal, ...options })
+    return await planRestore(client, interrupted ?? chooseBackup(directory, options), { signal, ...options })
   }
 
   async restore(options: Partial<PlanOptions & RestoreOptions> & { backup?: string } = {}): Promise<void> {

@@ -7,6 +7,7 @@ import {
   chooseBackup,
   createBackup,
   executeRestore,
+  interruptedBackup,
   offsetCountOf,
   olderTopics,
   planRestore,
@@ -121,9 +122,10 @@ export async function restore(context: CommandContext, path: string, options: Re
     text === undefined ? undefined : parseListenAddress(text),
   )
   const directory = directoryAt(path)
-  const backup = chooseBackup(directory, options)
-  await checkFiles(directory, backup, { signal, isQuick: true })
+  const chosen = chooseBackup(directory, options)
+  await checkFiles(directory, chosen, { signal, isQuick: true })
   await using client = await context.openClient(options.bootstrap)
+  const backup = (await interruptedBackup(client, directory, { ...options, signal })) ?? chosen
   const plan = await planRestore(client, backup, { ...options, settings, signal })
   await printPlan(context, plan)
   if (options.backup === undefined) for (const text of olderTopics(directory, backup, options)) warn(context, text)
