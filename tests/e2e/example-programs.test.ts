@@ -177,6 +177,8 @@ test('import.ts sends each line, topics.ts lists the topics, and orders.test.ts 
 })
 
 test('retry-later.ts lets a partition continue, and retries a record with its key and position after a restart', async () => {
+  // exactly-once.ts writes to a topic of the same name.
+  await admin.deleteTopics(['invoices'])
   await admin.createTopics([{ name: 'invoices', partitions: 2 }])
   const invoices = [
     { key: 'ada', value: 'late' },
@@ -195,7 +197,9 @@ test('retry-later.ts lets a partition continue, and retries a record with its ke
   assert.deepEqual(await first.stop(), { exitCode: 0, signal: null })
   await using second = start()
   const billed = () => `${first.printed}${second.printed}`.match(/^billed .*/gm)!
-  await waitUntil('the retries', () => billed().length === 4)
+  await waitUntil('the retries', () =>
+    billed().length >= 4 ? { found: true } : { missing: `${first.printed}\nAfter the restart:\n${second.printed}` },
+  )
   await waitUntil('the dead job', async () => (await valuesOf('dlq.billing-retries')).length > 0)
   assert.deepEqual(await second.stop(), { exitCode: 0, signal: null })
   assert.deepEqual(billed().slice(1).sort(), [

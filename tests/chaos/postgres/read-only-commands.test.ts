@@ -9,7 +9,7 @@ import { crc32 } from 'node:zlib'
 import { NodeDisk } from '@ottla/base/disk'
 import { systemClock } from '@ottla/base/time'
 import { fakeStreams } from '@ottla/cli/testing/cli-fixture.ts'
-import { runCommand } from '@ottla/cli/testing/internals.ts'
+import { nodeMachine, runCommand } from '@ottla/cli/testing/internals.ts'
 import { buildProgram, type Command } from '@ottla/cli/testing/reference.ts'
 import { openClient } from '@ottla/client'
 import { COUNTER_KEY, OBJECT_STORE_KEY } from '@ottla/metadata'
@@ -47,7 +47,7 @@ const ALWAYS_WRITE = [
     'telemetry set',
     'telemetry delete',
   ],
-  ...['user set', 'user remove', 'start'],
+  ...['user set', 'user remove', 'setup create', 'start'],
 ]
 
 /**
@@ -126,6 +126,8 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'quota list': [''],
   'telemetry list': [''],
   'user list': [''],
+  'user settings': ['! shop --for java --command-config $FILES/admin.properties'],
+  'setup install': ['$FILES/prod/kafka1.host --root $DATA/host --dry-run'],
   apply: ['$FILES/cluster.yaml --prune topics'],
   'log verify': ['$DATA/broker-1 --deep'],
   'log dump': ['$DATA/broker-1/orders-0 --records'],
@@ -160,7 +162,7 @@ async function ottla(args: readonly string[]): Promise<{ code: number; text: str
   }
   const streams = fakeStreams({ write, writeError: write, file, wholeFile: async (path) => readFileSync(path) })
   const { signal } = new AbortController()
-  const context = { streams, signal, clock: systemClock, disk: new NodeDisk() }
+  const context = { streams, signal, clock: systemClock, disk: new NodeDisk(), openMachine: async () => nodeMachine }
   const code = await runCommand(args, { ...context, openClient: (bootstrap) => openClient({ bootstrap }) })
   return { code, text }
 }
@@ -265,6 +267,11 @@ test('no plan, status or dry run writes anything', await needs('postgresql'), as
   files.write('moves.json', ['{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[2]}]}'])
   files.write('cluster.yaml', ['topics:', '  - { name: declared, partitions: 1 }'])
   files.write('gateway.properties', [`gateway.jwt.secret=${'s'.repeat(40)}`])
+  files.write('admin.properties', [
+    ...['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=SCRAM-SHA-256'],
+    ...['sasl.username=admin', 'sasl.password=secret'],
+  ])
+  await prepare('setup create', '$FILES/prod --hosts kafka1,kafka2,kafka3')
   // The brokers record this by themselves, shortly after they are ready.
   await waitUntil('the object store to be initialized', async () => {
     const rows = await server.sql(`SELECT 1 FROM ${schema}.ottla_entries

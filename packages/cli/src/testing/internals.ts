@@ -3,3 +3,4 @@
  */
 export { parseRate } from '../arguments.ts'
 export { runCommand } from '../run.ts'
+export { nodeMachine } from '../setup/node-machine.ts'
