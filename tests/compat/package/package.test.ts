@@ -271,6 +271,7 @@ test('the package contains only the build output, the documentation, the deploym
     'dist/LICENSES.txt',
     ...['LICENSES.txt', 'icon.svg', 'index.html', 'main.mjs', 'style.css'].map((name) => `dist/pages/${name}`),
     'docs/start/console.png',
+    'llms.txt',
     'package.json',
     ...['latency.svg', 'soak.svg'].map((name) => `packages/bench/${name}`),
   ])
