@@ -43,6 +43,7 @@ export async function csv(page: ManualPage): Promise<void> {
   await using _live = new Child(page.commandLine(page.take('sh', '--live')), { stderr: 'inherit' })
   await page.run('echo')
   await page.runUntilShown('from sales')
+  await page.run('produce products', { exitCode: 1 })
   await sortCsvFile(page)
   await readCsvFiles(page)
 }
