@@ -46,6 +46,13 @@ test('the image and both Debian packages have the Node on which the tests run', 
   assert.equal(inImage, version, `Set the base of deploy/Dockerfile to node:${version}-slim`)
 })
 
+test('the pages name the files that pack:kafkajs writes', () => {
+  const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+  const { version } = JSON.parse(read('packages/kafkajs/package.json'))
+  for (const page of ['docs/develop/migrate-from-kafkajs.md', 'packages/kafkajs/README.md'])
+    assert.deepEqual([...new Set(read(page).match(/(?<=kafkajs-)[\d.]+(?=\.tgz)/g))], [version], page)
+})
+
 test('a development version cannot be tagged as a release', () => {
   assert.match(releaseProblems(ROOT, { tag: 'v9.0.0-dev', changes: '' }).join(), /is a development version/)
 })
