@@ -315,9 +315,9 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'hosts-guide',
     path: 'chaos/hosts/guide.ts',
-    usage: '[two] [release]',
+    usage: '[two] [release] [rollback]',
     summary:
-      'Follows the guides for several brokers on each host under load: a power failure, an upgrade, growth and going back',
+      'Follows the guides for several brokers on each host under load: a power failure, growth, upgrades and a rollback',
     needs: ['root', 'iproute2', 'etcd', 'curl', 'openssl', LIBRDKAFKA],
     duration: '3 to 4 min per scenario',
     least: 'records of each client in each partition after each step',

@@ -5,8 +5,9 @@
  *
  * - `two`: starts with two brokers on each host. A host loses power, all are restarted in turn, and each grows to three
  *   brokers.
- * - `release`: starts with the last release, and one broker on each host. All are upgraded in turn, and grow to two
- *   brokers. A host is replaced, and another goes back to one broker.
+ * - `release`: starts with 0.3.0, the last release that had only one broker on a host. All are upgraded in turn, and
+ *   grow to two brokers. A host is replaced, and another goes back to one broker.
+ * - `rollback`: starts with the last release. All hosts are upgraded in turn, rolled back, and upgraded again.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -154,6 +155,25 @@ async function grow(cluster: GuideCluster, brokers: number): Promise<void> {
   console.log(await cluster.operate('ottla cluster'))
 }
 
+async function installationOf(commit: string): Promise<Installation> {
+  const command = await commandOf(commit)
+  return { command, unit: join(command, '../../../../deploy/ottla.service') }
+}
+
+/** Changes the version of each host in turn, with one broker on a host. */
+async function install(cluster: GuideCluster, installation: Installation, { name }: { name: string }): Promise<void> {
+  await cluster.step(name, idsOf(1), () =>
+    cluster.inTurn('systemctl restart ottla', (host) => {
+      host.installation = installation
+    }),
+  )
+  const version = `${(await succeed(installation.command, ['--version'])).output}`.trim()
+  for (const host of cluster.hosts) {
+    const metrics = await host.run('curl -fs http://localhost:9644/metrics')
+    assert.equal(/^ottla_build_info\{.*version="(.*?)"/m.exec(metrics)?.[1], version, host.name)
+  }
+}
+
 async function losePower(cluster: GuideCluster): Promise<void> {
   const { controllerId } = await describeCluster(cluster.client)
   const index = (controllerId % 1000) - 1
@@ -190,16 +210,10 @@ const SCENARIOS: { readonly [name: string]: (cluster: GuideCluster) => Promise<v
     console.log(await cluster.hosts[0]!.run(block('hosts', '/metrics').split('\n')[0]!.replace(/^\$ /, '')))
   },
 
-  /** Begins with the last release that had only one broker on a host. */
   async release(cluster) {
     const { name, commit } = releases().find((release) => release.name === '0.3.0')!
-    const command = await commandOf(commit)
-    await cluster.start({ command, unit: join(command, '../../../../deploy/ottla.service') }, 1)
-    await cluster.step(`all hosts are upgraded from ${name} in turn`, idsOf(1), () =>
-      cluster.inTurn('systemctl restart ottla', (host) => {
-        host.installation = CURRENT
-      }),
-    )
+    await cluster.start(await installationOf(commit), 1)
+    await install(cluster, CURRENT, { name: `all hosts are upgraded from ${name} in turn` })
     await grow(cluster, 2)
     await cluster.step('the brokers of kafka3 are replaced with empty ones', idsOf(2), async () => {
       const host = cluster.hosts[2]!
@@ -219,10 +233,21 @@ const SCENARIOS: { readonly [name: string]: (cluster: GuideCluster) => Promise<v
       await waitUntil('the retirement of broker 1001', hasRetired, POLL)
     })
   },
+
+  async rollback(cluster) {
+    const { name, commit } = releases().at(-1)!
+    const released = await installationOf(commit)
+    await cluster.start(released, 1)
+    await install(cluster, CURRENT, { name: `all hosts are upgraded from ${name} in turn` })
+    await cluster.operate('ottla topic create late --partitions 6')
+    await install(cluster, released, { name: `all hosts are rolled back to ${name} in turn` })
+    await install(cluster, CURRENT, { name: 'all hosts are upgraded again' })
+    assert.match(await cluster.operate('ottla topic list'), /^late\b/m)
+  },
 }
 
 async function runScenario(name: string): Promise<void> {
-  assert.ok(name in SCENARIOS, `The scenarios are ${Object.keys(SCENARIOS).join(' and ')}`)
+  assert.ok(name in SCENARIOS, `The scenarios are ${Object.keys(SCENARIOS).join(', ')}`)
   await using cluster = new GuideCluster()
   try {
     await SCENARIOS[name]!(cluster)
