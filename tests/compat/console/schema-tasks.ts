@@ -135,6 +135,8 @@ export function schemaTasks(kind: 'built-in' | 'external', started: () => Place)
       await hint.waitFor({ state: 'detached' })
       await type('Topic', topic)
       await choose('Key', 'Schema')
+      // `fill` selects the text and then types, so a sample that arrived in between would stay in the field.
+      for (const part of ['key', 'value']) await dialog.getByText(`of ${topic}-${part} (schema `).waitFor()
       await type('Key', '7')
       for (const _ of [1, 2]) await dialog.getByRole('button', { name: 'Add a header' }).click()
       await type('Header 2 name', 'trace')
