@@ -55,9 +55,10 @@ export async function companyCluster(site: Site): Promise<void> {
   await site.untilInSync()
   site.useSetup('prod')
   await createUser(site)
+  // With TLS 1.3, etcd rejects a certificate only after the handshake, so curl may see a reset instead of the alert.
   await assert.rejects(
     site.operate(`cat ${addresses[0]}.{key,crt} > company.pem
-    curl --cacert prod/etcd-ca.pem --cert company.pem https://${addresses[0]}:2379/health`),
+    curl --tls-max 1.2 --cacert prod/etcd-ca.pem --cert company.pem https://${addresses[0]}:2379/health`),
     /alert/,
   )
   await site.step('renew the certificates', async () => {
