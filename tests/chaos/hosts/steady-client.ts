@@ -58,6 +58,7 @@ export class SteadyClient implements AsyncDisposable {
   readonly failures: string[] = []
   readonly #child: Child
   readonly #finished = deferred<void>()
+  #isStopping = false
 
   /** `credentials` is the path of a file with SteadyCredentials. The kafkajs client takes no credentials. */
   constructor(
@@ -69,19 +70,23 @@ export class SteadyClient implements AsyncDisposable {
     const credentialArgs = fixture.credentials === undefined ? [] : [fixture.credentials]
     const command = [...kind.command, fixture.bootstrap, fixture.topic, String(fixture.partitions), ...credentialArgs]
     this.#child = new Child(command, { stdin: 'pipe', onLine: (line) => this.#take(JSON.parse(line)) })
-    void this.#child.exited.then(() => {
-      this.#finished.reject(new Error(`${kind.name} has ended: ${this.#child.errors.slice(-COMPLAINTS_CHARS_MAX)}`))
+    void this.#child.exited.then((exit) => {
+      const text = `${kind.name} has ended with ${JSON.stringify(exit)}: ${this.#child.errors.slice(-COMPLAINTS_CHARS_MAX)}`
+      if (!this.#isStopping) this.#fail(text)
+      this.#finished.reject(new Error(text))
     })
     this.#finished.promise.catch(() => {})
   }
 
   /** Stops producing, and resolves when every record has been acknowledged or has failed. */
   async finish(): Promise<void> {
+    this.#isStopping = true
     this.#child.endInput()
     await this.#finished.promise
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopping = true
     await this.#child.kill()
   }
 
