@@ -26,10 +26,15 @@ const TOPIC = 'orders'
 const PARTITIONS = 50
 const REQUESTS = 10
 const ROUNDS = 5
-/** The allocation limits, about 10% above the measured values. */
+/**
+ * A coarser interval falls into step with a batch's allocations: at 1,024 bytes, the result varied by a tenth between
+ * runs.
+ */
+const SAMPLING_INTERVAL_BYTES = 101
+/** The allocation limits: about 20% above the measured value for a request, and 5% for a batch. */
 const BOUNDS = [
-  { acks: 1, requestBytesMax: 15_000, batchBytesMax: 6_300 },
-  { acks: -1, requestBytesMax: 22_500, batchBytesMax: 8_000 },
+  { acks: 1, requestBytesMax: 15_000, batchBytesMax: 6_600 },
+  { acks: -1, requestBytesMax: 22_500, batchBytesMax: 8_300 },
 ]
 /** The limits for each further batch of a request, summed over three replicas. */
 const REPLICATED = { bytesMax: 46_000, promisesMax: 14 }
@@ -120,7 +125,7 @@ async function bytesDuring(work: () => Promise<void>): Promise<number> {
   session.connect()
   try {
     const withGarbage = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true }
-    await session.post('HeapProfiler.startSampling', { samplingInterval: 1024, ...withGarbage })
+    await session.post('HeapProfiler.startSampling', { samplingInterval: SAMPLING_INTERVAL_BYTES, ...withGarbage })
     await work()
     return brokerBytesOf((await session.post('HeapProfiler.stopSampling')).profile.head, false)
   } finally {
