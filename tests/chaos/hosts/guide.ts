@@ -17,7 +17,7 @@ import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
 import { describeCluster, listTopics } from '@ottla/client/admin'
 import { OTTLA, REPOSITORY, succeed } from '../../support/processes.ts'
-import { commandOf, releases } from '../../support/releases.ts'
+import { checkoutOf, commandOf, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { SteadyLoad } from '../secured/steady-load.ts'
@@ -156,8 +156,7 @@ async function grow(cluster: GuideCluster, brokers: number): Promise<void> {
 }
 
 async function installationOf(commit: string): Promise<Installation> {
-  const command = await commandOf(commit)
-  return { command, unit: join(command, '../../../../deploy/ottla.service') }
+  return { command: await commandOf(commit), unit: join(await checkoutOf(commit), 'deploy/ottla.service') }
 }
 
 /** Changes the version of each host in turn, with one broker on a host. */
