@@ -63,6 +63,7 @@ export class Fetching {
     // With a rate limit, a response holds at most a second's worth, so that the brokers see no long bursts.
     const fetchBytesMax = Math.min(FETCH_BYTES_MAX, this.#options.rateMax ?? FETCH_BYTES_MAX)
     await using fetcher: Fetcher = new Fetcher(this.#client, {
+      isolation: 'read_uncommitted',
       showsControl: true,
       fetchBytesMax,
       bufferBytesMax: fetchBytesMax,

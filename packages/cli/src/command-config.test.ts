@@ -83,7 +83,7 @@ test('a file and an environment that name different clusters are rejected', asyn
 })
 
 test('a setting that an option replaces gets a warning, unless that option is given or the two agree', async () => {
-  const text = 'group.id=shop\nisolation.level=read_committed\nacks=all\ncompression.codec=lz4'
+  const text = 'group.id=shop\nisolation.level=read_uncommitted\nacks=all\ncompression.codec=lz4'
   const warned = async (line: string) =>
     Array.from((await withFile(text, line)).err.matchAll(/pass (--\w+)/g), ([, name]) => name)
   assert.deepEqual(await warned('consume t'), ['--group', '--isolation'])

@@ -28,7 +28,7 @@ const COUNTERPARTS: Readonly<Record<string, readonly Counterpart[]>> = {
   ],
   consume: [
     { setting: 'group.id', option: 'group', harmless: [] },
-    { setting: 'isolation.level', option: 'isolation', harmless: ['read_uncommitted'] },
+    { setting: 'isolation.level', option: 'isolation', harmless: ['read_committed'] },
     { setting: 'auto.offset.reset', option: 'from', harmless: ['earliest', 'smallest', 'beginning'] },
     { setting: 'client.rack', option: 'rack', harmless: [] },
   ],

@@ -80,7 +80,7 @@ const COUNTERPARTS: Readonly<Record<string, Counterparts>> = {
     ['-G', 'Use --group'],
     ['-J', 'Use --json'],
     ['-K -D --property --formatter-property', "Use --format, for example --format '%k\\t%v\\n'"],
-    ['--isolation-level --read-committed', 'Use --isolation read_committed'],
+    ['--isolation-level --read-committed', 'Use --isolation; its default is read_committed'],
     ['-r', 'For a schema registry, use --registry. Topics cannot be selected by a pattern'],
   ],
   'topic create': [['--replicas', 'Use --replication-factor']],

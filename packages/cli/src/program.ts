@@ -419,7 +419,7 @@ function addConsume(program: Command, run: Runner): void {
     .addOption(
       new Option(
         '--isolation <level>',
-        'read_committed: skip records of open and aborted transactions (default: read_uncommitted; --json then marks such records)',
+        'read_uncommitted: also read the records of open and aborted transactions, which --json marks unless it follows (default: read_committed)',
       ).choices(['read_uncommitted', 'read_committed']),
     )
     .option('-d, --decode', 'write keys and values that have a schema id as JSON, decoded with the schema registry')

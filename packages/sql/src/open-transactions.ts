@@ -57,7 +57,7 @@ async function withCompleteRecords(source: Source, ranges: readonly OffsetRange[
   // If the producers cannot be described, as before Kafka 2.8, every batch counts as complete.
   const described = await describeProducers(client, assignments, { signal }).catch(() => [])
   const found = new Set<number>()
-  await using consumer = await AssignedConsumer.open(client, { assignments }, { signal })
+  await using consumer = await AssignedConsumer.open(client, { assignments, isolation: 'read_uncommitted' }, { signal })
   for await (const { partition, header } of consumer.batches({ signal })) {
     const producers = described.find((one) => one.partition === partition)?.producers ?? []
     const start = producers.find(({ producerId }) => producerId === header.producerId)?.transactionStartOffset ?? -1

@@ -128,7 +128,10 @@ test('exporting and importing a topic does not turn records of aborted or open t
   )
   await late[Symbol.asyncDispose]()
   await untilEnd('exported', 14)
-  const file = await ottla(['consume', 'exported', '--json'])
+  const committed = await ottla(['consume', 'exported', '--json'])
+  assert.doesNotMatch(committed, /"aborted|"x"|behind the open one/)
+  assert.match(committed, /Stopped at open transactions, at these offsets: exported:0 10\n/)
+  const file = await ottla(['consume', 'exported', '--json', '--isolation', 'read_uncommitted'])
   const states = file
     .trim()
     .split('\n')
@@ -144,8 +147,6 @@ test('exporting and importing a topic does not turn records of aborted or open t
   assert.equal(await ottla(['consume', 'imported']), `${[...valid, 'behind the open one', 'late'].join('\n')}\n`)
   assert.equal(await ottla(['consume', 'imported', '--format', '%k %h;', '--count', '1']), 'k h=1;')
   await open.end()
-  const all = await ottla(['consume', 'exported', '--json', '--isolation', 'read_uncommitted'])
-  assert.doesNotMatch(all, /transaction/, 'An explicit isolation level is honoured')
 })
 
 test('--from -N returns N records, regardless of offset gaps', async () => {
@@ -155,26 +156,26 @@ test('--from -N returns N records, regardless of offset gaps', async () => {
     return text.trim().split('\n')
   }
   assert.deepEqual(await lastValues(1), ['plain 2'])
-  assert.deepEqual(await lastValues(3), ['committed 2', 'aborted 2', 'plain 2'])
+  assert.deepEqual(await lastValues(3, '--isolation', 'read_uncommitted'), ['committed 2', 'aborted 2', 'plain 2'])
   for (const count of [1, 2, 3, 4, 5]) {
-    assert.deepEqual(await lastValues(count, '--isolation', 'read_committed'), valid.slice(-count), String(count))
+    assert.deepEqual(await lastValues(count), valid.slice(-count), String(count))
   }
   await ottla(['group', 'reset-offsets', 'g', '--topic', 'newest:0', '--to', '-3', '--execute'])
-  assert.match(await ottla(['consume', 'newest', '--group', 'g', '--count', '3']), /^committed 2\naborted 2\nplain 2\n/)
+  assert.match(await ottla(['consume', 'newest', '--group', 'g', '--count', '2']), /^committed 2\nplain 2\n/)
 })
 
-test('consume --json --follow reports that it is waiting for open transactions, and marks aborted records', async () => {
+test('consume --json --follow reports that it is waiting for open transactions, and skips aborted records', async () => {
   await createTopic('followed')
   await leaveOpen('followed')
   const waiting = deferred<void>()
   const onOutput = (text: string): void => {
     if (text.includes('Waiting for open transactions to end, at these offsets: followed:0 0\n')) waiting.resolve()
   }
-  const following = ottla(['consume', 'followed', '--json', '-f', '-n', '2'], { isHasty: true, onOutput })
+  const following = ottla(['consume', 'followed', '--json', '-f', '-n', '1'], { isHasty: true, onOutput })
   await Promise.race([waiting.promise, following])
   await ottla(['transaction', 'abort', 'followed:0', '--start-offset', '0', '--execute'])
   await ottla(['produce', 'followed', '-p', '0'], { file: 'valid\n' })
-  assert.match(await following, /"never ended".*"transaction":"aborted"}\n.*"valid","headers":\[\]}\n$/)
+  assert.match(await following, /"valid","headers":\[\]}\n$/)
 })
 
 test('a hanging transaction is found and aborted, and read_committed consumers resume', async () => {

@@ -84,6 +84,7 @@ export class LinkReader implements AsyncDisposable {
     this.#options = options
     this.#failures = new LinkFailures(options)
     this.#fetcher = new Fetcher(options.client, {
+      isolation: 'read_uncommitted',
       showsControl: true,
       bufferBytesMax: BUFFER_BYTES_MAX,
       onPartitionError: (position, error) => void this.#stopped(position, error),

@@ -6,7 +6,7 @@
  */
 import { formatIsoTime, pause, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeTopics, type Isolation, type NewOffset } from '@ottla/client/admin'
+import { describeTopics, type Isolation, listOffsets, type NewOffset } from '@ottla/client/admin'
 import {
   AssignedConsumer,
   type FetchedBatch,
@@ -27,6 +27,8 @@ import type { RecordDecoder } from '../schemas/record-decoding.ts'
 import type { RegistryOptions } from '../schemas/registry-access.ts'
 
 const CHECK_INTERVAL_MS = 5_000
+const UNCOMMITTED_ADVICE =
+  'To read without waiting, including records of open and aborted transactions: --isolation read_uncommitted\n'
 
 export interface ConsumeOptions extends RegistryOptions {
   readonly decode?: boolean
@@ -81,7 +83,7 @@ async function readPartitions(
     const { signal } = context
     const progress = new Progress(context.streams, context.clock)
     const selection = { selected: topics.map((topic) => ({ topic, partitions })), from, until }
-    const isolation = options.isolation ?? 'read_uncommitted'
+    const isolation = isolationOf(options)
     const lookUp = { isolation, read: readerOf(client, { isolation, signal }), signal }
     const ranges = await rangesOf(client, selection, lookUp)
     const isEmpty = ranges.every(({ from: start, until: stop }) => start === stop)
@@ -98,9 +100,8 @@ async function readPartitions(
 }
 
 /**
- * Unless the user specifies an isolation level, JSON output marks the records of aborted transactions, because
- * `produce --json` would otherwise reproduce them as committed records. With --follow, the records of an open
- * transaction are written once it has ended.
+ * With read_uncommitted, JSON output marks the records of open and aborted transactions, because `produce --json` would
+ * otherwise reproduce them as committed records. With --follow, a record is written before its outcome is known.
  */
 async function* batchesOf(
   context: CommandContext,
@@ -109,21 +110,37 @@ async function* batchesOf(
 ): AsyncGenerator<MarkedBatch, void, void> {
   const { streams, signal } = context
   const { ranges, options, progress, added: addedPartitionsOf } = reading
-  const isMarked = options.json === true && options.isolation === undefined
+  const isolation = isolationOf(options)
+  const isMarked = options.json === true && isolation === 'read_uncommitted' && options.follow !== true
   const rack = rackOf(options)
-  if (isMarked && options.follow !== true) return yield* markedBatches(client, ranges, { ...rack, signal })
-  const isolation = options.isolation ?? (isMarked ? 'read_committed' : 'read_uncommitted')
-  const settings = { assignments: ranges, addedPartitionsOf, isolation, marksAborted: isMarked, ...rack }
+  if (isMarked) return yield* markedBatches(client, ranges, { ...rack, signal })
+  const settings = { assignments: ranges, addedPartitionsOf, isolation, ...rack }
   await using consumer = await AssignedConsumer.open(client, settings, { signal })
   const report = (text: string): void => {
     progress.clear()
     streams.writeError(text)
   }
-  const isWaiting = options.follow === true && isolation === 'read_committed'
-  const batches = isWaiting
-    ? committedBatches(consumer, { timers: client.ports.timers, signal, report })
-    : consumer.batches({ signal })
-  for await (const batch of batches) yield { batch, transaction: batch.isAborted ? 'aborted' : null }
+  if (isolation === 'read_uncommitted') return yield* unmarked(consumer.batches({ signal }))
+  const stopsAtEnd = options.follow !== true && (options.until ?? 'end') === 'end'
+  const heldBack = stopsAtEnd ? await heldBackText(client, ranges, signal) : ''
+  yield* unmarked(committedBatches(consumer, { timers: client.ports.timers, signal, report }))
+  if (heldBack !== '') report(`Stopped at open transactions, at these offsets: ${heldBack}\n${UNCOMMITTED_ADVICE}`)
+}
+
+/** Returns the partitions whose range ends at an open transaction, with the offset of its first record. */
+async function heldBackText(client: Client, ranges: readonly ReadRange[], signal: AbortSignal): Promise<string> {
+  const queries = ranges.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
+  // In this order, a record that arrives between the two lookups is not taken for an open transaction.
+  const ends = await listOffsets(client, queries, { isolation: 'read_uncommitted', signal })
+  const stable = await listOffsets(client, queries, { isolation: 'read_committed', signal })
+  return ranges
+    .filter(({ until }, i) => until === stable[i]!.offset && until < ends[i]!.offset)
+    .map(({ topic, partition, until }) => `${topic}:${partition} ${until}`)
+    .join(', ')
+}
+
+function isolationOf({ isolation = 'read_committed' }: ConsumeOptions): Isolation {
+  return isolation
 }
 
 function rackOf({ rack }: ConsumeOptions): Pick<FetchOptions, 'rack'> {
@@ -151,8 +168,7 @@ async function readAsMember(
   await using client = await context.openClient(options.bootstrap)
   await untilInterrupted(context, async () => {
     const { signal } = context
-    // With --group, JSON output defaults to read_committed, so records of aborted transactions are skipped.
-    const isolation = options.isolation ?? (options.json === true ? 'read_committed' : 'read_uncommitted')
+    const isolation = isolationOf(options)
     const selected = topics.map((topic) => ({ topic, partitions: null }))
     const lookUp = { isolation, read: readerOf(client, { isolation, signal }), signal }
     const ranges = until && (await rangesOf(client, { selected, from: { kind: 'beginning' }, until }, lookUp))
@@ -305,7 +321,7 @@ interface WaitOptions {
 }
 
 /**
- * Reads committed records indefinitely. An open transaction blocks all later records of its partition, so this also
+ * Reads committed records. An open transaction blocks all later records of its partition, so this also
  * reports which transactions the command is waiting for.
  */
 async function* committedBatches(
@@ -345,10 +361,7 @@ async function watch(
     await pause(CHECK_INTERVAL_MS, { timers, signal })
     const blocked = reader.isWaiting ? blockedPartitionsText(consumer) : ''
     if (!signal.aborted && blocked !== '' && blocked === before && blocked !== reported) {
-      report(
-        `Waiting for open transactions to end, at these offsets: ${blocked}\n` +
-          'To read without waiting, including records of open and aborted transactions: --isolation read_uncommitted\n',
-      )
+      report(`Waiting for open transactions to end, at these offsets: ${blocked}\n${UNCOMMITTED_ADVICE}`)
       reported = blocked
     }
     before = blocked

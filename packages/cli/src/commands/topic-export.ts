@@ -73,7 +73,7 @@ async function exportPartition(
 ): Promise<void> {
   disk.makeDirectory(directory)
   using segments = new SegmentFiles(disk, directory, position.offset)
-  await using fetcher = new Fetcher(client, { showsControl: true })
+  await using fetcher = new Fetcher(client, { isolation: 'read_uncommitted', showsControl: true })
   fetcher.add([position])
   for (;;) {
     const batch = await fetcher.next({ ends: true, signal })

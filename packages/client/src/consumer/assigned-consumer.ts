@@ -11,7 +11,7 @@ import { DisposedError } from '../errors.ts'
 import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { type Isolation, listOffsets, type OffsetSpec } from '../offsets.ts'
 import { checkOptions } from '../option-names.ts'
-import type { FetchOptions } from './fetch-options.ts'
+import { FETCH_DEFAULTS, type FetchOptions } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from './fetched-batch.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
@@ -60,7 +60,7 @@ export class AssignedConsumer {
     warnOfUnknown(client, 'AssignedConsumer.open', { options: abort, known: SIGNAL })
     const { assignments, addedPartitionsOf = [], ...settings } = options
     for (const assignment of assignments) checkStart(assignment)
-    const isolation = options.isolation ?? 'read_uncommitted'
+    const isolation = options.isolation ?? FETCH_DEFAULTS.isolation
     const positions = await resolvePositions(client, assignments, { isolation, ...abort })
     const fetcher = new Fetcher(client, settings)
     fetcher.add(positions)

@@ -3,7 +3,10 @@ import type { Isolation } from '../offsets.ts'
 import type { PartitionPosition } from './partition-position.ts'
 
 export interface FetchOptions {
-  /** The isolation level. Default: `read_uncommitted`, as in Kafka. */
+  /**
+   * The isolation level. Default: `read_committed`, which skips the records of aborted transactions, and waits for an
+   * open transaction to end. `read_uncommitted` delivers every record at once.
+   */
   readonly isolation?: Isolation
   /**
    * The client's rack, matching the brokers' `broker.rack`. Partitions are fetched from a replica in this rack if the
@@ -58,7 +61,7 @@ export interface FetchOptions {
 export type FetcherSettings = Required<Omit<FetchOptions, 'onPartitionError'>> & Pick<FetchOptions, 'onPartitionError'>
 
 export const FETCH_DEFAULTS: FetcherSettings = {
-  isolation: 'read_uncommitted',
+  isolation: 'read_committed',
   marksAborted: false,
   rewindsRecreated: false,
   showsControl: false,

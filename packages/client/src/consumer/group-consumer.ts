@@ -14,6 +14,7 @@ import { NO_OPTIONS, SIGNAL, warnOfOption, warnOfOptions, warnOfUnknown } from '
 import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
+import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
 import type { Merging } from './group/deliveries.ts'
@@ -117,7 +118,7 @@ export class GroupConsumer {
     if (protocol === 'consumer' && (options.sessionTimeoutMs ?? 0) > SESSION_TIMEOUT_MS)
       warnOfOption(client, { of: 'GroupConsumer.join', name: 'sessionTimeoutMs', advice: () => SESSION_ADVICE })
     const isFromEnd = (options.from ?? 'end') === 'end'
-    const lookupOptions = { isolation: options.isolation ?? 'read_uncommitted', ...abort }
+    const lookupOptions = { isolation: options.isolation ?? FETCH_DEFAULTS.isolation, ...abort }
     const atStart = isFromEnd ? await PartitionsAtStart.load(client, subscriptionOf(options), lookupOptions) : null
     return new GroupConsumer({
       client,
@@ -422,7 +423,7 @@ export class GroupConsumer {
 
   async #subscribe(topics: readonly string[]): Promise<void> {
     const { client, options, atStart } = this.#joining
-    const { topics: before, isolation = 'read_uncommitted' } = options
+    const { topics: before, isolation = FETCH_DEFAULTS.isolation } = options
     const added = topics.filter((topic) => before?.includes(topic) !== true)
     if (options.autoCreateTopics === true) await createMissing(client.metadata, added, {})
     // The end offsets are looked up before subscribing. Otherwise a new topic would be read from its beginning.

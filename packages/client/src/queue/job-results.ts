@@ -187,6 +187,6 @@ function compact(record: ConsumerRecord): ConsumerRecord {
 
 async function readAgain(client: Client, { topic, partition, offset }: RecordPosition): Promise<ConsumerRecord> {
   const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
-  await using reader = await AssignedConsumer.open(client, { assignments })
+  await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_uncommitted' })
   return (await Array.fromAsync(reader.untracedRecords()))[0]!
 }

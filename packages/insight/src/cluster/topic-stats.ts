@@ -167,7 +167,12 @@ async function lastRecordTimes({ client, memory }: Access, partitions: readonly 
   const found = new Map<string, number>()
   await memory.readable.read(client, partitions, async (some) => {
     const assignments = some.map(({ topic, partition, end }) => ({ topic, partition, from: end - 1, until: end }))
-    const options = { assignments, onOutOfRange: 'end', partitionBytesMax: 65_536 } as const
+    const options = {
+      assignments,
+      isolation: 'read_uncommitted',
+      onOutOfRange: 'end',
+      partitionBytesMax: 65_536,
+    } as const
     await using consumer = await AssignedConsumer.open(client, options)
     for await (const batch of withReadTimeout(consumer)) {
       const lastMs = timeIn(batch, 'last')

@@ -107,7 +107,9 @@ export class CommitHistory {
       return from < end ? [{ topic: OFFSETS_TOPIC, partition, from, until: end }] : []
     })
     if (assignments.length === 0) return
-    await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning' })
+    // One group's open transaction must not hide the commits of the others.
+    const options = { assignments, isolation: 'read_uncommitted', onOutOfRange: 'beginning' } as const
+    await using consumer = await AssignedConsumer.open(client, options)
     for await (const batch of withReadTimeout(consumer)) {
       for (const { key, value, timestampMs } of batch.records()) this.#take(key, value, timestampMs)
       // The position is saved after each batch, so that the next read resumes here if this read fails.

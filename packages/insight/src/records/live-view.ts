@@ -10,7 +10,7 @@ import { DisposedError } from '@ottla/client/errors'
 import type { RecordLine } from '../views.ts'
 import { filtered, type RecordFilter } from './record-filter.ts'
 import type { RecordReader } from './record-reader.ts'
-import { transactionOf } from './transactions.ts'
+import { AFTER_STABLE, transactionOf } from './transactions.ts'
 
 const SHOWN_PER_SECOND_MAX = 200
 /** How long a broker waits before it returns an empty fetch response. */
@@ -37,7 +37,7 @@ export interface LiveOptions {
 export async function* liveLines(client: Client, options: LiveOptions): AsyncGenerator<RecordLine, void, void> {
   const { topic, partitions, signal } = options
   const assignments = partitions.map((partition) => ({ topic, partition, from: 'end' as const }))
-  const settings = { assignments, onOutOfRange: 'end', fetchWaitMs: FETCH_WAIT_MS } as const
+  const settings = { ...AFTER_STABLE, assignments, onOutOfRange: 'end', fetchWaitMs: FETCH_WAIT_MS } as const
   await using consumer = await AssignedConsumer.open(client, settings, { signal })
   const counts = { read: 0, found: 0, bytes: 0, skipped: 0 }
   // An initial progress line lets the page show immediately that the view is running.

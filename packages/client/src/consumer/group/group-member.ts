@@ -19,6 +19,7 @@ import { warnOfOption } from '../../ignored-options.ts'
 import { durationOr } from '../../nested-options.ts'
 import { DRAIN_MS_MAX } from '../../option-values.ts'
 import { EventLoopShare } from '../event-loop-share.ts'
+import { FETCH_DEFAULTS } from '../fetch-options.ts'
 import { Fetcher } from '../fetcher.ts'
 import { fetchOptions, type GroupConsumerOptions, resetPolicyOf, subscriptionOf } from '../group-consumer-options.ts'
 import type { BlockingRecords } from './blocking-records.ts'
@@ -117,12 +118,16 @@ export class GroupMember implements CallHost {
       identity,
       from,
       atStart,
-      isolation: options.isolation ?? 'read_uncommitted',
+      isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
       onError: (error) => void this.#end(error),
       signal,
     })
     const { fetcher, partitions } = this
-    this.ends = new PartitionEnds(client, { partitions, isolation: options.isolation ?? 'read_uncommitted', signal })
+    this.ends = new PartitionEnds(client, {
+      partitions,
+      isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
+      signal,
+    })
     this.deliveries = new Deliveries({
       client,
       fetcher,
