@@ -20,9 +20,7 @@ export interface ProductChange {
 export async function makeTopic(kafka: Kafka): Promise<void> {
   const admin = await kafka.admin()
   const topic = { name: TOPIC, partitions: PARTITIONS, replicationFactor: 1 }
-  for (const { error } of await admin.createTopics([topic])) {
-    if (error !== null && error.error !== 'TOPIC_ALREADY_EXISTS') throw error
-  }
+  await admin.createTopics([topic])
 }
 
 /** Generates the product change with the given index. Changes are assigned to products round-robin. */

@@ -5,5 +5,5 @@ const [topic = 'orders', group = 'billing', since = '1970-01-01'] = process.argv
 const kafka = new Kafka({ brokers: process.env['BROKERS'] ?? '127.0.0.1:9092' })
 const admin = await kafka.admin()
 const outcomes = await admin.resetGroupOffsets(group, { topics: [topic], to: { timestampMs: Date.parse(since) } })
-for (const { partition, offset, error } of outcomes) console.log(`${topic}-${partition}`, error?.message ?? offset)
+for (const { partition, offset } of outcomes) console.log(`${topic}-${partition}`, offset)
 await kafka.close()

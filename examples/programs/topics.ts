@@ -4,8 +4,7 @@ import { Kafka } from 'ottla'
 const kafka = new Kafka({ brokers: process.env['BROKERS'] ?? '127.0.0.1:9092' })
 const admin = await kafka.admin()
 
-const [created] = await admin.createTopics([{ name: 'events', partitions: 3, configs: { 'retention.ms': '1000' } }])
-if (created?.error) console.log(created.error.message)
+await admin.createTopics([{ name: 'events', partitions: 3, configs: { 'retention.ms': '1000' } }])
 
 const resource = { type: 'topic', name: 'events' } as const
 const changes = [{ name: 'retention.ms', operation: 'set', value: '2000' }] as const

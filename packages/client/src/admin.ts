@@ -1,4 +1,4 @@
-/** Exports all admin operations. Each operation is a function that takes a client. */
+/** The public admin operations. Each operation is a function that takes a client. */
 export type { Acl, AclFilter, QuotaEntity, QuotaName } from '@ottla/protocol'
 export {
   type AccessCheck,
@@ -7,8 +7,25 @@ export {
   type AccessQuery,
   explainAccess,
 } from './admin/access.ts'
-export { type AclOutcome, type AclQuery, createAcls, deleteAcls, listAcls } from './admin/acls.ts'
+export { type AclOutcome, type AclQuery, deleteAcls, listAcls } from './admin/acls.ts'
 export type { AdminOptions, Outcome } from './admin/call.ts'
+export {
+  alterGroupOffsets,
+  alterPartitionReassignments,
+  alterQuotas,
+  createAcls,
+  createPartitions,
+  createTopics,
+  deleteGroupOffsets,
+  deleteGroups,
+  deleteRecords,
+  deleteTopics,
+  electLeaders,
+  type ItemOutcome,
+  incrementalAlterConfigs,
+  removeMembers,
+  resetGroupOffsets,
+} from './admin/changes.ts'
 export {
   type ClusterDescription,
   describeCluster,
@@ -23,43 +40,33 @@ export {
   type ConfigResource,
   type ConfigSource,
   describeConfigs,
-  incrementalAlterConfigs,
 } from './admin/configs.ts'
-export { type ElectionOutcome, electLeaders } from './admin/elections.ts'
+export type { ElectionOutcome } from './admin/elections.ts'
 export { describeFeatures, type FeatureLevel, type FeatureUpdate, updateFeatures } from './admin/features.ts'
 export {
-  alterGroupOffsets,
-  deleteGroupOffsets,
   endOffsets,
   type GroupOffset,
   listGroupOffsets,
   type PartitionOutcome,
   type ResetOffset,
-  resetGroupOffsets,
 } from './admin/group-offsets.ts'
 export {
-  deleteGroups,
   describeGroups,
   type GroupDescription,
   type GroupListing,
   type GroupMember,
   listGroups,
-  removeMembers,
 } from './admin/groups.ts'
-export { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from './admin/quotas.ts'
+export { type ClientQuotas, listQuotas, type QuotaChange } from './admin/quotas.ts'
 export {
-  alterPartitionReassignments,
   listPartitionReassignments,
   type Reassignment,
   type ReassignmentOutcome,
   type RunningReassignment,
 } from './admin/reassignments.ts'
-export { type DeletedRecords, deleteRecords, type RecordDeletion } from './admin/records.ts'
+export type { DeletedRecords, RecordDeletion } from './admin/records.ts'
 export {
   type CreatedTopic,
-  createPartitions,
-  createTopics,
-  deleteTopics,
   describeTopics,
   listTopics,
   type NewTopic,

@@ -50,6 +50,7 @@ export {
   type TypedRecord,
   TypedTopic,
 } from '@ottla/client'
+export { AdminError } from '@ottla/client/admin/changes'
 export * from '@ottla/client/admin.ts'
 export { type ClientCredentialsOptions, clientCredentials } from '@ottla/client/client-credentials'
 export type {

@@ -51,7 +51,7 @@ test('an injected failure affects only the selected requests, and those requests
   assert.equal(retried.hits, 3)
   // The broker loads the code of this API lazily, on the first request.
   cluster.failRequests('DeleteTopics', { error: 'POLICY_VIOLATION' })
-  assert.equal((await (await shop.admin()).deleteTopics(['orders']))[0]!.error?.error, 'POLICY_VIOLATION')
+  await assert.rejects((await shop.admin()).deleteTopics(['orders']), { error: 'POLICY_VIOLATION' })
   assert.deepEqual(await values(cluster), ['of the other', 'retried'])
 })
 

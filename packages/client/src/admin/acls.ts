@@ -38,7 +38,7 @@ export async function listAcls(client: Client, query: AclQuery = {}, options: Ad
   return response.resources.flatMap((resource) => resource.acls.map((entry) => aclOf({ ...resource, ...entry })))
 }
 
-/** Creates ACLs, and resolves with an outcome for each. Creating an existing ACL is not an error. */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function createAcls(
   client: Client,
   acls: readonly Acl[],

@@ -85,10 +85,7 @@ export async function describeConfigs(
   return descriptions
 }
 
-/**
- * Changes individual settings of topics, brokers or groups, and leaves the others unchanged. Resolves with an outcome
- * for each resource, whose `error` is null on success. With `validateOnly`, nothing is changed.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function incrementalAlterConfigs(
   client: Client,
   alterations: readonly { readonly resource: ConfigResource; readonly changes: readonly ConfigChange[] }[],

@@ -17,10 +17,7 @@ export interface ElectionOutcome {
 
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 
-/**
- * Elects leaders for the given partitions, or for all partitions that need an election. If no in-sync replica can lead,
- * `unclean` elects the live replica with the most complete log, which may lack acknowledged records.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function electLeaders(
   client: Client,
   election: keyof typeof ELECTION_TYPES,

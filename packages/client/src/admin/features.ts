@@ -70,6 +70,9 @@ export async function updateFeatures(
   const codes = ({ errorCode }: { readonly errorCode: number }) => [errorCode]
   const call = { api: UpdateFeatures, request, reads: false, versionMin: DOWNGRADES_FROM, codes }
   const response = await controllerRequest(client, call, options)
-  const error = errorOf('update the features', response.errorCode, response.errorMessage)
-  if (error !== null) throw error
+  // Before version 2, a broker may report a failure only for the feature.
+  for (const { errorCode, errorMessage } of [response, ...response.results]) {
+    const error = errorOf('update the features', errorCode, errorMessage)
+    if (error !== null) throw error
+  }
 }

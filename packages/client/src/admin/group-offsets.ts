@@ -127,12 +127,7 @@ export async function endOffsets(
   return new Map(found.map((row) => [partitionKey(row), row.offset]))
 }
 
-/**
- * Sets the committed offsets of a group, which must be empty. A missing group is created: as a share group with
- * `share: true` or if it has a `share.…` setting, otherwise as a consumer group. Rejects with RangeError for a negative
- * offset, such as the −1 that `listOffsets` returns if all records are older than the timestamp. `resetGroupOffsets`
- * uses the end offset in that case.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function alterGroupOffsets(
   client: Client,
   groupId: string,
@@ -171,11 +166,7 @@ export async function alterGroupOffsets(
   })
 }
 
-/**
- * Resets a group's offsets in all partitions of the topics to the beginning, to the end, or to the first record at or
- * after a timestamp. A partition whose records are all older than the timestamp is reset to the end. The group must be
- * empty.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function resetGroupOffsets(
   client: Client,
   groupId: string,
@@ -195,10 +186,7 @@ export async function resetGroupOffsets(
   return offsets.map((row) => ({ ...row, error: errors.get(partitionKey(row)) ?? null }))
 }
 
-/**
- * Deletes committed offsets of a group. No member may be subscribed to the topics. A share group must be empty, and its
- * offsets can only be deleted for whole topics.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function deleteGroupOffsets(
   client: Client,
   groupId: string,

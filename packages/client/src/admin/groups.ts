@@ -122,10 +122,7 @@ export async function describeGroups(
   )
 }
 
-/**
- * Deletes groups and their offsets, and resolves with an outcome for each. A group with members is not deleted. If the
- * response to an earlier attempt was lost and the group does not exist, the deletion is treated as successful.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function deleteGroups(
   client: Client,
   groupIds: readonly string[],
@@ -148,10 +145,7 @@ export async function deleteGroups(
   )
 }
 
-/**
- * Removes members by id or, for static members, by instance id. The outcomes are in the order of the response. If the
- * response to an earlier attempt was lost and the member is unknown, the removal is treated as successful.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function removeMembers(
   client: Client,
   groupId: string,

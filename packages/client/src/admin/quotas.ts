@@ -45,10 +45,7 @@ export async function listQuotas(
   }))
 }
 
-/**
- * Alters quotas. Resolves with one outcome per change, in the same order. The outcome is null if the quotas were set or
- * removed.
- */
+/** Resolves with the error of each change, or null. changes.ts describes the operation. */
 export async function alterQuotas(
   client: Client,
   changes: readonly QuotaChange[],
@@ -68,7 +65,16 @@ export async function alterQuotas(
     { api: AlterClientQuotas, request, reads: false, retryState: new RetryState(), codes },
     options,
   )
-  return response.entries.map(({ errorCode, errorMessage }) => errorOf('change the quotas', errorCode, errorMessage))
+  // Apache Kafka responds in any order.
+  const results = new Map(response.entries.map((entry) => [keyOf(entry.entity), entry]))
+  return entries.map(({ entity }) => {
+    const { errorCode = -1, errorMessage = null } = results.get(keyOf(entity)) ?? {}
+    return errorOf('change the quotas', errorCode, errorMessage)
+  })
+}
+
+function keyOf(parts: readonly { readonly entityType: string; readonly entityName: string | null }[]): string {
+  return JSON.stringify(parts.map(({ entityType, entityName }) => [entityType, entityName]).sort())
 }
 
 function partsOf(entity: QuotaEntity) {

@@ -43,10 +43,7 @@ export interface ReassignmentOptions extends AdminOptions {
 /** The first API version that supports `allowReplicationFactorChange`. */
 const FACTOR_CHANGE_SINCE = 1
 
-/**
- * Starts or cancels partition reassignments. Resolves once the reassignments have started; they continue in the
- * background.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function alterPartitionReassignments(
   client: Client,
   reassignments: readonly Reassignment[],

@@ -28,10 +28,7 @@ const HIGH_WATERMARK = -1
 /** The response has no message, and the text of POLICY_VIOLATION names no cause. */
 const POLICY_REASON = 'the topic has cleanup.policy=compact without delete, or deletion.protection=true'
 
-/**
- * Deletes the oldest records of partitions, and resolves with an outcome for each. Consumers positioned at deleted
- * records follow their offset reset policy.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function deleteRecords(
   client: Client,
   deletions: readonly RecordDeletion[],

@@ -65,12 +65,7 @@ const DELETION_MS_MAX = 5_000
 /** The first version of CreateTopics that supports the broker's default partition count and replication factor. */
 const DEFAULTS_VERSION_MIN = 4
 
-/**
- * Creates topics. Resolves with an outcome for each topic, whose `error` is null if the topic was created.
- *
- * If the response is lost, the request is retried. If the retry finds that the topic exists, the topic is treated as
- * created if it has the requested partition count and replication factor.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function createTopics(
   client: Client,
   topics: readonly NewTopic[],
@@ -134,12 +129,7 @@ async function asCreated(
   })
 }
 
-/**
- * Deletes topics. Resolves with an outcome for each topic, whose `error` is null if the topic was deleted.
- *
- * If the response is lost, the request is not retried, because it could delete a new topic of the same name. Instead,
- * the deletion is treated as successful if the topic no longer exists.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function deleteTopics(
   client: Client,
   names: readonly string[],
@@ -199,10 +189,7 @@ async function areGone(client: Client, names: readonly string[], options: AdminO
   }
 }
 
-/**
- * Adds partitions to topics. `total` is the new partition count. Record keys may map to different partitions
- * afterwards.
- */
+/** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function createPartitions(
   client: Client,
   topics: readonly { readonly name: string; readonly total: number }[],
