@@ -6,6 +6,7 @@ try {
 } catch (error) {
   // Node looks for imported names in this text before it runs it. Without them, it would report a missing name instead of the remedy.
   exports.AddressError = undefined
+  exports.AdminError = undefined
   exports.AssignedConsumer = undefined
   exports.AuthenticationError = undefined
   exports.BrokenProtocolError = undefined

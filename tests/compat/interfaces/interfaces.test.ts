@@ -1,7 +1,7 @@
 /**
- * Checks that this version keeps the interfaces of the last release (docs/reference/stability.md). They are read from
- * the release's commit, so no change of a file in this version can make a removal pass. To rename something, keep the
- * old name as a deprecated alias.
+ * Checks that this version keeps the interfaces of the last release, except for the changes that the changelog's
+ * upgrade steps name (docs/reference/stability.md). The interfaces are read from the release's commit, so regenerating
+ * a file cannot hide a removal.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -11,6 +11,7 @@ import { checkoutOf, releases } from '../../support/releases.ts'
 import { type Checkout, read } from './checkout.ts'
 import { type ListedInterfaces, listedBreaks, readListed, readScraped } from './listed.ts'
 import { readTyped, type TypedInterfaces, typedBreaks } from './typed.ts'
+import { namedSince, unnamedBreaks } from './upgrade-steps.ts'
 
 /** An edit of one of the release's files, and the break that it is, if any. */
 type Plant = readonly [path: string, from: string | RegExp, to: string, expected?: string]
@@ -65,6 +66,13 @@ const TYPED_PLANTS: readonly Plant[] = [
   ['packages/cli/src/commands/cluster.ts', 'json({ clusterId, ', 'json({ ', '--json of commands/cluster.ts describe: $.clusterId: was removed'],
 ]
 
+// biome-ignore format: one row for each plant
+const NEW_EVENTS: readonly Plant[] = [
+  ['packages/client/src/client-events.ts', 'export type ClientEventData =', "$& | { readonly type: 'new'; readonly count: number }"],
+  ['packages/streams/src/runtime/options.ts', 'export type StreamsEventData =', "$& | { readonly type: 'new' }"],
+  ['packages/streams/src/topology.ts', 'export type TaskEvent =', "$& | { readonly type: 'other'; readonly source: string }"],
+]
+
 function planted(root: string, plants: readonly Plant[]): Checkout {
   const edits = new Map<string, string>()
   for (const [path, from, to] of plants) {
@@ -91,12 +99,12 @@ async function streamMetricsOf(root: string): Promise<string> {
   return text
 }
 
-/** The differences from a release that correct a wrong result. The changelog explains each. */
-const CORRECTIONS: Readonly<Record<string, readonly string[]>> = {
-  '0.8.0': ['broker setting slow.disk.demotion.enable: no longer has the default `true`'],
-}
-
 const release = releases().at(-1)!
+
+function assertNamed(breaks: readonly string[]): void {
+  const unnamed = unnamedBreaks(breaks, namedSince(release.name, read({ root: REPOSITORY }, 'CHANGELOG.md')))
+  assert.ok(unnamed.length === 0, unnamed.join('\n'))
+}
 
 describe(`the interfaces of ${release.name}`, () => {
   let root: string
@@ -112,19 +120,19 @@ describe(`the interfaces of ${release.name}`, () => {
   })
 
   test('its commands, settings, routes, metrics, log events and chart values remain', async () => {
-    const breaks = listedBreaks(listed, readListed({ root: REPOSITORY }, await gatewayOf(REPOSITORY)))
-    assert.deepEqual(breaks, CORRECTIONS[release.name] ?? [])
+    assertNamed(listedBreaks(listed, readListed({ root: REPOSITORY }, await gatewayOf(REPOSITORY))))
   })
 
   test('its exports, their types, and the fields of --json remain', () => {
-    assert.deepEqual(typedBreaks(typed, readTyped({ root: REPOSITORY })), [])
+    assertNamed(typedBreaks(typed, readTyped({ root: REPOSITORY })))
   })
 
   test('the metrics of its stream applications remain, and a renamed metric or label is found', async () => {
-    const released = readScraped(await streamMetricsOf(root))
+    const text = await streamMetricsOf(root)
+    const released = readScraped(text)
     const current = await streamMetricsOf(REPOSITORY)
-    assert.deepEqual(listedBreaks(released, readScraped(current)), [])
-    const changed = current.replaceAll('_commits_', '_transactions_').replaceAll('task=', 'id=')
+    assertNamed(listedBreaks(released, readScraped(current)))
+    const changed = text.replaceAll('_commits_', '_transactions_').replaceAll('task=', 'id=')
     assert.deepEqual(listedBreaks(released, readScraped(changed)), [
       'metric ottla_streams_commits_total: was removed',
       'metric ottla_streams_watermark_timestamp_seconds: no longer has exactly the labels (application, task)',
@@ -149,8 +157,89 @@ describe(`the interfaces of ${release.name}`, () => {
     assert.match(listedBreaks(listed, readListed({ root }, changed)).join('\n'), /now needs the parameter waitMs/)
   })
 
+  test('a new event is no break, but a new member of another union is', () => {
+    const blame: Plant = ['packages/client/src/errors.ts', 'export type Blame =', "$& 'new' |"]
+    const breaks = typedBreaks(typed, readTyped(planted(root, [...NEW_EVENTS, blame])))
+    assert.ok(breaks.includes('value blameOf of ottla(): can now be "new"'), `${breaks}`)
+    assert.deepEqual(
+      breaks.filter((one) => !/blame/.test(one)),
+      [],
+    )
+  })
+
   test('each break that is planted in the sources is found', () => {
     const breaks = typedBreaks(typed, readTyped(planted(root, TYPED_PLANTS)))
     for (const [, , , expected] of TYPED_PLANTS) assert.ok(breaks.includes(expected!), `${expected}\nFound: ${breaks}`)
   })
+})
+
+const CHANGELOG = `# Changelog
+
+## 3.0.0 (unreleased)
+
+### Upgrade steps
+
+- \`first\` is removed.
+
+  \`\`\`ts
+  inBlock()
+  \`\`\`
+
+  Write \`second: true\`.
+
+### Fixed
+
+- \`fixed\` works.
+
+## 2.0.0
+
+### Upgrade steps
+
+- \`older\` is removed.
+
+## 1.0.0
+`
+
+test('only the upgrade steps of the versions after a release name its changes', () => {
+  assert.deepEqual(namedSince('2.0.0', CHANGELOG), ['first', 'second: true'])
+  assert.deepEqual(namedSince('1.0.0', CHANGELOG), ['first', 'second: true', 'older'])
+  assert.throws(() => namedSince('0.9.0', CHANGELOG), /no section "## 0.9.0"/)
+})
+
+/** A break, a text that names it, and a similar one that does not. */
+// biome-ignore format: one row for each break
+const CASES = [
+  ['command ottla topic export: was removed', 'ottla topic export', 'ottla topic'],
+  ['flag --memory of ottla start: was removed', 'ottla start --memory', 'ottla start --memory-max'],
+  ['topic setting retention.ms: no longer has the default `1`', 'retention.ms=-1', 'log.retention.ms'],
+  ['broker setting log.dirs: was removed', 'log.dirs', 'log.dirs.more'],
+  ['route POST /queues/{name} 200 application/json.id: was removed', 'POST /queues/{name}', 'POST /queues/{name}/take'],
+  ['metric ottla_log_bytes: was removed', 'ottla_log_bytes', 'ottla_log_bytes_total'],
+  ['log event broker.fenced: was removed', 'broker.fenced', 'broker'],
+  ['alert OttlaClusterOnHold: was removed', 'OttlaClusterOnHold', 'Ottla'],
+  ['error code 40401 of the registry: was removed', '40401', '404'],
+  ['chart values.image.repository: now needs the pattern /', 'image.repository', 'image'],
+  ['support for node: now needs the version >=24', 'node', 'nodeId'],
+  ['package.json: no longer has the entry point ./nestjs', 'ottla/nestjs', 'package.json'],
+  ['type Sends<_> of ottla/streams: was removed', 'Sends', 'ottla/streams'],
+  ['value formats of ottla.json(argument 1): is now required', 'formats.json()', 'formats.avro()'],
+  ['ProducerOptions.lingerMs: was removed', 'lingerMs: 5', 'ProducerOptions'],
+  ['Blame: can no longer be { type: "a.b", … }', 'Blame', 'b'],
+  ['--json of commands/cluster.ts describe: $.clusterId: was removed', 'clusterId', '--json'],
+  ['--json of commands/cluster.ts describe: $: was removed', 'ottla cluster describe --json', 'json'],
+] as const
+
+test('a break passes only if a step names it', () => {
+  for (const [one, right, wrong] of CASES) {
+    assert.deepEqual(unnamedBreaks([one], [wrong, right]), [])
+    assert.equal(unnamedBreaks([one], [wrong]).length, 1, `${wrong} is taken to name: ${one}`)
+  }
+})
+
+test('the failure says what to write, and where', () => {
+  const breaks = ['ProducerOptions.lingerMs: was removed', 'ProducerOptions.acks: was removed']
+  assert.match(
+    unnamedBreaks(breaks, ['acks']).join('\n'),
+    /^ProducerOptions.lingerMs: was removed.*name `lingerMs` under "### Upgrade steps" .* CHANGELOG\.md.*$/,
+  )
 })

@@ -38,6 +38,8 @@ interface Module {
 }
 
 const COMMANDS = 'packages/cli/src/'
+/** A union of events may grow. */
+const NEW_EVENT = /events?(\(.*\))?: can now be \{ .*\btype: "/i
 /** This project exists only in memory. */
 const CONFIG = 'tsconfig.interfaces.json'
 
@@ -70,7 +72,7 @@ export function typedBreaks(released: TypedInterfaces, current: TypedInterfaces)
     const results = candidates.map((now) => () => comparison.breaks([shape, now.shape], { name: '$', use: 'parses' }))
     return (fewest(results) ?? ['$: was removed']).map((one) => `--json of ${place}: ${one}`)
   })
-  return [...new Set([...ofExports, ...ofOutputs])]
+  return [...new Set([...ofExports, ...ofOutputs])].filter((one) => !NEW_EVENT.test(one))
 }
 
 /**
