@@ -64,8 +64,9 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly batchRecordsMax?: number
   /**
-   * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in
-   * Kafka, meaning the end offset at the time of `join`. Partitions that are added later are read from their beginning.
+   * Where a group starts in a topic that is new to it. Default: `end`, the end offsets at the time of its first `join`.
+   * Partitions that are added later are read from their beginning, and a group whose next records were deleted
+   * continues at the oldest stored one. With `error`, the consumer fails instead of choosing any position.
    */
   readonly from?: 'beginning' | 'end' | 'error'
   /**

@@ -26,6 +26,7 @@ import {
   SESSION_TIMEOUT_MS,
 } from './group/group-member.ts'
 import { groupProtocol } from './group/group-protocol.ts'
+import { GroupStart } from './group/group-start.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import { Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
@@ -33,7 +34,6 @@ import { trackLoopBody } from './group/loop-body.ts'
 import type { GroupPartition } from './group/membership.ts'
 import { checkOffsets, type NewOffset } from './group/offset-requests.ts'
 import type { OwnedPartition } from './group/owned-partition.ts'
-import { PartitionsAtStart } from './group/partitions-at-start.ts'
 import type { PendingCommit, SendOffsets } from './group/pending-commit.ts'
 import { untilAssigned } from './group/readiness.ts'
 import { Retries, warningsPrinted } from './group/retries.ts'
@@ -41,6 +41,7 @@ import { Workers } from './group/workers.ts'
 import {
   type ForEachOptions,
   type GroupConsumerOptions,
+  resetPolicyOf,
   type SeekTarget,
   subscriptionOf,
 } from './group-consumer-options.ts'
@@ -89,10 +90,9 @@ export class GroupConsumer {
   readonly #batchSize: BatchSize
 
   /**
-   * Finds the coordinator and starts joining the group. `from: 'end'` means the end offsets at this moment, so a
-   * group's only member misses no record sent after this resolves. If a partition has no committed offset and moves to
-   * another member, that member starts at the end offset that it recorded when it joined. Partitions are assigned
-   * later; `ready` waits for them. Rejects with ProtocolError, or if the brokers are unreachable.
+   * Finds the coordinator and starts joining the group. With `from: 'end'`, a new group stores the end offsets of this
+   * moment, so it receives every record that is sent after this resolves, also if this process crashes. Partitions are
+   * assigned later; `ready` waits for them. Rejects with ProtocolError, or if the brokers are unreachable.
    */
   static async join(
     client: Client,
@@ -117,17 +117,12 @@ export class GroupConsumer {
     // The program would otherwise lose its session in a handler that it has allowed for.
     if (protocol === 'consumer' && (options.sessionTimeoutMs ?? 0) > SESSION_TIMEOUT_MS)
       warnOfOption(client, { of: 'GroupConsumer.join', name: 'sessionTimeoutMs', advice: () => SESSION_ADVICE })
-    const isFromEnd = (options.from ?? 'end') === 'end'
-    const lookupOptions = { isolation: options.isolation ?? FETCH_DEFAULTS.isolation, ...abort }
-    const atStart = isFromEnd ? await PartitionsAtStart.load(client, subscriptionOf(options), lookupOptions) : null
-    return new GroupConsumer({
-      client,
-      coordinator,
-      options,
-      protocol,
-      atStart,
-      blockingRecords: new BlockingRecords(group),
-    })
+    const { isolation = FETCH_DEFAULTS.isolation, autoCommit } = options
+    const isAutoCommitted = autoCommit !== false
+    const start = resetPolicyOf(options) === 'end' ? new GroupStart(coordinator, { isolation, isAutoCommitted }) : null
+    await start?.add(subscriptionOf(options), abort)
+    const blockingRecords = new BlockingRecords(group)
+    return new GroupConsumer({ client, coordinator, options, protocol, start, blockingRecords })
   }
 
   private constructor(joining: GroupMemberOptions) {
@@ -422,12 +417,11 @@ export class GroupConsumer {
   }
 
   async #subscribe(topics: readonly string[]): Promise<void> {
-    const { client, options, atStart } = this.#joining
-    const { topics: before, isolation = FETCH_DEFAULTS.isolation } = options
-    const added = topics.filter((topic) => before?.includes(topic) !== true)
+    const { client, options, start } = this.#joining
+    const added = topics.filter((topic) => options.topics?.includes(topic) !== true)
     if (options.autoCreateTopics === true) await createMissing(client.metadata, added, {})
     // The end offsets are looked up before subscribing. Otherwise a new topic would be read from its beginning.
-    if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
+    if (added.length > 0) await start?.add({ topics: added })
     this.#joining = { ...this.#joining, options: { ...options, topics } }
     this.#member.subscribe(topics)
   }

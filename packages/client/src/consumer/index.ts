@@ -12,6 +12,7 @@ export type { AssignorName } from './group/classic-assignors.ts'
 export { ClassicMember, type EmbeddedProtocol, type Joined } from './group/classic-member.ts'
 export { decodeSubscription } from './group/consumer-protocol.ts'
 export { type DeadLetterOptions, messageOf, type OriginalRecord, originalOf } from './group/dead-letters.ts'
+export { GroupStart } from './group/group-start.ts'
 export type { HandlerContext } from './group/handler-call.ts'
 export { type GroupPartition, type MemberIdentity, partitionKey } from './group/membership.ts'
 export {

@@ -75,12 +75,40 @@ export class UnreadPartitions {
    */
   async #onOutOfRange(position: PartitionPosition, reason: string): Promise<void> {
     const { moves } = position
-    const offset = await this.offsetByPolicy(position, reason)
+    const { onOutOfRange, rewindsRecreated: isOfGroup } = this.#options.settings
+    const policy = position.onOutOfRange ?? onOutOfRange
+    const offset =
+      isOfGroup && policy !== 'error'
+        ? await this.#offsetOfGroup(position, policy)
+        : await this.offsetByPolicy(position, reason)
     // A removed partition is not reset, because its position is being committed. The next owner discovers the log start
     // offset itself.
     if (offset === null || position.isRemoved || position.moves !== moves) return
     position.offset = position.lastEpoch < 0 ? offset : Math.max(offset, position.offset)
     position.lastEpoch = -1
+  }
+
+  /**
+   * A group whose next records were deleted continues at the oldest stored one, whatever its policy is, and reports the
+   * loss. The policy applies to an offset beyond the end of the log.
+   */
+  async #offsetOfGroup({ topic, partition, offset }: PartitionPosition, policy: 'beginning' | 'end'): Promise<number> {
+    const { events, ports } = this.#client
+    const start = await this.#lookUp({ topic, partition, at: 'beginning' })
+    const jumps = policy === 'end' && offset > start
+    // The log may have grown past the offset meanwhile.
+    const newOffset = jumps ? Math.min(offset, await this.#lookUp({ topic, partition, at: 'end' })) : start
+    events.emit({ type: 'offset-reset', topic, partition, offset, newOffset })
+    if (offset >= start) return newOffset
+    const message = (): string =>
+      `Up to ${start - offset} records of "${topic}-${partition}" were deleted before the group read them, at offsets ${offset} to ${start - 1}. ` +
+      "The consumer continues with the oldest stored record. To avoid this, raise the topic's retention, or consume faster"
+    events.warnAtTimes('OTTLA_RECORDS_DELETED', {
+      key: `${topic} ${partition}`,
+      nowMs: ports.clock.monotonicMs(),
+      message,
+    })
+    return newOffset
   }
 
   /** Returns the offset to reset to according to the policy, or null if the partition fails. */
@@ -90,8 +118,6 @@ export class UnreadPartitions {
     onOutOfRange = position.onOutOfRange ?? this.#options.settings.onOutOfRange,
   ): Promise<number | null> {
     const { topic, partition, offset } = position
-    const { settings, signal } = this.#options
-    const { isolation } = settings
     if (onOutOfRange === 'error') {
       const advice =
         'records were deleted, or the offset was never written; read from beginning, end, or another offset'
@@ -99,10 +125,15 @@ export class UnreadPartitions {
       this.#options.end(position, new ProtocolError('OFFSET_OUT_OF_RANGE', text))
       return null
     }
-    const query = { topic, partition, at: onOutOfRange }
-    const [found] = await listOffsets(this.#client, [query], { isolation, signal })
+    const newOffset = await this.#lookUp({ topic, partition, at: onOutOfRange })
+    this.#client.events.emit({ type: 'offset-reset', topic, partition, offset, newOffset })
+    return newOffset
+  }
+
+  async #lookUp(query: { topic: string; partition: number; at: 'beginning' | 'end' }): Promise<number> {
+    const { settings, signal } = this.#options
+    const [found] = await listOffsets(this.#client, [query], { isolation: settings.isolation, signal })
     assert(found !== undefined, 'Each query must have one result')
-    this.#client.events.emit({ type: 'offset-reset', topic, partition, offset, newOffset: found.offset })
     return found.offset
   }
 

@@ -78,14 +78,16 @@ function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, numb
   broker.on(OffsetFetch, ({ groups }) => ({
     groups: groups.map(({ groupId, topics }) => ({
       groupId,
-      topics: (topics ?? []).map(({ name, topicId, partitionIndexes }) => ({
-        name,
-        topicId,
-        partitions: partitionIndexes.map((partitionIndex) => {
-          const committedOffset = committed.get(partitionIndex) ?? -1
-          return { partitionIndex, committedOffset, metadata: '', errorCode: 0 }
+      topics: (topics ?? [{ name: 't', topicId: TOPIC_ID, partitionIndexes: [...committed.keys()] }]).map(
+        ({ name, topicId, partitionIndexes }) => ({
+          name,
+          topicId,
+          partitions: partitionIndexes.map((partitionIndex) => {
+            const committedOffset = committed.get(partitionIndex) ?? -1
+            return { partitionIndex, committedOffset, metadata: '', errorCode: 0 }
+          }),
         }),
-      })),
+      ),
     })),
   }))
 }

@@ -27,6 +27,7 @@ import { ClassicMembership } from './classic-membership.ts'
 import { ConsumerMembership } from './consumer-membership.ts'
 import { Deliveries, type TakeOptions } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
+import type { GroupStart } from './group-start.ts'
 import type { CallHost, HandlerCall } from './handler-call.ts'
 import {
   type GroupPartition,
@@ -41,7 +42,6 @@ import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
 import { PartitionEnds } from './partition-ends.ts'
 import type { PartitionProgress } from './partition-progress.ts'
-import type { PartitionsAtStart } from './partitions-at-start.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
 import { SessionLease } from './session-lease.ts'
@@ -61,7 +61,7 @@ export interface GroupMemberOptions {
   readonly coordinator: Coordinator
   readonly options: GroupConsumerOptions
   readonly protocol: 'consumer' | 'classic'
-  readonly atStart: PartitionsAtStart | null
+  readonly start: GroupStart | null
   readonly blockingRecords: BlockingRecords
 }
 
@@ -95,7 +95,7 @@ export class GroupMember implements CallHost {
   #commitsInHandlers = false
 
   /** Creates the member and starts joining the group. */
-  constructor({ client, coordinator, options, protocol, atStart, blockingRecords }: GroupMemberOptions) {
+  constructor({ client, coordinator, options, protocol, start, blockingRecords }: GroupMemberOptions) {
     this.#client = client
     this.#options = options
     const { autoCommit, processingTimeoutMs: timeoutMs = PROCESSING_TIMEOUT_MS } = options
@@ -117,7 +117,8 @@ export class GroupMember implements CallHost {
       fetcher: this.fetcher,
       identity,
       from,
-      atStart,
+      start,
+      commit: (offsets) => this.#commits.commit(offsets, { onStored: () => {}, signal }),
       isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
       onError: (error) => void this.#end(error),
       signal,

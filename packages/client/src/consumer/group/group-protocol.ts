@@ -8,8 +8,8 @@ import type { Coordinator } from '../../coordinator.ts'
 import { UnsupportedVersionError } from '../../errors.ts'
 import { retryRequest } from '../../retry.ts'
 
-/** The timeout for finding the coordinator, in ms. */
-const JOIN_TIMEOUT_MS = 60_000
+/** The timeout for each request to the coordinator that precedes the join, in ms. */
+export const JOIN_TIMEOUT_MS = 60_000
 
 /**
  * Returns the protocol to use. Also finds the coordinator, so that group errors are reported before the member joins.

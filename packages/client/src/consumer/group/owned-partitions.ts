@@ -13,10 +13,10 @@ import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
 import type { PartitionPosition } from '../partition-position.ts'
 import type { GroupOffset } from './group-offset.ts'
+import type { GroupStart } from './group-start.ts'
 import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchAllOnce, type NewOffset } from './offset-requests.ts'
 import { OwnedPartition } from './owned-partition.ts'
-import type { PartitionsAtStart } from './partitions-at-start.ts'
 
 export interface OwnedPartitionsOptions {
   readonly client: Client
@@ -25,8 +25,9 @@ export interface OwnedPartitionsOptions {
   readonly identity: () => MemberIdentity
   readonly isolation: Isolation
   readonly from: 'beginning' | 'end' | 'error'
-  /** The end offsets at the time the consumer joined. Used only if the `from` option is `end`. */
-  readonly atStart: PartitionsAtStart | null
+  /** Null unless the `from` option is `end`. */
+  readonly start: GroupStart | null
+  readonly commit: (offsets: readonly NewOffset[]) => Promise<void>
   readonly onError: (error: Error) => void
   readonly signal: AbortSignal
 }
@@ -224,7 +225,7 @@ export class OwnedPartitions {
       this.#byKey.delete(partitionKey(owned))
       const { isLost, group } = owned.progress
       this.#former.set(partitionKey(owned), { isLost, group })
-      this.#options.atStart?.advance(owned, group.committedOffset)
+      this.#options.start?.advance(owned, group.committedOffset)
     }
     this.changes.notifyAll()
   }
@@ -355,9 +356,14 @@ export class OwnedPartitions {
   }
 
   async #startAtLeader(some: readonly OwnedPartition[], lookup: Lookup): Promise<void> {
-    const { client, atStart, isolation, signal } = this.#options
-    const targetOf = (owned: OwnedPartition): SeekTarget =>
-      atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
+    const { client, start, commit, isolation, signal } = this.#options
+    const rowOf = (owned: OwnedPartition): CommittedOffset =>
+      lookup.get(partitionKey(owned)) ?? {
+        ...owned.offsetAt({ offset: -1, leaderEpoch: -1 }),
+        leaderEpoch: -1,
+        metadata: '',
+      }
+    const targetOf = (owned: OwnedPartition): SeekTarget => start?.of(rowOf(owned)) ?? 'beginning'
     const found = new Map<string, { offset: number }>()
     for (const [at, same] of Map.groupBy(some, targetOf)) {
       // The lookup is not retried here, because `begin` retries it together with all other partitions that have not
@@ -366,6 +372,14 @@ export class OwnedPartitions {
       const offsets =
         typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...lookupOptions })
       for (const [index, owned] of same.entries()) found.set(partitionKey(owned), { offset: offsets[index]! })
+    }
+    if (start !== null) {
+      // The start is stored before the first delivery, because the next owner could not find it again.
+      const unstored = some
+        .filter(needsStart)
+        .map(rowOf)
+        .filter((row) => !start.isStored(row))
+      await commit(unstored.map((row) => start.commitOf(row, found.get(partitionKey(row))!.offset)))
     }
     this.#start(some, found, lookup)
   }

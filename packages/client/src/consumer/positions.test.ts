@@ -1,0 +1,128 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
+import type { Kafka } from '../kafka.ts'
+import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { GroupConsumerOptions } from './group-consumer-options.ts'
+
+async function setUp({ open, time }: Application, names = ['t']) {
+  const kafka = open()
+  const [admin, producer] = [await kafka.admin(), await kafka.producer()]
+  await admin.createTopics(names.map((name) => ({ name, partitions: 2 })))
+  const send = async (topic: string, partition: number, value: string): Promise<void> =>
+    void (await producer.send(topic, { partition, value }))
+  for (const name of names) for (const partition of [0, 1]) await send(name, partition, 'history')
+  /** Runs a process for a while, and returns the values that it has received. */
+  const read = async (options: Partial<GroupConsumerOptions> = {}): Promise<string[]> => {
+    await using process = open()
+    const values: string[] = []
+    const consumer = await process.consumer({ group: 'g', ...(!options.pattern && { topics: ['t'] }), ...options })
+    void consumer.forEach(({ value }) => void values.push(`${value}`))
+    await time.sleep(10_000)
+    return values.sort()
+  }
+  return { admin, send, read }
+}
+
+for (const from of [undefined, 'beginning'] as const)
+  test(`from: ${from}: a group whose next records were deleted continues at the oldest stored one, and says so`, async (t) => {
+    const warnings = t.mock.method(process, 'emitWarning', () => {})
+    await runApplication(async (application) => {
+      const { admin, send, read } = await setUp(application)
+      await read(from && { from })
+      for (const value of 'abcde') await send('t', 1, value)
+      await admin.deleteRecords([{ topic: 't', partition: 1, beforeOffset: 4 }])
+      assert.deepEqual(await read(from && { from }), ['d', 'e'])
+    })
+    const [message, , code] = warnings.mock.calls[0]!.arguments as unknown[]
+    assert.deepEqual([warnings.mock.callCount(), code], [1, 'OTTLA_RECORDS_DELETED'])
+    assert.match(`${message}`, /^Up to 3 records of "t-1" were deleted .* offsets 1 to 3\./)
+  })
+
+test('a consumer that never commits gets its start back, but the group shows no offset that could look stuck', async () => {
+  await runApplication(async (application) => {
+    const { admin, send, read } = await setUp(application)
+    assert.deepEqual(await read({ autoCommit: false }), [])
+    await send('t', 0, 'a')
+    assert.deepEqual(await read({ autoCommit: false }), ['a'])
+    assert.deepEqual(await read({ autoCommit: false }), ['a'])
+    assert.deepEqual(await admin.listGroupOffsets('g'), [])
+  })
+})
+
+test('a topic that is added to the subscription starts at its end, and one that a pattern finds later at its beginning', async () => {
+  await runApplication(async (application) => {
+    const { admin, send, read } = await setUp(application, ['t', 'u'])
+    await read()
+    await read({ group: 'p', pattern: '[tv]' })
+    await admin.createTopics([{ name: 'v' }])
+    await send('v', 0, 'a')
+    assert.deepEqual(await read({ topics: ['t', 'u'] }), [])
+    assert.deepEqual(await read({ group: 'p', pattern: '[tv]' }), ['a'])
+  })
+})
+
+test('a topic that is created under a running consumer is read from its beginning after a restart too', async () => {
+  await runApplication(async (application) => {
+    const { admin, send, read } = await setUp(application, ['other'])
+    const reading = read({ autoCommit: false })
+    await application.time.sleep(1000)
+    await admin.createTopics([{ name: 't' }])
+    await send('t', 0, 'a')
+    assert.deepEqual([await reading, await read({ autoCommit: false })], [['a'], ['a']])
+  })
+})
+
+test('a group skips nothing that has arrived after its first start, and reads nothing from before it', async () => {
+  await eachSeed({ file: import.meta.url, count: IS_NIGHTLY ? 200 : 8 }, (seed) =>
+    runApplication(async (application) => {
+      const { time, network, open } = application
+      const random = seededRandom(seed)
+      const { admin, send } = await setUp(application, ['t', 'u'])
+      const isManual = random.below(2) === 0
+      const protocol = random.below(2) === 0 ? 'classic' : 'consumer'
+      const counts = { t: 2, u: 2 }
+      const [sent, received, steps] = [new Set<string>(), new Set<string>(), [] as string[]]
+      const running: { kafka: Kafka; host: string }[] = []
+      const start = async (): Promise<void> => {
+        const host = `member-${steps.length}`
+        const ports = { network: network.join(host), clock: time, timers: time, random: seededRandom(host) }
+        const kafka = open({ ports })
+        const options = { group: 'g', topics: ['t', 'u'], protocol, fetchWaitMs: 5_000 } as const
+        const consumer = await kafka.consumer({ ...options, ...(isManual && { autoCommit: false }) })
+        running.push({ kafka, host })
+        consumer
+          .forEach(async ({ value }, { commit }) => {
+            received.add(`${value}`)
+            if (isManual) await commit().catch(() => {})
+          })
+          .catch(() => {})
+      }
+      const acts = {
+        start,
+        stop: () => running.shift()?.kafka.close(),
+        crash: () => network.cut('broker', running.pop()?.host ?? 'nobody'),
+        wait: () => time.sleep(random.below(8_000)),
+        grow: (name: 't' | 'u') => admin.createPartitions([{ name, total: ++counts[name] }]),
+      }
+      await start()
+      while (steps.length < 8) {
+        const topic = random.below(2) === 0 ? 't' : 'u'
+        const [name, act] = Object.entries(acts)[random.below(5)]!
+        steps.push(name)
+        await act(topic)
+        for (let partition = 0; partition < counts[topic]; partition++) {
+          const value = `${topic}-${partition} after step ${steps.length}`
+          await send(topic, partition, value)
+          sent.add(value)
+        }
+      }
+      for (const { kafka } of running.splice(0)) await kafka.close()
+      steps.push('last start')
+      await start()
+      for (let waits = 0; waits < 20 && !sent.isSubsetOf(received); waits++) await time.sleep(5_000)
+      assert.deepEqual([...received].sort(), [...sent].sort(), `${protocol}, manual: ${isManual}: ${steps}`)
+    }),
+  )
+})
