@@ -215,23 +215,6 @@ tests:
               summary: The background task link is failing on b1
               action: See the error in "ottla top" or in the console.
               runbook: docs/operate/monitoring.md#background-tasks
-  - name: a single backfill of expired records fires one alert
-    interval: 15s
-    input_series:
-      - { series: 'ottla_log_expired_on_arrival_records_total{instance="b1"}', values: '0x4 300x56' }
-      - { series: 'ottla_background_task_failures{instance="b1",task="expired-records"}', values: '0x4 1x56' }
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: OttlaRecordsExpiredOnArrival
-        exp_alerts:
-          - exp_labels: { severity: ticket, instance: b1 }
-            exp_annotations:
-              summary: Records that are older than their topic's retention have arrived on b1
-              action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
-              runbook: docs/operate/storage.md#backfills
-      - eval_time: 10m
-        alertname: OttlaBackgroundTaskFailing
-        exp_alerts: []
   - name: a copy that has stopped, and one that is late, are told
     interval: 15s
     input_series:

@@ -310,7 +310,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|expired-records|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -325,13 +325,6 @@ groups:
           summary: "{{ $labels.instance }} has partition directories that no replica uses, and that it will not remove by itself"
           action: List them with "ottla broker strays", and remove those that you do not need.
           runbook: docs/reference/problems.md#strays-remain
-      - alert: OttlaRecordsExpiredOnArrival
-        expr: increase(ottla_log_expired_on_arrival_records_total[15m]) > 0
-        labels: { severity: ticket }
-        annotations:
-          summary: Records that are older than their topic's retention have arrived on {{ $labels.instance }}
-          action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
-          runbook: docs/operate/storage.md#backfills
       - alert: OttlaClientTooOld
         expr: max by (job) (ottla_background_task_failures{task="outdated-client"}) > 0
         for: 1m

@@ -200,7 +200,7 @@ async function planTopics(
     warnings.push(`${listed(some.map(({ name }) => name).sort())}: ${text}`)
   const nowMs = client.ports.clock.wallMs()
   for (const limit of ['retention.ms', 'retention.bytes'] as const) {
-    const names = planned.filter((topic) => exceeds(topic, { limit, nowMs })).map(({ stored }) => stored.name)
+    const names = planned.filter((topic) => exceeds(topic, { limit, nowMs, defaults })).map(({ stored }) => stored.name)
     if (names.length === 0) continue
     warnings.push(
       `Retention will delete restored records of ${listed(names)} at once. To keep them, add --set ${limit}=-1`,
@@ -209,10 +209,16 @@ async function planTopics(
   return planned
 }
 
-function exceeds(
-  { stored, settings }: PlannedTopic,
-  { limit, nowMs }: { readonly limit: 'retention.ms' | 'retention.bytes'; readonly nowMs: number },
-): boolean {
+interface RetentionCheck {
+  readonly limit: 'retention.ms' | 'retention.bytes'
+  readonly nowMs: number
+  /** The topic settings of the cluster into which the backup is restored. */
+  readonly defaults: ReadonlyMap<string, string | null>
+}
+
+function exceeds({ stored, settings }: PlannedTopic, { limit, nowMs, defaults }: RetentionCheck): boolean {
+  const basis = settings['retention.time.basis'] ?? defaults.get('retention.time.basis')
+  if (limit === 'retention.ms' && basis === 'append') return false
   const effective = { ...stored.inherited, ...settings }
   const max = Number(effective[limit] ?? -1)
   if (max < 0 || effective['cleanup.policy']?.includes('delete') === false) return false

@@ -151,9 +151,12 @@ test('the plan says if retention would delete restored records', async () => {
   await fixture.producer.send('orders', { value: 'old', timestampMs: Date.now() - 8 * DAY_MS })
   await fixture.create()
   await fixture.deleteTopic('orders')
-  assert.match((await fixture.plan()).warnings.join(), /records of orders at once.*--set retention.ms=-1/)
-  assert.deepEqual((await fixture.plan({ settings: { 'retention.ms': '-1' } })).warnings, [])
-  assert.deepEqual((await fixture.plan({ settings: { 'cleanup.policy': 'compact' } })).warnings, [])
+  assert.deepEqual((await fixture.plan()).warnings, [])
+  const warningsWith = async (settings: Record<string, string>) =>
+    (await fixture.plan({ settings: { 'retention.time.basis': 'timestamp', ...settings } })).warnings
+  assert.match((await warningsWith({})).join(), /records of orders at once.*--set retention.ms=-1/)
+  assert.deepEqual(await warningsWith({ 'retention.ms': '-1' }), [])
+  assert.deepEqual(await warningsWith({ 'cleanup.policy': 'compact' }), [])
 })
 
 test('the plan warns of revoked ACLs, and of records without their schemas', async () => {

@@ -130,6 +130,18 @@ async function attach(
   await fixture.time.run(2000)
 }
 
+test('the retention of an attached partition counts from the copy', async () => {
+  await using bucket = await filled()
+  const { access, fixture } = bucket
+  const recovered = await bucket.recover()
+  fixture.time.jumpWall(3_600_000)
+  const copiedMs = fixture.time.wallMs()
+  const topic = await stageTopic(access, { clusterId: bucket.topicPartition.clusterId, origin: 'test' })
+  await stagePartition(access, { source: access, recovered, topic, partition: 0 })
+  const { manifest } = await readPartition(access, { ...topic, partition: 0 })
+  assert.deepEqual(new Set(manifest!.segments.map(({ retentionTimeMs }) => retentionTimeMs)), new Set([copiedMs]))
+})
+
 test('verify reports the offsets of missing, truncated and corrupt objects, and of gaps', async () => {
   await using bucket = await filled()
   const { store, keyOf, content, listed } = bucket

@@ -138,11 +138,14 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   const fillers: AddedSegment[] = []
   for (const range of empty) fillers.push(await fillerFor(source, { partition: recovered, range }))
   const markers = await closingMarkers(source, recovered)
-  const segments = await storeAdded(target, {
+  const stored = await storeAdded(target, {
     prefix,
     added: markers === null ? fillers : [...fillers, markers],
     others,
   })
+  // Retention counts from the copy, so that the time since a disaster deletes nothing. The names keep the old times.
+  const nowMs = target.clock.wallMs()
+  const segments = stored.map((one) => ({ ...one, retentionTimeMs: Math.max(one.retentionTimeMs, nowMs) }))
   const leaderEpoch = latestEpochOf(recovered)
   const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, pages: [], segments }
   await manifestsIn(target, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })

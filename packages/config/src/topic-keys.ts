@@ -363,8 +363,8 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     level: 1,
     traits: ['protected', 'mirrored', 'attached'],
     readsRecords: false,
-    description: 'A segment is deleted when its newest record is older than this; -1 for no limit.',
-    chinese: '日志段中最新的消息早于这段时间时，删除该日志段；-1 表示从不删除。',
+    description: 'A segment is deleted this long after its last append (see retention.time.basis); -1 for no limit.',
+    chinese: '日志段最后一次追加后经过这段时间即被删除（参见 retention.time.basis）；-1 表示从不删除。',
   }),
   int('segment.bytes', '1073741824', {
     min: 1048576,
@@ -514,16 +514,16 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
     chinese:
       '对压缩的批次检查哪些内容：每条消息（full），或只检查校验和与批次头（checksum）。后者节省 CPU 时间，但有缺陷的生产者可能写入消费者无法读取的消息。',
   }),
-  string('retention.time.basis', 'timestamp', {
+  string('retention.time.basis', 'append', {
     from: ['log.retention.time.basis'],
     valid: { oneOf: ['timestamp', 'append'] },
-    level: 5,
+    level: 1,
     traits: ['protected'],
     readsRecords: false,
     description:
-      'What retention.ms applies to: "timestamp" is the newest timestamp in a segment, as in Kafka; "append" is the time of its last append, which protects a backfill of old records.',
+      'What retention.ms applies to: "append" is the time of the last append to a segment; "timestamp" is its newest timestamp, as in Kafka, so that old records expire as soon as they arrive.',
     chinese:
-      'retention.ms 以什么时间为准：“timestamp”是日志段中最新的时间戳，与 Kafka 相同；“append”是日志段最后一次追加的时间，可保护回填的旧消息。',
+      'retention.ms 以什么时间为准：“append”是日志段最后一次追加的时间；“timestamp”是日志段中最新的时间戳，与 Kafka 相同，此时旧消息一到达就会过期。',
   }),
   long('share.delivery.delay.ms', '0', {
     min: 0,

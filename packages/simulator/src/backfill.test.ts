@@ -1,19 +1,19 @@
-/** Tests records whose timestamps are older than their topic's retention when they arrive. */
+/** Tests that retention counts from the append, also for old timestamps and on a replica that is copied later. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
-import { alterPartitionReassignments, incrementalAlterConfigs, listTaskFailures } from '@ottla/client/admin'
+import { alterPartitionReassignments } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 const RECORDS = 6
 const UNTIERED = { 'remote.storage.enable': 'false' }
 
-async function backfilled(configs: Record<string, string>, settings: Record<string, string> = {}) {
+async function backfilled(configs: Record<string, string>) {
   const w = await tieredFixture({
     replicas: [1, 2],
     configs,
-    settings: { 'log.cleaner.backoff.ms': '500', ...settings },
+    settings: { 'log.cleaner.backoff.ms': '500' },
   })
   const { time } = w.cluster
   const producer = new Producer(w.client)
@@ -22,32 +22,22 @@ async function backfilled(configs: Record<string, string>, settings: Record<stri
     await time.until(producer.send(TOPIC, record))
   }
   await time.until(producer.close())
-  const warnings = () =>
-    w.cluster.logger(1).lines.filter(({ fields }) => fields['event'] === 'retention.expired-on-arrival')
-  return Object.assign(w, { warnings, startOffset: () => w.held(w.state().leader).logStartOffset })
+  return Object.assign(w, { startOffset: () => w.held(w.state().leader).logStartOffset })
 }
 
-test('by default a backfill is deleted, with one warning that lasts until the remedy is applied', async () => {
-  await using w = await backfilled(UNTIERED)
-  const { time } = w.cluster
-  await time.run(5_000)
-  assert.deepEqual([w.startOffset(), w.warnings().length], [RECORDS, 1])
-  const failures = async () =>
-    (await time.until(listTaskFailures(w.client))).map(({ task, subject }) => [task, subject])
-  assert.deepEqual(await failures(), [['expired-records', TOPIC]])
-  const changes = [{ name: 'retention.time.basis', operation: 'set', value: 'append' } as const]
-  await time.until(incrementalAlterConfigs(w.client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
-  await time.run(100)
-  assert.deepEqual(await failures(), [])
+test('a topic that ages by timestamp deletes a backfill at once', async () => {
+  await using w = await backfilled({ ...UNTIERED, 'retention.time.basis': 'timestamp' })
+  await w.cluster.time.run(5_000)
+  assert.equal(w.startOffset(), RECORDS)
 })
 
-for (const [name, configs, settings] of [
-  ['a topic', { ...UNTIERED, 'retention.time.basis': 'append' }, {}],
-  ['a compacted topic', { ...UNTIERED, 'retention.time.basis': 'append', 'cleanup.policy': 'compact,delete' }, {}],
-  ['a tiered topic', {}, { 'log.retention.time.basis': 'append' }],
+for (const [name, configs] of [
+  ['a topic', UNTIERED],
+  ['a compacted topic', { ...UNTIERED, 'cleanup.policy': 'compact,delete' }],
+  ['a tiered topic', {}],
 ] as const) {
-  test(`${name} that ages by append keeps a backfill for retention.ms, across restarts and leaders`, async () => {
-    await using w = await backfilled(configs, settings)
+  test(`${name} keeps a backfill for retention.ms, across restarts and leaders`, async () => {
+    await using w = await backfilled(configs)
     const { cluster } = w
     const { time } = cluster
     await time.run(5_000)
@@ -59,7 +49,7 @@ for (const [name, configs, settings] of [
     await cluster.startBroker(2)
     await time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [1, 2, 3] }]))
     await time.run(5_000)
-    assert.deepEqual([w.startOffset(), w.warnings().length], [0, 0])
+    assert.equal(w.startOffset(), 0)
     time.jumpWall(1.1 * DAY_MS)
     await time.run(5_000)
     assert.deepEqual(
@@ -67,4 +57,41 @@ for (const [name, configs, settings] of [
       [RECORDS, RECORDS, RECORDS],
     )
   })
+}
+
+for (const [what, ageMs] of [
+  ['current records', 0],
+  ['a backfill', 30 * DAY_MS],
+] as const) {
+  for (const restarts of [false, true]) {
+    test(`a moved replica expires ${what} segment by segment${restarts ? ', also after crashes' : ''}`, async () => {
+      const configs = { ...UNTIERED, 'internal.segment.bytes': '1000000', 'segment.ms': `${DAY_MS}` }
+      await using w = await tieredFixture({ replicas: [1], configs })
+      const { cluster } = w
+      const { time } = cluster
+      const producer = new Producer(w.client)
+      const crash = async (id: number) => {
+        if (!restarts) return
+        cluster.crashBroker(id, { power: false })
+        await cluster.startBroker(id)
+      }
+      // Offsets 0 and 1 are written on day 0, offsets 2 and 3 on day 2, and offsets 4 and 5 on day 4.
+      for (let offset = 0; offset < 6; offset++) {
+        await time.until(producer.send(TOPIC, { value: 'v', timestampMs: time.wallMs() - ageMs }))
+        if (offset % 2 === 1) time.jumpWall(2 * DAY_MS)
+      }
+      await time.until(producer.close())
+      await crash(1)
+      await time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
+      await time.untilTrue(() => w.state().replicas.length === 1 && w.state().leader === 2)
+      await crash(2)
+      const starts: number[] = []
+      for (const days of [0.9, 0.2, 1.8, 0.2, 1.8, 0.2]) {
+        time.jumpWall(days * DAY_MS)
+        await time.run(5_000)
+        starts.push(w.held(2).logStartOffset)
+      }
+      assert.deepEqual(starts, [0, 2, 2, 4, 4, 6])
+    })
+  }
 }

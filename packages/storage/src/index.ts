@@ -28,7 +28,7 @@ export {
 } from './files/partition-metadata.ts'
 export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
-export { Log } from './log.ts'
+export { Log, type SegmentAge } from './log.ts'
 export type { LogHistory } from './log-changes.ts'
 export { CorruptLogError, isDiskFault, LogOfflineError, RemoteLogError } from './log-errors.ts'
 export type { LogOptions } from './log-opening.ts'

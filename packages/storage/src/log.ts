@@ -13,7 +13,7 @@
 
 import { assert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
-import type { Clock } from '@ottla/base/time'
+import { type Clock, deletionMsOf, deletionTime } from '@ottla/base/time'
 import {
   assignOffset,
   batchAttributes,
@@ -68,6 +68,23 @@ const ROLL_BYTES_MIN = 4 * 1024 * 1024
  */
 const TAIL_RANGE_RECORDS_MIN = 64
 const TAIL_RANGE_BYTES_MIN = 256 * 1024
+
+/** The age of the leader's segment from which a follower copies. Unlike times, ages need no agreement of the clocks. */
+export interface SegmentAge {
+  /** The time since the segment's last append. */
+  readonly appendAgeMs: number
+  /** The time since the segment's creation. */
+  readonly creationAgeMs: number
+  /** Whether the copied batches are the first of the segment. */
+  readonly isFromStart: boolean
+}
+
+/** The offset of a batch, the current time, and the time of the leader's append if the batch is copied later. */
+interface Stamp {
+  readonly baseOffset: number
+  readonly nowMs: number
+  readonly copiedAppendMs: number | null
+}
 
 export class Log {
   readonly directory: string
@@ -295,23 +312,42 @@ export class Log {
    */
   append(source: Buffer, at: number, options: { leaderEpoch: number; appendTimeMs: number }): number {
     const baseOffset = this.logEndOffset
-    const stamp = { baseOffset, nowMs: options.appendTimeMs }
+    const stamp = { baseOffset, nowMs: options.appendTimeMs, copiedAppendMs: null }
     const chunk = this.#put(source, at, stamp)
     assignOffset(chunk.buffer, chunk.usedBytes, baseOffset, options.leaderEpoch)
     this.#publish(chunk, stamp)
     return baseOffset
   }
 
-  /** Like `append`, but the batch keeps the offset and epoch that the leader assigned. */
-  appendAsFollower(source: Buffer, at: number): void {
+  /**
+   * Like `append`, but the batch keeps the offset and epoch that the leader assigned. With `age`, it also keeps its
+   * age. The first batch of the leader's segment then begins a segment here too, so that both expire together.
+   */
+  appendAsFollower(source: Buffer, at: number, age: SegmentAge | null = null): void {
     const baseOffset = batchBaseOffset(source, at)
     assert(baseOffset >= this.logEndOffset, 'A replicated batch must begin at or after the log end offset')
-    const stamp = { baseOffset, nowMs: this.#clock.wallMs() }
+    const nowMs = this.#clock.wallMs()
+    if (age?.isFromStart) this.roll()
+    const stamp = { baseOffset, nowMs, copiedAppendMs: age && nowMs - age.appendAgeMs }
     this.#publish(this.#put(source, at, stamp), stamp)
+    const { active } = this.#segments
+    if (age !== null) active.createdMs = Math.min(active.createdMs, nowMs - age.creationAgeMs)
+  }
+
+  /**
+   * Returns the age of the segment that has the records from `offset` up to `endOffset`, for a follower that has just
+   * read them. Throws DiskError.
+   */
+  ageOf({ offset, endOffset }: { readonly offset: number; readonly endOffset: number }): SegmentAge {
+    const segment = this.#segments.holding(endOffset - 1)
+    const time = deletionTime(this.#clock)
+    const ageOf = (timeMs: number): number => Math.max(0, Math.floor(deletionMsOf(timeMs, time) - timeMs))
+    const appendAgeMs = segment.writtenBytes < segment.bytes ? 0 : ageOf(segment.lastChangeMs)
+    return { appendAgeMs, creationAgeMs: ageOf(segment.createdMs), isFromStart: offset <= segment.baseOffset }
   }
 
   /** Copies the batch into the free space of a tail chunk. Rolls the active segment first if it is full. */
-  #put(source: Buffer, at: number, stamp: { baseOffset: number; nowMs: number }): TailChunk {
+  #put(source: Buffer, at: number, stamp: Stamp): TailChunk {
     this.#state.assertUsable()
     const bytes = batchSize(source, at)
     assert(at + bytes <= source.length, 'The source buffer must contain the complete batch')
@@ -322,19 +358,22 @@ export class Log {
     }
     const { active } = this.#segments
     // If the indexes cannot hold the batch, the roll cannot be deferred.
-    if (this.#isFullFor(batch, stamp.nowMs) && (this.#prepareRoll() || !canHold(active, batch))) {
+    if (this.#isFullFor(batch, stamp) && (this.#prepareRoll() || !canHold(active, batch))) {
       this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), stamp.nowMs)
     }
     const chunk = this.#tail.chunkFor(bytes)
     source.copy(chunk.buffer, chunk.usedBytes, at, at + bytes)
     this.#state.extendTo(batch.lastOffset + 1)
-    this.#segments.active.add(batch, this.#settings.indexIntervalBytes)
+    const segment = this.#segments.active
+    if (segment.bytes === 0 && this.#settings.agesByAppend) segment.createdMs = stamp.nowMs
+    segment.copiedAppendMs = stamp.copiedAppendMs
+    segment.add(batch, this.#settings.indexIntervalBytes)
     return chunk
   }
 
-  #isFullFor(batch: IndexedBatch, nowMs: number): boolean {
+  #isFullFor(batch: IndexedBatch, stamp: Stamp): boolean {
     try {
-      return mustRoll(this.#segments.active, batch, this.#settings, nowMs)
+      return mustRoll(this.#segments.active, batch, this.#settings, stamp)
     } catch (error) {
       if (!(error instanceof CorruptLogError)) throw error
       this.#writer.fail('append to', error)
@@ -343,7 +382,7 @@ export class Log {
   }
 
   /** Makes the batch that `#put` has copied into the chunk visible to readers. */
-  #publish(chunk: TailChunk, { baseOffset, nowMs }: { baseOffset: number; nowMs: number }): void {
+  #publish(chunk: TailChunk, { baseOffset, nowMs }: Stamp): void {
     const from = chunk.usedBytes
     this.leaderEpochs.assign(batchLeaderEpoch(chunk.buffer, from), baseOffset)
     const isMarker = isControl(batchAttributes(chunk.buffer, from))
@@ -457,7 +496,10 @@ export class Log {
     this.#tail.noteReader()
     if (offset >= request.maxOffset || offset === this.logEndOffset) return noRecords('end')
     if (offset >= this.#tail.startOffset) {
-      const lease = this.#tail.read(request)
+      const next = request.isWithinSegment ? this.#segments.after(this.#segments.holding(offset)) : undefined
+      const lease = this.#tail.read(
+        next ? { ...request, maxOffset: Math.min(request.maxOffset, next.baseOffset) } : request,
+      )
       if (lease !== null) return lease
       this.#writer.writeNow()
       this.#state.throwIfFailed()
@@ -714,7 +756,7 @@ function hasFreeSpace(disk: Disk, directory: string): boolean {
 const POSITION_MAX = 0x7fff_ffff
 
 /** Whether the log must roll before it appends the batch. Applies Kafka's rules, in Kafka's order. */
-function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, nowMs: number): boolean {
+function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, stamp: Stamp): boolean {
   if (batch.lastOffset - active.baseOffset > RELATIVE_OFFSET_MAX) return true
   if (active.bytes === 0) return false
   if (active.bytes > settings.segmentBytes - batch.bytes) return true
@@ -722,8 +764,10 @@ function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, n
   // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll
   // within a second.
   const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
-  const coveredMs = areInMs && !settings.agesByAppend ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
-  if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true
+  const coveredMs =
+    areInMs && !settings.agesByAppend ? batch.maxTimestamp - firstTimestamp : stamp.nowMs - active.createdMs
+  // A copy rolls where its leader did.
+  if (stamp.copiedAppendMs === null && coveredMs > settings.segmentMs - settings.segmentJitterMs) return true
   const offsetEntriesMax = Math.floor(settings.segmentIndexBytes / OFFSET_ENTRY_BYTES)
   const timeEntriesMax = Math.floor(settings.segmentIndexBytes / TIME_ENTRY_BYTES)
   // The last slot of the time index is reserved for the entry that seals the segment.

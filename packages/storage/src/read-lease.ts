@@ -38,6 +38,8 @@ export interface ReadRequest {
    * `ReadObserver.isCheckedAt`.
    */
   readonly isChecked?: boolean
+  /** Whether a read from memory also ends with the segment in which it begins. */
+  readonly isWithinSegment?: boolean
 }
 
 /**

@@ -7,10 +7,10 @@
  *
  * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
  * 2. size, if the policy contains delete: the log is still at least `retention.bytes` in size without the segment.
- * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record
- *    has a timestamp, or with `retention.time.basis=append`, the file's modification time is used. While the clock is
- *    in doubt, the segment must also be that old by the deletion time, or have been unchanged for that much running
- *    time.
+ * 3. time, if the policy contains delete: the segment's last append, which is its file's modification time, is older
+ *    than `retention.ms`. With `retention.time.basis=timestamp`, its largest timestamp is used, if it has one. While
+ *    the clock is in doubt, the segment must also be that old by the deletion time, or have been unchanged for that
+ *    much running time.
  *
  * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the
  * active segment is retained.

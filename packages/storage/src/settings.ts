@@ -2,7 +2,7 @@
 export interface LogSettings {
   /** `segment.bytes`: a batch that would make the active segment larger than this goes into a new segment. */
   readonly segmentBytes: number
-  /** `segment.ms`: the maximum time span between the record timestamps of one segment. */
+  /** `segment.ms`: the maximum time span of one segment, by its appends (`agesByAppend`) or else its timestamps. */
   readonly segmentMs: number
   /**
    * Subtracted from `segmentMs`. Random for each log, in [0, segment.jitter.ms), so that logs do not roll at the same
@@ -31,8 +31,8 @@ export interface LogSettings {
    */
   readonly writeCaching: boolean
   /**
-   * `retention.time.basis=append`: a segment's age is that of its last append, regardless of the timestamps of its
-   * records.
+   * `retention.time.basis=append`: a segment's age is that of its last append, however old the timestamps of its
+   * records are.
    */
   readonly agesByAppend: boolean
   /**

@@ -31,7 +31,6 @@ const STEPS: readonly Step[] = [
   { page: 'security', block: 'acl list', prints: /User:bob/ },
   { page: 'configuration', block: 'broker alter', prints: /max\.connections +500/ },
   { page: 'monitoring', block: 'telemetry set' },
-  { page: 'storage', block: 'retention.time.basis' },
   { page: 'console', block: 'api/v1/topics', prints: /"offset":0/ },
   { page: 'command-line', block: 'top --once', before: BILLING, omit: /jq/, prints: /billing/ },
   { page: 'troubleshooting', block: '--under-replicated' },

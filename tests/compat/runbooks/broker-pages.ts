@@ -146,7 +146,7 @@ export async function storage(page: ManualPage): Promise<void> {
   await using broker = await startBroker(page)
   page.substitute('/var/lib/ottla', page.directory.of('data'))
   await createTopic(broker, { name: 'orders' }, THREE_RECORDS)
-  for (const part of ['broker disks', 'retention.ms', 'retention.time.basis', 'cleanup.policy']) await page.run(part)
+  for (const part of ['broker disks', 'retention.ms', 'cleanup.policy']) await page.run(part)
 }
 
 export async function schemaRegistry(page: ManualPage): Promise<void> {

@@ -28,7 +28,6 @@ const SHOWN_MS = {
   'disk-hung': UNTIL_RECOVERY,
   'disk-slow': UNTIL_RECOVERY,
   'diskless-cache': UNTIL_RECOVERY,
-  'expired-records': 60 * MINUTE_MS,
   'file-deletion': 15 * MINUTE_MS,
   'internal-topics': MINUTE_MS,
   journal: 5 * MINUTE_MS,

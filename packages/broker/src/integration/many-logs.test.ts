@@ -63,7 +63,8 @@ test('a serving broker never syncs the file system, although many logs are creat
   await fixture.createTopic(await fixture.connect(), 't', { partitions: 200, configs: { 'segment.ms': '1000' } })
   using client = await fixture.connect({ allowsDelay: true })
   for (let round = 0; round < 3; round++) {
-    const records = batchOf({ records: [{ timestampMs: NOW_MS + round * 2000 }] })
+    time.jumpWall(2000)
+    const records = batchOf({ records: [{ timestampMs: time.wallMs() }] })
     const partitionData = Array.from({ length: 200 }, (_, index) => ({ index, records }))
     const request = { acks: -1, timeoutMs: 30_000, topicData: [{ name: 't', partitionData }] }
     await time.until(client.request(Produce, 9, request))

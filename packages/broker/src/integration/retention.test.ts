@@ -28,10 +28,14 @@ const FIRST_CHECK_MS = 30_000
 const INTERVAL_MS = 300_000
 const EARLIEST = -2
 const RESOURCE = { topic: 2, broker: 4 } as const
+/** The tests give each record its age by its timestamp. */
+const BY_TIMESTAMP = { 'log.retention.time.basis': 'timestamp' }
 
 async function open(configs: Settings = {}, settings: Settings = {}) {
   // Raise the idle timeout, because the client is idle for days in these tests.
-  const fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1', ...settings } })
+  const fixture = await BrokerFixture.start({
+    settings: { ...BY_TIMESTAMP, 'connections.max.idle.ms': '-1', ...settings },
+  })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs })
   return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }

@@ -418,7 +418,11 @@ test('a broker restarted without an object store applies retention.bytes to tier
 })
 
 test('local.retention.ms is measured from the segment roll time if records have future timestamps', async () => {
-  await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '20000' })
+  await using opened = await open({
+    'retention.time.basis': 'timestamp',
+    'local.retention.bytes': '-2',
+    'local.retention.ms': '20000',
+  })
   const { fixture, client } = opened
   const timestampMs = NOW_MS + 1_800_000
   for (let index = 0; index < 3; index++) {

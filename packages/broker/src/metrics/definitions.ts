@@ -126,9 +126,6 @@ const STORAGE = {
   ottla_log_sync_failures_total: counter('Fsyncs that failed.'),
   ottla_log_deleted_segments_total: counter('Segments deleted by retention.', { reason: 'start_offset, size, time' }),
   ottla_log_deleted_bytes_total: counter('Size of the segments deleted by retention.'),
-  ottla_log_expired_on_arrival_records_total: counter(
-    'Accepted records whose timestamps were already older than retention.ms.',
-  ),
   ottla_log_removals_waiting: gauge('Deleted segments and topics whose files are not removed yet.'),
   ottla_disk_free_bytes: gauge('Free space on the disk of the log directory.', DIRECTORY),
   ottla_disk_total_bytes: gauge('Size of the disk of the log directory.', DIRECTORY),

@@ -390,14 +390,13 @@ function cleanings(cleaner: LogCleaner): string {
   ].join('')
 }
 
-function deletions({ retention, appendEvents, removalCount }: Partitions): string {
+function deletions({ retention, removalCount }: Partitions): string {
   const segments = RETENTION_REASONS.map(
     (reason): Sample => [{ reason: reason.replace(' ', '_') }, retention.deletedSegments[reason].value],
   )
   return [
     metric('ottla_log_deleted_segments_total', segments),
     metric('ottla_log_deleted_bytes_total', retention.deletedBytes.value),
-    metric('ottla_log_expired_on_arrival_records_total', appendEvents.expired.records.value),
     metric('ottla_log_removals_waiting', removalCount),
   ].join('')
 }

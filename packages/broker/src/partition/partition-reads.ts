@@ -9,17 +9,19 @@ import { batchesIn, endOffsetOf } from '@ottla/protocol/records'
 import {
   type AbortedTransaction,
   CorruptLogError,
+  endOffsetOfLease,
   type FetchLease,
   type Log,
   type RangeLease,
   type ReadFault,
   type ReadLease,
   type ReadObserver,
+  type SegmentAge,
 } from '@ottla/storage'
 import type { FetchWaiters } from './leader/fetch-waiters.ts'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { PartitionStorage } from './partition-storage.ts'
-import { isStorageFailure, remedyFor } from './storage/storage-failures.ts'
+import { isStorageFailure, nullOnStorageFailure, remedyFor } from './storage/storage-failures.ts'
 
 /**
  * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to
@@ -106,9 +108,20 @@ export class PartitionReads implements ReadObserver {
   read(request: ReadRequest, reader: Reader = 'consumer'): ReadLease | Promise<ReadLease> {
     const { maxOffset = Infinity } = request
     const read: LogRead = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
-    if (reader === 'follower') return this.#partition.log.read(read)
+    if (reader === 'follower') return this.#partition.log.read({ ...read, isWithinSegment: this.#isDated(read.offset) })
     if (reader === 'committed consumer') read.needsAborted = true
     return this.#partition.storage.read(read)
+  }
+
+  /** The age of the records that a follower has just read from `offset`, or null if they count as new. */
+  ageOf(lease: FetchLease, offset: number): SegmentAge | null {
+    if (lease.parts.length === 0 || !this.#isDated(offset)) return null
+    return nullOnStorageFailure(() => this.#partition.log.ageOf({ offset, endOffset: endOffsetOfLease(lease) }))
+  }
+
+  /** Only a follower that is catching up reads committed records, so an in-sync follower costs nothing. */
+  #isDated(offset: number): boolean {
+    return offset < this.#partition.highWatermark && this.#partition.log.settings.agesByAppend
   }
 
   /**

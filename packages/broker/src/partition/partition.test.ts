@@ -4,13 +4,11 @@ import { deferred } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import type { PartitionImage } from '@ottla/metadata'
 import { assignOffset } from '@ottla/protocol/records'
-import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { DIRECTORY, LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER, PartitionFixture } from '../testing/partition-fixture.ts'
 import { OutOfSpaceError } from './follower/followed-partition.ts'
 import { rejectBatch } from './leader/batch-validation.ts'
-import type { ExpiredAppends } from './leader/expired-appends.ts'
-import type { AppendEvents } from './leader/leader-appends.ts'
 import { sentBatchOf } from './leader/rejected-batches.ts'
 import type { DisklessRecords, StoringBatch } from './remote/diskless-records.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
@@ -700,21 +698,10 @@ test('a lost transaction marker is logged', async () => {
   )
 })
 
-test('expired appends are counted until the retention changes, and new settings reach the log', async () => {
-  const events: unknown[] = []
-  const expired = {
-    add: (topic: string, batch: object) => void events.push({ topic, ...batch }),
-    forget: (topic: string) => void events.push(`forget ${topic}`),
-  } as ExpiredAppends
-  const one = await PartitionFixture.open({
-    rules: rulesOf({ 'retention.ms': '1000' }),
-    cluster: { appendEvents: { expired } as AppendEvents },
-  })
-  one.partition.configure(rulesOf({ 'retention.ms': '1000' }), { ...one.parts.settings, writeCaching: true })
+test('new settings reach the log', async () => {
+  const one = await PartitionFixture.open({})
+  one.partition.configure(rulesOf({}), { ...one.parts.settings, writeCaching: true })
   assert.equal(one.partition.log.isCaching, true)
-  one.append(1, { timestampsMs: [NOW_MS - 5000] })
-  one.partition.configure(rulesOf({ 'retention.ms': '9000' }), one.parts.settings)
-  assert.deepEqual(events, [{ topic: 't', records: 1, ageMs: 5000 }, 'forget t'])
 })
 
 test('the disk reserve and the traffic count only the batch, not the rest of its request', async () => {

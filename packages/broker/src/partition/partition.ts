@@ -480,7 +480,6 @@ export class Partition implements FollowedPartition {
     this.#rules = rules
     this.log.configure(settings)
     this.tiering.rulesChanged(before)
-    if (rules.expiresAfterMs !== before.expiresAfterMs) this.#ports.appendEvents.expired.forget(this.topicName)
     this.#leader?.configure(rules)
   }
 

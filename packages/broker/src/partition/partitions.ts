@@ -15,7 +15,6 @@ import type { DirectoryMonitor } from './health/directory-state.ts'
 import { SuccessorRequest } from './health/successor-request.ts'
 import { SyncMeter } from './health/sync-meter.ts'
 import { type Held, lowerCheckpoints, noteOffsets, topicAndIndexOf } from './held-partitions.ts'
-import { AppendEvents } from './leader/leader-appends.ts'
 import { RejectedBatches } from './leader/rejected-batches.ts'
 import { GuardTable } from './leader/transaction-guards.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
@@ -77,7 +76,6 @@ export class Partitions implements AsyncDisposable {
   readonly #removals: DelayedRemovals
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
-  readonly appendEvents: AppendEvents
   readonly guardTable: GuardTable
   readonly rejectedBatches: RejectedBatches
   readonly #deletionGate: DeletionGate
@@ -149,7 +147,6 @@ export class Partitions implements AsyncDisposable {
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
     this.#deletionGate = new DeletionGate({ ...options, confirm })
-    this.appendEvents = new AppendEvents(options)
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.syncMeters = new Map(options.directories.map((one) => [one, new SyncMeter(one.path, options)]))
@@ -193,7 +190,6 @@ export class Partitions implements AsyncDisposable {
       clock: options.clock,
       timers: options.timers,
       probes: options.probes,
-      appendEvents: this.appendEvents,
       guardTable: this.guardTable,
       rejectedBatches: this.rejectedBatches,
       deletionGate: this.#deletionGate,
@@ -536,7 +532,6 @@ export class Partitions implements AsyncDisposable {
   #removeTopic(topic: TopicImage): void {
     const held = this.#held.get(topic.id) ?? []
     this.#held.delete(topic.id)
-    this.appendEvents.expired.forget(topic.name)
     const unopened = topic.partitions.map(({ index }) => index).filter((index) => this.#opener.forget(topic, index))
     this.#discardUnopened(
       topic,

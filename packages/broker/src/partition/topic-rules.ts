@@ -38,7 +38,6 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
   const compression = compressionOf(config.text('compression.type'))
   const compacted = config.compacted && !isTiered(topic, config)
   const isMirror = topic.configs.has('mirror.link')
-  const expires = config.deleted && config.retentionMs >= 0 && !agesByAppend(config)
   return {
     append: {
       maxMessageBytes: config.number('max.message.bytes'),
@@ -56,7 +55,6 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     compacted,
     deletable: config.deleted || !compacted,
     isMirror,
-    expiresAfterMs: expires ? config.retentionMs : Number.POSITIVE_INFINITY,
     minInSyncReplicas: config.number('min.insync.replicas'),
     throttle: {
       leader: throttledReplicas(config.list('leader.replication.throttled.replicas')),
@@ -146,8 +144,9 @@ export function logSettings(
   }
 }
 
+/** A topic that is only compacted has no retention, and rolls its segments by their timestamps, as in Kafka. */
 function agesByAppend(config: TopicConfig): boolean {
-  return config.text('retention.time.basis') === 'append'
+  return config.deleted && config.text('retention.time.basis') === 'append'
 }
 
 function compressionOf(value: string | null): Codec | 'producer' {

@@ -2,7 +2,6 @@
 import { NodeNetwork } from '@ottla/base/network'
 import type { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import type { BrokerSession } from '../cluster/membership/broker-session.ts'
-import { AppendEvents } from '../partition/leader/leader-appends.ts'
 import { RejectedBatches } from '../partition/leader/rejected-batches.ts'
 import { GuardTable } from '../partition/leader/transaction-guards.ts'
 import type { PartitionPorts } from '../partition/partition.ts'
@@ -28,7 +27,7 @@ export function noCluster(): ClusterPorts {
   }
 }
 
-export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
+export function aloneInCluster({ time }: LogFixture): PartitionPorts {
   return {
     brokerId: 1,
     clock: time,
@@ -44,7 +43,6 @@ export function aloneInCluster({ time, logger }: LogFixture): PartitionPorts {
     lowerCheckpoints: unexpected,
     advanceLogStart: unexpected,
     deletionGate: { permits: async () => true },
-    appendEvents: new AppendEvents({ clock: time, logger }),
     guardTable: new GuardTable(),
     rejectedBatches: new RejectedBatches(time),
     logStartMoved: unexpected,

@@ -115,7 +115,7 @@ function retainsAsLong(key: string, text: string, inForce: ImageSources['ofFiles
   const definition = BROKER_KEYS.get(key)
   if (definition === undefined || violation(definition, text) !== null || /^log\.local\.|interval/.test(key))
     return false
-  if (key === 'log.retention.time.basis') return true
+  if (key === 'log.retention.time.basis') return text === 'append'
   const limitOf = (name: string, value: string | null): number =>
     Number(value) < 0 ? Number.POSITIVE_INFINITY : Number(value) * (RETENTION_UNITS_MS.get(name) ?? 1)
   const synonyms = RETENTION_UNITS_MS.has(key) ? [...RETENTION_UNITS_MS.keys()] : [key]

@@ -89,10 +89,10 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
     "启用分层存储：已关闭的日志段上传到对象存储，超出本地保留范围后仍保存在那里。",
   "The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.":
     "分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。",
-  "A segment is deleted when its newest record is older than this; -1 for no limit.":
-    "日志段中最新的消息早于这段时间时，删除该日志段；-1 表示从不删除。",
-  "What retention.ms applies to: \"timestamp\" is the newest timestamp in a segment, as in Kafka; \"append\" is the time of its last append, which protects a backfill of old records.":
-    "retention.ms 以什么时间为准：“timestamp”是日志段中最新的时间戳，与 Kafka 相同；“append”是日志段最后一次追加的时间，可保护回填的旧消息。",
+  "A segment is deleted this long after its last append (see retention.time.basis); -1 for no limit.":
+    "日志段最后一次追加后经过这段时间即被删除（参见 retention.time.basis）；-1 表示从不删除。",
+  "What retention.ms applies to: \"append\" is the time of the last append to a segment; \"timestamp\" is its newest timestamp, as in Kafka, so that old records expire as soon as they arrive.":
+    "retention.ms 以什么时间为准：“append”是日志段最后一次追加的时间；“timestamp”是日志段中最新的时间戳，与 Kafka 相同，此时旧消息一到达就会过期。",
   "The maximum size of a segment. The log rolls to a new segment before it exceeds this.":
     "日志段在超过这个大小之前关闭，并开始新的日志段。",
   "The maximum size of the offset index and of the time index of a segment. A full index rolls the segment.":

@@ -41,14 +41,6 @@ test('a hold is the only problem that is shown, because the remedies for its sym
   )
 })
 
-test('names a topic that has accepted expired records once, with the remedy', () => {
-  const failure = { task: 'expired-records', subject: 'orders', message: '', durationMs: 0 }
-  const failures = [1, 2].map((nodeId) => ({ ...failure, nodeId }))
-  const problem = problemsOf({ topics: [], brokers: [], directories: [], silent: [], failures }).at(-1)!
-  assert.match(problem.message, /^Topic orders has accepted records that are older than retention.ms/)
-  assert.match(problem.advice!, /ottla topic alter orders --set retention.time.basis=append$/)
-})
-
 for (const [what, isr, offline, minimum, expected] of [
   ['at min ISR', [1, 2], [[], []], 2, /^warning: .* under-replicated.$/],
   ['under min ISR', [1], [[], []], 2, /^error: .* acks=all fail in 2 partitions under min ISR.$/],

@@ -298,7 +298,6 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
       message: `Background task ${task} is failing on broker ${nodeId}: ${reason}`,
       advice: task === 'link' ? `Run: ottla link describe ${subject.split(' ')[0]}` : 'Check the broker log.',
       page: '/brokers',
-      ...(task === 'expired-records' && expiredRecords([...new Set(all.map((one) => one.subject))])),
       code: 'task-failing',
       values: { broker: String(nodeId), task, reason },
       durationMs,
@@ -319,16 +318,6 @@ function conditionOf(task: string, all: readonly TaskFailure[]): Finding {
     page: '/brokers',
     code: 'task-failing',
     values: { broker: ids.join(', '), task, reason },
-  }
-}
-
-function expiredRecords(topics: readonly string[]): Pick<Finding, 'message' | 'advice' | 'page'> {
-  const topic = topics[0]!
-  const which = topics.length === 1 ? `Topic ${topic} has` : `${topics.length} topics, including ${topic}, have`
-  return {
-    message: `${which} accepted records that are older than retention.ms, so retention may delete them at once.`,
-    advice: `To keep such records, run: ottla topic alter ${topic} --set retention.time.basis=append`,
-    page: `/topics/${encodeURIComponent(topic)}`,
   }
 }
 

@@ -72,6 +72,11 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         compactedOffset:      int64.tag(10_000, 12).default(-1).ignorable(),
         cleanOffset:          int64.tag(10_001, 12).default(-1).ignorable(),
         recoveredEpoch:       int32.tag(10_002, 12).default(-1).ignorable(),
+        segmentAge:           struct({
+          appendAgeMs:   int64.default(-1),
+          creationAgeMs: int64.default(-1),
+          isFromStart:   bool.default(false),
+        }).tag(10_003, 12).ignorable(),
         records:              records.nullable(),
       }),
     }),

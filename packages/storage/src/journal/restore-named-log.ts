@@ -40,19 +40,21 @@ export class LogReplay {
       this.#segments.add(segment)
       await this.#using(segment, async (file, directory) => {
         if (this.copies.get(directory)?.mismatch) return
+        const { disk, clock } = this.#options
+        const before = disk.stat(file.path)
         this.copies.set(directory, { mismatch: await restoreSegment(file, own), lastSegment: segment })
+        // A segment that already had the batches keeps its age. See `LogFiles.changed`.
+        if (before?.size === file.size()) disk.setModified(file.path, before.modifiedMs)
+        else if (clock?.isCorrected === true) disk.setModified(file.path, clock.wallMs())
       })
     }
   }
 
   /** Makes all written entries durable. */
   async finish(): Promise<void> {
-    const { disk, syncs, logger, clock } = this.#options
-    const nowMs = clock?.wallMs() ?? 0
+    const { disk, syncs, logger } = this.#options
     for (const offset of this.#segments) {
       await this.#using(offset, async (file, directory) => {
-        // See `LogFiles.changed`.
-        if (clock?.isCorrected === true) disk.setModified(file.path, nowMs)
         // Hundreds of logs wait here together, without descriptors. If the segment is renamed meanwhile, the replay
         // fails and is retried.
         file.close()

@@ -174,6 +174,7 @@ class Recovery {
       await this.#restartEmpty(logEndOffset)
       logEndOffset = logStartOffset
     }
+    this.#segments.at(-1)!.estimateCreation()
     const areSomeRemoved = this.#derived.snapshots.removeBeyond(logEndOffset)
     if (!this.#options.retainsEarlierEpochs) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
     const isRenamed = await this.#saveEpochs()

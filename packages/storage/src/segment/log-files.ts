@@ -47,12 +47,18 @@ export class LogFiles {
     return this.#clock?.monotonicMs() ?? Number.POSITIVE_INFINITY
   }
 
+  /** Without a clock, no time is in the future. */
+  wallMs(): number {
+    return this.#clock?.wallMs() ?? Number.POSITIVE_INFINITY
+  }
+
   /**
-   * Called after a change of a segment's file, because retention may measure its age by the modification time. Throws
-   * DiskError.
+   * Called after a change of a segment's file, because retention may measure its age by the modification time.
+   * `appendedMs` is the time of the segment's last append, or null for now. Throws DiskError.
    */
-  changed(segment: { readonly logPath: string }): void {
-    if (this.#clock?.isCorrected === true) this.disk.setModified(segment.logPath, this.#clock.wallMs())
+  changed(segment: { readonly logPath: string }, appendedMs: number | null): void {
+    if (appendedMs !== null || this.#clock?.isCorrected === true)
+      this.disk.setModified(segment.logPath, appendedMs ?? this.wallMs())
   }
 
   /**

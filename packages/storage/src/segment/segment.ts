@@ -78,8 +78,10 @@ export class Segment {
   /** The segment's size at the last recovery checkpoint, and the monotonic time of that checkpoint. */
   checkpointedBytes = 0
   checkpointedMs = 0
-  /** When the segment was created. Used if its records have no timestamps. */
+  /** When the segment was created. If it ages by append, when it received its first batch, from which `segment.ms` counts. */
   createdMs = 0
+  /** When the leader appended the last batch, if a follower has copied that batch later. Otherwise null. */
+  copiedAppendMs: number | null = null
   /** The monotonic time of the last write, or else that at which this process first saw the segment. */
   unchangedSinceMs: number
   /** Whether the segment was used since OpenSegments last checked it. */
@@ -107,7 +109,7 @@ export class Segment {
   #largestTimestamp: number | null = null
   /**
    * The modification time of the segment file, which is the time of its last append. Compaction preserves it. Null if
-   * it must be read again.
+   * it must be read first.
    */
   #lastChangeMs: number | null = null
   /** The largest timestamp of the first batch; null if it must be read first, −1 if it has none. */
@@ -340,10 +342,10 @@ export class Segment {
     this.recent = true
     const file = this.#file ?? this.#open()
     file.write(bytes, this.writtenBytes)
-    this.#logFiles.changed(this)
+    this.#logFiles.changed(this, this.copiedAppendMs)
     this.unchangedSinceMs = this.#logFiles.monotonicMs()
     this.writtenBytes += bytes.length
-    this.#lastChangeMs = null
+    this.#lastChangeMs = this.copiedAppendMs ?? this.#logFiles.wallMs()
     assert(this.writtenBytes <= this.bytes, 'The written size must not exceed the appended size')
     if (this.activeIndexes.unflushedBytes > UNFLUSHED_INDEX_BYTES_MAX) this.flushIndexes().forEach(closeFile)
   }
@@ -456,7 +458,26 @@ export class Segment {
 
   /** The timestamp that retention (retention.ts) uses, or null if `learnRetentionTime` must read it first. */
   get retentionTimeMs(): number | null {
-    return this.#logFiles.agesByAppend ? this.#lastChangeMs : this.#newestRecordMs
+    if (!this.#logFiles.agesByAppend) return this.#newestRecordMs
+    const { largestTimestamp } = this
+    if (largestTimestamp === null || this.#lastChangeMs === null) return null
+    // A later timestamp that has passed shows that the file's time may be too early, for example from a wrong clock.
+    const hasPassed = largestTimestamp <= this.#logFiles.wallMs()
+    return hasPassed ? Math.max(this.#lastChangeMs, largestTimestamp) : this.#lastChangeMs
+  }
+
+  /** The time of the last write. Throws DiskError. */
+  get lastChangeMs(): number {
+    this.#lastChangeMs ??= this.#logFiles.disk.stat(this.logPath)?.modifiedMs ?? this.#logFiles.wallMs()
+    return this.#lastChangeMs
+  }
+
+  /**
+   * Estimates `createdMs` from the first batch, because only a clean close stores it. For a backfill the estimate is
+   * too early, which costs one early roll. Throws like `firstTimestamp`.
+   */
+  estimateCreation(): void {
+    if (this.bytes > 0 && this.firstTimestamp >= 0) this.createdMs = Math.min(this.createdMs, this.firstTimestamp)
   }
 
   get #newestRecordMs(): number | null {
@@ -488,8 +509,10 @@ export class Segment {
     assert(position <= this.bytes || position <= file.size(), 'Truncation must not extend a segment')
     this.#logFiles.openSegments.ranges.truncating(this.path(LOG_SUFFIX), position)
     if (position < file.size()) {
+      // The remaining batches keep their age.
+      const { lastChangeMs } = this
       file.truncate(position)
-      this.#logFiles.changed(this)
+      this.#logFiles.changed(this, lastChangeMs)
     }
     this.readEnds = null
     this.checked?.forgetFrom(position)

@@ -47,10 +47,9 @@ const TIERED = { 'remote.storage.enable': 'true', 'cleanup.policy': 'delete' }
 const MIRROR = { 'mirror.link': 'east', 'mirror.source.id': TOPIC_ID }
 const PROMOTED = { ...MIRROR, 'mirror.promote': 'now' }
 const POLICY = 'cleanup.policy'
-const BASIS = 'retention.time.basis'
-const APPEND = { [BASIS]: 'append' }
-const NEEDS_5 =
-  /^UNSUPPORTED_VERSION Cannot set (log.)?retention.time.basis: .*run: ottla cluster features --set ottla.metadata=5$/
+const VALIDATION = 'confluent.key.schema.validation'
+const VALIDATED = { [VALIDATION]: 'true' }
+const NEEDS_3 = /^UNSUPPORTED_VERSION Cannot set confluent.key.schema.validation: .* --set ottla.metadata=3$/
 
 const TOPICS: readonly [
   rule: string,
@@ -152,9 +151,9 @@ const TOPICS: readonly [
     [set('mirror.link', 'west')],
     /^INVALID_CONFIG Cannot change mirror.link/,
   ],
-  ['a setting is rejected below its level', {}, [set(BASIS, 'append')], NEEDS_5, { level: 4 }],
-  ['a setting is accepted at its level', {}, [set(BASIS, 'append')], APPEND],
-  ['a default needs no level', APPEND, [set(BASIS, 'timestamp')], { [BASIS]: 'timestamp' }, { level: 4 }],
+  ['a setting is rejected below its level', {}, [set(VALIDATION, 'true')], NEEDS_3, { level: 2 }],
+  ['a setting is accepted at its level', {}, [set(VALIDATION, 'true')], VALIDATED],
+  ['a default needs no level', VALIDATED, [set(VALIDATION, 'false')], { [VALIDATION]: 'false' }, { level: 2 }],
   [
     'a default needs no level in capitals',
     {},
@@ -164,26 +163,26 @@ const TOPICS: readonly [
   ],
   [
     'a stored default does not admit another value',
-    { [BASIS]: 'timestamp' },
-    [set(BASIS, 'append')],
-    NEEDS_5,
-    { level: 4 },
+    { [VALIDATION]: 'false' },
+    [set(VALIDATION, 'true')],
+    NEEDS_3,
+    { level: 2 },
   ],
   [
     'a setting that was stored below its level blocks no other change',
-    APPEND,
+    VALIDATED,
     [set('retention.ms', '1')],
-    { ...APPEND, 'retention.ms': '1' },
-    { level: 4 },
+    { ...VALIDATED, 'retention.ms': '1' },
+    { level: 2 },
   ],
   [
     'a setting that was stored below its level can be repeated',
-    APPEND,
-    [set(BASIS, 'append'), set('retention.ms', '1')],
-    { ...APPEND, 'retention.ms': '1' },
-    { level: 4, complete: true },
+    VALIDATED,
+    [set(VALIDATION, 'true'), set('retention.ms', '1')],
+    { ...VALIDATED, 'retention.ms': '1' },
+    { level: 2, complete: true },
   ],
-  ['a setting that was stored below its level can be removed', APPEND, [unset(BASIS)], {}, { level: 4 }],
+  ['a setting that was stored below its level can be removed', VALIDATED, [unset(VALIDATION)], {}, { level: 2 }],
   [
     'tiering needs level 3',
     { [POLICY]: 'delete' },
@@ -194,8 +193,8 @@ const TOPICS: readonly [
   [
     'the highest missing level is named',
     { [POLICY]: 'delete' },
-    [set('remote.storage.enable', 'true'), set(BASIS, 'append'), set('retention.ms', '1')],
-    NEEDS_5,
+    [set('retention.time.basis', 'timestamp'), set(VALIDATION, 'true'), set('retention.ms', '1')],
+    NEEDS_3,
     { level: 2 },
   ],
   [
@@ -368,14 +367,14 @@ const RESOURCES: readonly [
     { [CORDONED]: '/c' },
   ],
   ['a cordon can be removed', 'broker', '1', { [CORDONED]: '/c' }, [unset(CORDONED)], {}],
-  ['a broker setting is rejected below its level', 'broker', '', {}, [set(`log.${BASIS}`, 'append')], NEEDS_5, 4],
   [
-    'a broker setting is accepted at its level',
+    'a broker setting is rejected below its level',
     'broker',
     '1',
     {},
-    [set(`log.${BASIS}`, 'append')],
-    { [`log.${BASIS}`]: 'append' },
+    [set('listener.security.protocol.map', 'PLAINTEXT:PLAINTEXT')],
+    /^UNSUPPORTED_VERSION .*ottla.metadata=6$/,
+    5,
   ],
   [
     'the disk reserve can be lowered while a rollback is possible, beside a setting of a later release',

@@ -31,7 +31,7 @@ const CHANGES: readonly [rule: string, before: Settings, after: Settings, reject
   [
     'the basis of the retention time is protected',
     ON,
-    { ...ON, 'retention.time.basis': 'append' },
+    { ...ON, 'retention.time.basis': 'timestamp' },
     /change retention\.time\.basis/,
   ],
   ['a request that also removes the protection is rejected', ON, { 'retention.ms': '8' }, /deletion\.protection=true/],

@@ -6,25 +6,24 @@ import { checkSettingLevels } from './setting-levels.ts'
 
 type Values = { readonly [name: string]: string }
 
-const BASIS = 'retention.time.basis'
-const [LEVEL_3, LEVEL_4, LEVEL_5] = [
-  { 'remote.storage.enable': 'true' },
-  { 'diskless.enable': 'true' },
-  { [BASIS]: 'append' },
-]
+const DISKLESS = 'diskless.enable'
+const LEVEL_3 = { 'remote.storage.enable': 'true' }
+const LEVEL_4 = { [DISKLESS]: 'true' }
+const LEVEL_6 = { 'audit.trail': 'x' }
 
 // biome-ignore format: a table
 const CHANGES: [rule: string, level: number, before: Values, after: Values, missing: [name: string, level: number] | null][] = [
   ['a setting is accepted at its level', 4, {}, LEVEL_4, null],
   ['a setting is accepted above its level', 5, {}, LEVEL_4, null],
   ['a setting is rejected below its level', 3, {}, LEVEL_4, ['diskless.enable', 4]],
-  ['a change from the default is rejected below its level', 4, { [BASIS]: 'timestamp' }, LEVEL_5, [BASIS, 5]],
-  ['a default needs no level', 1, LEVEL_5, { [BASIS]: 'timestamp' }, null],
+  ['a change from the default is rejected below its level', 3, { [DISKLESS]: 'false' }, LEVEL_4, [DISKLESS, 4]],
+  ['a default needs no level', 1, LEVEL_4, { [DISKLESS]: 'false' }, null],
+  ["Kafka's basis of retention needs no level", 1, {}, { 'retention.time.basis': 'timestamp' }, null],
   ['a default in another spelling needs no level', 1, {}, { 'diskless.enable': 'FALSE' }, null],
-  ['an unchanged value needs no level', 3, LEVEL_5, { ...LEVEL_5, ...LEVEL_3 }, null],
-  ['an unchanged value excuses no other setting', 2, LEVEL_5, { ...LEVEL_5, ...LEVEL_3 }, ['remote.storage.enable', 3]],
-  ['a removal needs no level', 1, LEVEL_5, {}, null],
-  ['the highest missing level is named', 2, {}, { ...LEVEL_3, ...LEVEL_5, ...LEVEL_4 }, [BASIS, 5]],
+  ['an unchanged value needs no level', 3, LEVEL_6, { ...LEVEL_6, ...LEVEL_3 }, null],
+  ['an unchanged value excuses no other setting', 2, LEVEL_6, { ...LEVEL_6, ...LEVEL_3 }, ['remote.storage.enable', 3]],
+  ['a removal needs no level', 1, LEVEL_6, {}, null],
+  ['the highest missing level is named', 2, {}, { ...LEVEL_3, ...LEVEL_6, ...LEVEL_4 }, ['audit.trail', 6]],
 ]
 for (const [rule, level, before, after, missing] of CHANGES) {
   test(rule, () => {

@@ -503,6 +503,8 @@ function resultOf(
     records: lease.parts,
   }
   if (divergingEpoch) response.divergingEpoch = divergingEpoch
+  const segmentAge = fetch.isFollower ? partition.reads.ageOf(lease, target.requested.readOffset) : null
+  if (segmentAge !== null) response.segmentAge = segmentAge
   return { target, partition, response, lease }
 }
 

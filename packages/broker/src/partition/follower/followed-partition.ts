@@ -3,6 +3,7 @@
  * it.
  */
 import type { Uuid } from '@ottla/metadata'
+import type { SegmentAge } from '@ottla/storage'
 import type { PartitionStorage } from '../partition-storage.ts'
 import type { ThrottledPartition } from '../throttle/throttled-replicas.ts'
 
@@ -108,4 +109,9 @@ export interface LeaderMarks extends LeaderHistory {
    */
   readonly compactedOffset?: number
   readonly cleanOffset?: number
+  /**
+   * The age of committed records, if retention counts from the append. Its fields are −1 otherwise, and if the leader's
+   * version does not report it.
+   */
+  readonly segmentAge?: SegmentAge
 }

@@ -136,8 +136,8 @@ export class FollowerRole implements FollowingLog {
     const wasEmpty = restarts || log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
       return this.#runExclusive(() => this.#lowerCleanOffset(leader.cleanOffset!))
-    if (restarts) await this.#restartLogWith(records)
-    else for (const buffer of records) this.#appendAll(buffer)
+    if (restarts) await this.#restartLogWith(records, leader)
+    else this.#appendAll(records, leader)
     if (records.length > 0) probes?.reach('follower.appended')
     if (wasEmpty && records.length > 0) this.#beginCopy(leader)
     await this.settled()
@@ -156,7 +156,7 @@ export class FollowerRole implements FollowingLog {
     if (isEmpty || leader.logStartOffset > storage.startOffset || this.#hasHigherCleanOffsetThan(leader)) return null
     if (!this.#host.admit(records.length)) return null
     try {
-      this.#appendAll(records)
+      this.#appendAll([records], leader)
       this.observeLeader(leader)
     } catch (error) {
       return Promise.reject(error)
@@ -299,13 +299,13 @@ export class FollowerRole implements FollowingLog {
     return batchBaseOffset(records, 0) < logEndOffset && batchLastOffset(records, 0) >= logEndOffset
   }
 
-  async #restartLogWith(records: readonly Buffer[]): Promise<void> {
+  async #restartLogWith(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     // The fetcher reuses the memory of the records as soon as the call has returned.
     const copied = records.map((buffer) => Buffer.from(buffer))
     await this.#runExclusive(() => this.#restartLogAt(batchBaseOffset(copied[0]!, 0)))
     // The replica may now be the leader, or follow another leader, in which case these records are discarded.
     if (!this.#host.follows(this)) return
-    for (const buffer of copied) this.#appendAll(buffer)
+    this.#appendAll(copied, leader)
   }
 
   /**
@@ -370,17 +370,20 @@ export class FollowerRole implements FollowingLog {
    * with a higher leader epoch than the followed leader's: a later leader wrote that batch, so the sender is now a
    * follower and may have truncated the records that it sent earlier (KAFKA-18723).
    */
-  #appendAll(buffer: Buffer): void {
+  #appendAll(buffers: readonly Buffer[], { segmentAge }: LeaderMarks): void {
     const { log, leaderEpoch } = this.#host
-    for (let at = 0; at < buffer.length; ) {
-      const next = nextBatchAt(buffer, at)
-      if (next === BATCH_INCOMPLETE) return
-      if (next === BATCH_MALFORMED || !checkCrc(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
-      if (batchLastOffset(buffer, at) < batchBaseOffset(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
-      if (batchLeaderEpoch(buffer, at) > leaderEpoch) throw new ProtocolError('UNKNOWN_LEADER_EPOCH')
-      if (batchBaseOffset(buffer, at) >= log.logEndOffset) log.appendAsFollower(buffer, at)
-      else if (batchLastOffset(buffer, at) >= log.logEndOffset) throw new ProtocolError('CORRUPT_MESSAGE')
-      at += batchSize(buffer, at)
+    let age = segmentAge !== undefined && segmentAge.appendAgeMs >= 0 ? segmentAge : null
+    for (const buffer of buffers) {
+      for (let at = 0; at < buffer.length; at += batchSize(buffer, at)) {
+        const next = nextBatchAt(buffer, at)
+        if (next === BATCH_INCOMPLETE) break
+        if (next === BATCH_MALFORMED || !checkCrc(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
+        if (batchLastOffset(buffer, at) < batchBaseOffset(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
+        if (batchLeaderEpoch(buffer, at) > leaderEpoch) throw new ProtocolError('UNKNOWN_LEADER_EPOCH')
+        if (batchBaseOffset(buffer, at) >= log.logEndOffset) log.appendAsFollower(buffer, at, age)
+        else if (batchLastOffset(buffer, at) >= log.logEndOffset) throw new ProtocolError('CORRUPT_MESSAGE')
+        if (age?.isFromStart) age = { ...age, isFromStart: false }
+      }
     }
   }
 

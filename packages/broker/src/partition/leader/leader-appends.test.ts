@@ -11,7 +11,7 @@ import { disklessAppends } from '../remote/diskless-appends.ts'
 import type { DisklessRecords } from '../remote/diskless-records.ts'
 import type { DiskReserve } from '../storage/disk-reserve.ts'
 import { partitionRules } from '../topic-rules.ts'
-import { AppendEvents, LeaderAppends, type LeaderRules } from './leader-appends.ts'
+import { LeaderAppends, type LeaderRules } from './leader-appends.ts'
 import type { Acks, AppendOutcome, AppendRequest, TransactionMarker } from './partition-requests.ts'
 import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 import { GuardTable } from './transaction-guards.ts'
@@ -60,12 +60,10 @@ async function leading(
     },
     transactions: { reportLostMarker: (id: number) => void events.push(`lost marker of ${id}`) },
   }
-  const appendEvents = new AppendEvents({ clock: parts.time, logger: parts.logger })
-  appendEvents.expired.add = (_, { records, ageMs }) => void events.push(`${records} expired at ${ageMs} ms`)
   const rejectedBatches = new RejectedBatches(parts.time)
   const appends = new LeaderAppends(leader, {
     partition,
-    ports: { probes, clock: parts.time, appendEvents, guardTable: new GuardTable(), rejectedBatches },
+    ports: { probes, clock: parts.time, guardTable: new GuardTable(), rejectedBatches },
     reserve,
   })
   const append = (batch: TestBatch, request: Partial<AppendRequest> = {}) => {
@@ -210,15 +208,6 @@ test('nothing is acknowledged if the log fails during the append, or has failed 
   assert.deepEqual([results.map(summary), events], [Array(3).fill('KAFKA_STORAGE_ERROR'), []])
 })
 
-test('reports a batch whose newest record is already past its retention', async () => {
-  const { events, append } = await leading({ expiresAfterMs: 5000 })
-  for (const ms of [-1, 0, NOW_MS - 5001, NOW_MS - 5000]) append({ count: 2, timestampsMs: [ms, ms] })
-  assert.deepEqual(
-    events.filter((event) => event.includes('expired')),
-    [`2 expired at ${NOW_MS} ms`, '2 expired at 5001 ms'],
-  )
-})
-
 /** An object store whose uploads the test completes. The reference that it returns is the batch itself. */
 function objectStore({ throttleMs = 0 as number | null, isTaken = true } = {}) {
   const upload = deferred<Parameters<DisklessRecords['store']>[0]>()
@@ -275,19 +264,6 @@ test('a diskless batch is rejected if this broker has become a follower during i
   leader.isOver = true
   onResult(bytes)
   assert.equal(summary(await parts.finished(storing.result)), 'NOT_LEADER_OR_FOLLOWER')
-})
-
-test('the age of a diskless batch is measured when its upload has ended', async () => {
-  const { upload, records } = objectStore()
-  const { parts, events, append } = await leading({ expiresAfterMs: 5000 }, records)
-  append({ timestampsMs: [NOW_MS] })
-  const { bytes, onResult } = await parts.finished(upload)
-  parts.time.advance(5001)
-  onResult(bytes)
-  assert.deepEqual(
-    events.filter((event) => event.includes('expired')),
-    ['1 expired at 5001 ms'],
-  )
 })
 
 test('a diskless batch is rejected while merges or uploads are too far behind', async () => {

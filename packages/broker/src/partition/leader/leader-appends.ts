@@ -7,17 +7,10 @@
  * need it.
  */
 import { assert } from '@ottla/base'
-import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import {
-  batchMaxTimestamp,
-  batchProducerEpoch,
-  batchProducerId,
-  batchRecordCount,
-  buildEndTransactionBatch,
-} from '@ottla/protocol/records'
+import { batchProducerEpoch, batchProducerId, buildEndTransactionBatch } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
 import type { IndirectAppends, PartitionStorage } from '../partition-storage.ts'
 import { BELOW_RESERVE_MESSAGE, type DiskReserve } from '../storage/disk-reserve.ts'
@@ -29,7 +22,6 @@ import {
   type ValidBatch,
   validateBatch,
 } from './batch-validation.ts'
-import { ExpiredAppends } from './expired-appends.ts'
 import type { AckRequest, AppendOutcome, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
 import type { RejectedBatches } from './rejected-batches.ts'
 import type { GuardTable, TransactionGuards } from './transaction-guards.ts'
@@ -40,8 +32,6 @@ export interface LeaderRules {
   /** Whether the topic mirrors a topic in another cluster (`mirror.link`), and so rejects producers. */
   readonly isMirror: boolean
   readonly minInSyncReplicas: number
-  /** Retention may delete a record whose timestamp is older than this. Infinity if retention ignores timestamps. */
-  readonly expiresAfterMs: number
 }
 
 /** The part of `LeaderRole` that the append path needs. */
@@ -67,19 +57,9 @@ export interface AppendingPartition {
   readonly transactions: { reportLostMarker(producerId: number): void }
 }
 
-/** Records what the operator should know about the appends of all leaders on a broker. metrics/ reads the counters. */
-export class AppendEvents {
-  readonly expired: ExpiredAppends
-
-  constructor(ports: { readonly clock: Clock; readonly logger: Logger }) {
-    this.expired = new ExpiredAppends(ports)
-  }
-}
-
 /** The part of `LeaderPorts` that the append path needs. */
 export interface AppendPorts extends WithProbes {
   readonly clock: Clock
-  readonly appendEvents: AppendEvents
   readonly guardTable: GuardTable
   readonly rejectedBatches: RejectedBatches
 }
@@ -185,16 +165,8 @@ export class LeaderAppends {
     if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#ports.probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
-    this.#reportIfExpired(batch, at, nowMs)
     this.#leader.appended(request, baseOffset)
     return { kind: 'appended', baseOffset, logAppendTimeMs }
-  }
-
-  #reportIfExpired(batch: Buffer, at: number, nowMs: number): void {
-    const timestampMs = batchMaxTimestamp(batch, at)
-    if (timestampMs < 0 || nowMs - timestampMs <= this.#leader.rules.expiresAfterMs) return
-    const expired = { records: batchRecordCount(batch, at), ageMs: nowMs - timestampMs }
-    this.#ports.appendEvents.expired.add(this.#partition.topicName, expired)
   }
 
   /**

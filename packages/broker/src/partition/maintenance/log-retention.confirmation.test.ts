@@ -4,7 +4,12 @@ import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 
 test('retention needs a confirmation of the metadata that is not older than its round', async () => {
   const one = new PartitionsFixture()
-  await one.open([{ id: 'T', configs: { 'internal.segment.bytes': '200', 'retention.ms': '1000' } }])
+  await one.open([
+    {
+      id: 'T',
+      configs: { 'internal.segment.bytes': '200', 'retention.time.basis': 'timestamp', 'retention.ms': '1000' },
+    },
+  ])
   const partition = one.find('T')
   for (const ageMs of [5_000, 0])
     await one.append(partition, { valueBytes: 100, timestampsMs: [one.time.wallMs() - ageMs] })

@@ -10,7 +10,8 @@ import type { RemoteRecords } from '../remote/remote-records.ts'
 const INTERVAL_MS = 300_000
 const DELAY_MS = 60_000
 /** One test batch roughly fills a segment. */
-const SMALL_SEGMENTS = { 'internal.segment.bytes': '200' }
+/** The tests give each record its age by its timestamp. */
+const SMALL_SEGMENTS = { 'retention.time.basis': 'timestamp', 'internal.segment.bytes': '200' }
 const ONE_HOUR = { ...SMALL_SEGMENTS, 'retention.ms': '3600000' }
 
 async function fill(one: PartitionsFixture, batches: number, options: { index?: number; ageMs?: number } = {}) {

@@ -108,7 +108,7 @@ interface Decision {
    * recomputed at the next check: an operator may have reverted a mistaken limit, or the segments may have to be
    * uploaded first.
    */
-  readonly rules: Pick<PartitionRules, 'retention' | 'remote' | 'expiresAfterMs'>
+  readonly rules: Pick<PartitionRules, 'retention' | 'remote'> & { readonly agesByAppend: boolean }
   /**
    * The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold
    * different records.
@@ -431,8 +431,8 @@ function isStoreless({ partition, belowOffset }: Check): boolean {
   return belowOffset === null && partition.tiering.isEnabled && partition.tiering.remote === null
 }
 
-function limitsOf({ rules: { retention, remote, expiresAfterMs } }: Partition): Decision['rules'] {
-  return { retention, remote, expiresAfterMs }
+function limitsOf({ rules: { retention, remote }, log }: Partition): Decision['rules'] {
+  return { retention, remote, agesByAppend: log.settings.agesByAppend }
 }
 
 /**
