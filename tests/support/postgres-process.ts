@@ -142,6 +142,10 @@ export class PostgresServer implements AsyncDisposable {
     return `127.0.0.1:${this.port}`
   }
 
+  get log(): string {
+    return this.#daemon!.errors
+  }
+
   /** The CPU time of all the server's processes, including those that have exited. */
   get cpuSeconds(): number {
     const ticksOf = (pid: number): number => {

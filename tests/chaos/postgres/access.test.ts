@@ -56,6 +56,25 @@ describe('access to PostgreSQL', await needs('postgresql', 'openssl'), () => {
     assert.deepEqual(await plain.sql("SELECT FROM pg_class WHERE relname LIKE 'ottla%'"), [])
   })
 
+  test("a commit that fails or is slow leaves no value in the server's log", async () => {
+    await plain.sql(`CREATE DATABASE logged`)
+    await plain.sql('ALTER DATABASE logged SET log_parameter_max_length_on_error = -1')
+    await plain.sql('ALTER DATABASE logged SET log_min_duration_statement = 4000')
+    const schema = await plain.createSchema({ database: 'logged' })
+    await using store = await openPostgres(postgresUrl(plain.address, schema, 'logged'))
+    const lock = `BEGIN; LOCK TABLE ${schema}.ottla_entries IN SHARE MODE; SELECT pg_sleep(600)`
+    const locking = plain.sql(lock, 'logged').catch(() => {})
+    const sleepers = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    await waitUntil('the lock', async () => (await plain.sql(`SELECT ${sleepers}`)).length > 0)
+    const password = 'the password of a link'
+    const committing = committedInTheEnd(store, 'link', password)
+    await waitUntil('the failure', () => /lock timeout.*STATEMENT/s.test(plain.log))
+    await plain.sql(`SELECT pg_terminate_backend(pid) ${sleepers}`)
+    await Promise.all([locking, committing])
+    assert.equal((await store.read('link')).entries[0]!.value, password)
+    for (const form of [password, Buffer.from(password).toString('base64')]) assert.ok(!plain.log.includes(form))
+  })
+
   test('tables of another version are refused', async () => {
     const schema = await plain.createSchema()
     await (await openPostgres(postgresUrl(plain.address, schema)))[Symbol.asyncDispose]()

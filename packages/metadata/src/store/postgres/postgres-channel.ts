@@ -13,7 +13,7 @@ import {
   TlsOptions,
   untilAborted,
 } from './postgres-connection.ts'
-import { type Head, peekStatements, type Request, type Response, statementsOf } from './postgres-requests.ts'
+import { type Head, peekStatements, type Request, type Response, transactionOf } from './postgres-requests.ts'
 import { addressOf, type PostgresTarget } from './postgres-target.ts'
 import { newestLineage } from './primary-choice.ts'
 
@@ -101,8 +101,8 @@ export class PostgresChannel implements Disposable {
     const { schema } = this.#options.target
     return await this.#withConnection(options, async (connection, bounds) => {
       const { host } = connection
-      const statements = statementsOf(schema, { ...request, lineage: this.fences ? this.#lineage : null })
-      const [head, ...rows] = (await connection.query(statements, bounds)) as [Head]
+      const { statements, hidden } = transactionOf(schema, { ...request, lineage: this.fences ? this.#lineage : null })
+      const [head, ...rows] = (await connection.query(statements, { ...bounds, hidden })) as [Head]
       const refusal = NOT_PRIMARY[head.status]
       if (refusal !== undefined) {
         // The server now remembers its successor. If this process did too, it would undo an operator's removal of the
@@ -177,7 +177,7 @@ export class PostgresChannel implements Disposable {
   }
 
   async #leave(connection: PostgresConnection): Promise<void> {
-    const fence = statementsOf(this.#options.target.schema, { op: 'status', lineage: this.#lineage })
+    const fence = transactionOf(this.#options.target.schema, { op: 'status', lineage: this.#lineage }).statements
     const bounds = { timeoutMs: REQUEST_MS_MAX, signal: this.#disposed.signal }
     // A former primary that cannot be fenced now is tried again by the next survey that finds it.
     if (this.fences && connection.isOpen) await connection.query(fence, bounds).catch(() => {})

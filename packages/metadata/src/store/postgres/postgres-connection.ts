@@ -10,6 +10,7 @@ import { decodeText, deferred } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import type { Timers } from '@ottla/base/time'
 import pg from 'pg'
+import { HIDDEN_SETTING } from './postgres-requests.ts'
 import { addressOf, type PostgresHost, type PostgresTarget } from './postgres-target.ts'
 import { formsOf, proveRawPassword, type ScramDriver } from './raw-password.ts'
 
@@ -38,6 +39,8 @@ export interface QueryOptions {
   /** The longest time for which the server may send nothing. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
+  /** See `Transaction.hidden`. The statements before the last one must only change settings. */
+  readonly hidden?: string | undefined
 }
 
 /** Whether each attempt uses TLS. The second attempt is made if the server has rejected the first. */
@@ -125,6 +128,7 @@ export class PostgresConnection implements Disposable {
       sslnegotiation: 'postgres',
       enableChannelBinding: usesTls && target.channelBinding !== 'disable',
       stream: () => this.#socket,
+      pipeline: true,
       // tidy-ignore spread: the driver's types lack this option.
       ...{ scramMaxIterations: SCRAM_ITERATIONS_MAX },
     })
@@ -146,11 +150,10 @@ export class PostgresConnection implements Disposable {
   }
 
   /**
-   * Sends the statements as one message of the simple protocol, which the server runs as one transaction. Returns the
-   * first column of the last statement. Rejects with PostgresError, and closes the connection unless the server has
-   * only reported an error.
+   * Runs the statements as one transaction, in one round trip. Returns the first column of the last statement. Rejects
+   * with PostgresError, and closes the connection unless the server has only reported an error.
    */
-  async query(statements: readonly string[], { timeoutMs, signal }: QueryOptions): Promise<unknown[]> {
+  async query(statements: readonly string[], { timeoutMs, signal, hidden }: QueryOptions): Promise<unknown[]> {
     const silence = new AbortController()
     let bytesRead = this.#socket.bytesRead
     const check = (): void => {
@@ -160,8 +163,8 @@ export class PostgresConnection implements Disposable {
     }
     let timer = this.#options.timers.after(timeoutMs, check)
     try {
-      const send = () => this.#client.query({ text: statements.join(';\n'), rowMode: 'array' })
-      const results = [await untilAborted(send, [signal, silence.signal])].flat()
+      const send = () => (hidden === undefined ? this.#send(statements) : this.#sendHiding(statements, hidden))
+      const results = await untilAborted(send, [signal, silence.signal])
       return results.at(-1)!.rows.map(([value]) => value)
     } catch (error) {
       if (!(error instanceof pg.DatabaseError) || DISCONNECTED.test(`${error.code}`)) this[Symbol.dispose]()
@@ -169,6 +172,27 @@ export class PostgresConnection implements Disposable {
     } finally {
       timer.cancel()
     }
+  }
+
+  /** Sends one message of the simple protocol, which the server receives whole before it runs any statement. */
+  async #send(statements: readonly string[]): Promise<pg.QueryArrayResult[]> {
+    return [await this.#client.query({ text: statements.join(';\n'), rowMode: 'array' })].flat()
+  }
+
+  /**
+   * A parameter needs the extended protocol, in which a client can stop before it has ended its transaction. So the
+   * parameter only sets a variable, and the statement that takes locks follows in one message with the COMMIT.
+   */
+  async #sendHiding(statements: readonly string[], hidden: string): Promise<pg.QueryArrayResult[]> {
+    const steps = [
+      this.#send(['BEGIN', ...statements.slice(0, -1), 'SET LOCAL log_parameter_max_length_on_error = 0']),
+      this.#client.query(`SELECT pg_catalog.set_config('${HIDDEN_SETTING}', $1, true) IS NULL`, [hidden]),
+      this.#send([statements.at(-1)!, 'COMMIT']),
+    ] as const
+    const failure = (await Promise.allSettled(steps)).find((step) => step.status === 'rejected')
+    if (failure === undefined) return (await steps[2]).slice(0, -1)
+    await this.#send(['ROLLBACK']).catch(() => this[Symbol.dispose]())
+    throw failure.reason
   }
 
   /** Announces the end to the server, but does not wait for it. */

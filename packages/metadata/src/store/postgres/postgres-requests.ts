@@ -73,14 +73,26 @@ export interface Response {
   readonly rows: readonly unknown[]
 }
 
-/**
- * The request is a literal, because parameters need the extended protocol, in which a client can stop before it has
- * ended its transaction.
- */
-export function statementsOf(schema: string, request: Request): string[] {
+/** Statements that the server runs as one transaction. */
+export interface Transaction {
+  readonly statements: readonly string[]
+  /**
+   * A text that the last statement reads as HIDDEN_TEXT. It is in no statement, because PostgreSQL logs those that fail
+   * or are slow.
+   */
+  readonly hidden?: string
+}
+
+export const HIDDEN_SETTING = 'ottla.hidden'
+const HIDDEN_TEXT = `pg_catalog.current_setting('${HIDDEN_SETTING}')`
+
+/** Only a commit has values, which may be secrets. Any other request is a literal, which costs the server less. */
+export function transactionOf(schema: string, request: Request): Transaction {
   const json = JSON.stringify(request)
+  const call = (argument: string) => [...TRANSACTION_SETTINGS, `SELECT * FROM "${schema}".ottla_request(${argument})`]
+  if (request.op === 'commit') return { statements: call(`${HIDDEN_TEXT}::jsonb`), hidden: json }
   assert(!/['\\]/.test(json), 'A request must contain nothing that needs escaping in SQL')
-  return [...TRANSACTION_SETTINGS, `SELECT * FROM "${schema}".ottla_request('${json}')`]
+  return { statements: call(`'${json}'`) }
 }
 
 /** Costs the server a third of a request, because it checks nothing. */
