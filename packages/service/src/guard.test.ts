@@ -45,11 +45,25 @@ test('accepts only local callers if neither SASL nor a token is configured', () 
 })
 
 test('rejects a Host header that would allow DNS rebinding', () => {
-  for (const host of ['127.0.0.1:8092', '[::1]:8092', 'localhost', 'ottla.localhost:80', '10.0.0.7:1']) {
+  for (const host of ['127.0.0.1:8092', '[::1]:8092', 'localhost', 'ottla.localhost:80', '0.0.0.0:1', '[::]:1']) {
     assert.equal(statusOf(OPEN, { host }), 200, host)
   }
   for (const host of ['example.com', 'example.com:8092', 'localhost.example.com', '127.0.0.1.example.com']) {
     assert.equal(statusOf(OPEN, { host }), 403, host)
+  }
+})
+
+test('a local proxy without forwarding headers admits nobody, unless the caller has a token or all are admitted', () => {
+  const proxied = [
+    [{}, { isHttp10: true }],
+    [{ host: '192.0.2.1' }, {}],
+    [{ host: '10.0.0.7:8443' }, {}],
+    [{ host: '[2001:db8::1]:80' }, {}],
+  ] as const
+  for (const [headers, request] of proxied) {
+    assert.equal(statusOf(OPEN, headers, request), 403)
+    assert.equal(statusOf(WITH_TOKEN, { ...headers, ...basic('a:secret') }, request), 200)
+    assert.equal(statusOf({ ...OPEN, anonymous: 'clients', isLoopback: true }, headers, request), 200)
   }
 })
 
@@ -416,7 +430,7 @@ const CASES: readonly (readonly [string, AccessRules, Request, RegExp])[] = [
   ...['2001:db8::1', '::1f', '127.0.0.1.example'].map(
     (caller) => [`${caller} is remote`, OPEN, { headers: { 'x-real-ip': caller } }, /^403.*remote address/] as const,
   ),
-  ...['', '192.168.10.20', 'a.b.localhost'].map(
+  ...['', '127.0.10.20', 'a.b.localhost'].map(
     (host) => [`the host "${host}" cannot be rebound`, OPEN, { headers: { host } }, ADMITTED] as const,
   ),
   ...['notlocalhost', 'a10.0.0.1', 'a[::1]', '[::1]a', 'local:1host'].map(

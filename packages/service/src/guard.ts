@@ -23,8 +23,11 @@ import { type BearerToken, hasSharedSecret, readBearerToken } from './bearer-tok
 import { HttpError, INVALID_TOKEN } from './http-error.ts'
 import type { ClusterAddress, ServiceRequest } from './service-config.ts'
 
-/** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
-const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
+/** `localhost` and its subdomains. An attacker can rebind neither these nor an IP address to this machine. */
+const LOCAL_NAME = /^$|^(?:.+\.)?localhost$/i
+const IP_ADDRESS = /^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
+/** A connection to one of these addresses reaches this machine. */
+const EVERY_ADDRESS = ['0.0.0.0', '[::]']
 const THIS_MACHINE = /^(?:(?:::ffff:)?127\.\d+\.\d+\.\d+|::1|\[::1\])(?::\d+)?$/i
 /** The start of a JSON object in base64. It keeps a password with two dots from being taken for a JWT. */
 const JWT_START = 'ey'
@@ -217,6 +220,24 @@ function rejectRemote(request: ServiceRequest, service: string): void {
   }
   rejectForwarded(request.headers, service)
   rejectHiddenProxy(request, service)
+  rejectSilentProxy(request, service)
+}
+
+/**
+ * Detects proxies that add no forwarding header. nginx speaks HTTP/1.0 by default. If a proxy passes the Host header
+ * on, that has the address at which the caller has reached it.
+ */
+function rejectSilentProxy({ headers, isHttp10 }: ServiceRequest, service: string): void {
+  const advice = `set ${service}.token to allow this`
+  if (isHttp10 === true)
+    throw new HttpError(403, `The request uses HTTP/1.0, as a proxy does: use HTTP/1.1, or ${advice}`)
+  const host = hostIn(headers)
+  if (IP_ADDRESS.test(host) && !THIS_MACHINE.test(host) && !EVERY_ADDRESS.includes(host))
+    throw new HttpError(403, `The request came through a proxy for ${host}: use 127.0.0.1, or ${advice}`)
+}
+
+function hostIn(headers: ServiceRequest['headers']): string {
+  return (headers['host'] ?? '').replace(/:\d+$/, '')
 }
 
 /**
@@ -270,8 +291,8 @@ function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): v
 
 /** Guards against DNS rebinding, after which a page from another site has the same origin as the service. */
 function rejectForeignHost({ headers }: ServiceRequest, { name, hosts = [] }: AccessRules): void {
-  const host = (headers['host'] ?? '').replace(/:\d+$/, '')
-  if (LOCAL_NAME.test(host) || hosts.includes(host.toLowerCase())) return
+  const host = hostIn(headers)
+  if (LOCAL_NAME.test(host) || IP_ADDRESS.test(host) || hosts.includes(host.toLowerCase())) return
   const advice = `use an IP address or localhost, add the name to http.allowed.hosts, or set ${name}.token if it is behind a proxy`
   throw new HttpError(403, `The ${name} does not accept the host name ${host}: ${advice}`)
 }
