@@ -24,6 +24,7 @@ test('the client of a token is closed when the token expires, but not while it h
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
     'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(keys).href,
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
   }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
   const time = new FakeTime()
@@ -59,6 +60,7 @@ test('a token is accepted at its first use if the brokers have yet to load its k
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
     'sasl.oauthbearer.jwks.endpoint.url': `http://127.0.0.1:${keys.port}/keys`,
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': '0',
   }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
@@ -103,7 +105,7 @@ async function withAlice() {
 
 const ALICE = { login: { user: 'alice', password: 'one' }, caller: null }
 
-test('a removed user is rejected within a minute, and other users are unaffected', async () => {
+test('a removed user is rejected within five seconds, and other users are unaffected', async () => {
   await using opened = await withAlice()
   const { time, clients, remove } = opened
   const send = async (user: User) => {
@@ -118,7 +120,7 @@ test('a removed user is rejected within a minute, and other users are unaffected
   const before = await send(bob)
   await send(ALICE)
   await remove()
-  time.advance(MINUTE_MS)
+  time.advance(4_000)
   await assert.rejects(send(ALICE), AuthenticationError)
   assert.equal(await send(bob), before)
 })

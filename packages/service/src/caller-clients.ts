@@ -17,8 +17,13 @@ import { HttpError, isAboutCertificates } from './http-error.ts'
 import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-config.ts'
 
 const IDLE_MS_MAX = 10 * 60_000
-/** Credentials are verified again after this time: the user may have been removed, or the password changed. */
-const AUTH_AGE_MS_MAX = 60_000
+/**
+ * A password is verified again after this time, because the user may have been removed. That the brokers close the
+ * user's connections is not enough: some routes need no broker, and Kafka's brokers close none.
+ */
+const PASSWORD_AGE_MS_MAX = 3_000
+/** A token is valid until it expires, unless the provider withdraws its key. */
+const TOKEN_AGE_MS_MAX = 60_000
 /**
  * The maximum number of users with a client. The limit is needed because each client has connections to all brokers.
  */
@@ -173,7 +178,8 @@ export class CallerClients implements AsyncDisposable {
    * hours.
    */
   #age(key: string, entry: Entry): void {
-    entry.age = this.#timers.after(AUTH_AGE_MS_MAX, () => {
+    const ageMsMax = 'token' in entry.user.login! ? TOKEN_AGE_MS_MAX : PASSWORD_AGE_MS_MAX
+    entry.age = this.#timers.after(ageMsMax, () => {
       this.#age(key, entry)
       entry.needsReauth = true
       // If the brokers do not respond, the next request retries.

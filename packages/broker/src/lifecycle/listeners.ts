@@ -3,7 +3,7 @@
  * Outgoing connections to other brokers use the certificates and credentials of these listeners too. The listeners
  * follow the broker's dynamic settings.
  */
-import { assert, type ByteBudget, decodeText, errorMessageOf, type LimitUse } from '@ottla/base'
+import { assert, type ByteBudget, decodeText, errorMessageOf, LayeredMap, type LimitUse } from '@ottla/base'
 import { type Connection, NetworkError } from '@ottla/base/network'
 import type { Timer } from '@ottla/base/time'
 import type { ClientTls, ServerTls } from '@ottla/base/tls'
@@ -91,6 +91,7 @@ export class BrokerListeners implements AsyncDisposable {
   #idleTimer: Timer | null = null
   /** The configuration that was current when the host names in the connection limits were last resolved. */
   #learned: BrokerConfig | null = null
+  #credentials: Pick<MetadataImage, 'scramUsers' | 'tokens'> | null = null
 
   constructor(options: Options) {
     this.#options = options
@@ -264,7 +265,11 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /** Called with each new metadata image. */
-  publish({ quotas }: MetadataImage, config: BrokerConfig): void {
+  publish({ quotas, scramUsers, tokens }: MetadataImage, config: BrokerConfig): void {
+    const before = this.#credentials
+    this.#credentials = { scramUsers, tokens }
+    if (before !== null && (hasRemoval(before.scramUsers, scramUsers) || hasRemoval(before.tokens, tokens)))
+      for (const { socket } of this.#bound.values()) socket.endRevokedSessions()
     const areRatesChanged = this.#options.limits.rates.publish(quotas)
     const isChanged = config !== this.#learned
     if (isChanged) this.#closeExcess()
@@ -441,6 +446,10 @@ export class BrokerListeners implements AsyncDisposable {
     for (const closing of this.#closing) stack.defer(() => closing)
     for (const bound of this.#bound.values()) stack.defer(() => close(bound))
   }
+}
+
+function hasRemoval(before: ReadonlyMap<string, object>, after: ReadonlyMap<string, object>): boolean {
+  return before !== after && LayeredMap.changedKeys(before, after).some((key) => !after.has(key))
 }
 
 /** Stops accepting connections at once, and resolves when the requests in flight have completed. */

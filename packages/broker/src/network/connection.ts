@@ -301,6 +301,20 @@ export class ClientConnection {
     return !this.#isHandshaking && this.#authenticator?.isTimedOut(this.#queuedAtMs ?? nowMs) === true
   }
 
+  /**
+   * Ends the connection if its credential has been removed. Requests in flight get their responses, because one of them
+   * may be that removal. A broker stays, because it has proven its membership without the credential.
+   */
+  endIfRevoked(): void {
+    if (this.#ending || this.isOfBroker || this.#authenticator?.isRevoked !== true) return
+    const { logger, client } = this.#options
+    logger.warn(
+      `Closing the connection of ${client.principal} from ${client.address}, because its credential was removed. If it needs access, give it another one`,
+      { event: 'connection.credential-removed', listener: client.listener, connectionId: client.connectionId },
+    )
+    this.finish()
+  }
+
   /** Whether the client is unauthenticated and has left a request incomplete since `sinceMs`. */
   hasStalledAuthentication(sinceMs: number): boolean {
     return this.#authenticator?.isOpen === true && this.#assembler.holdsBytes && this.#lastActiveMs <= sinceMs

@@ -338,6 +338,11 @@ export class BrokerListener implements AsyncDisposable {
     for (const connection of this.#connections) connection.begin()
   }
 
+  /** Called after each change of the cluster's credentials. */
+  endRevokedSessions(): void {
+    for (const connection of this.#connections) connection.endIfRevoked()
+  }
+
   #closed(connection: ClientConnection, address: string): void {
     this.#options.limits.left(address, this.name)
     this.#left(connection)

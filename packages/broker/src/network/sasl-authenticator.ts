@@ -5,6 +5,7 @@
  *
  * A session expires with the user's credential, or after `connections.max.reauth.ms`. The client can re-authenticate on
  * the open connection before or after expiry (KIP-368). Any other request after expiry closes the connection.
+ * Unlike in Kafka, so does the removal of the session's SCRAM credential or delegation token.
  *
  * With SaslHandshake v0, the SASL tokens are frames without a header, and a failure is signalled by closing the
  * connection.
@@ -73,6 +74,7 @@ interface Exchange {
   readonly hasHeaders: boolean
   /** Whether the failure has been logged. */
   isFailureLogged: boolean
+  isRevoked?: SaslStep['isRevoked']
 }
 
 /** A client's token, and how to frame the response to it. */
@@ -88,6 +90,7 @@ interface Session {
   readonly principal: string
   /** Monotonic expiry time. Infinity if the session does not expire. */
   readonly endMs: number
+  readonly isRevoked?: SaslStep['isRevoked']
 }
 
 export class SaslAuthenticator {
@@ -121,6 +124,14 @@ export class SaslAuthenticator {
   /** Whether the client has not authenticated yet. */
   get isOpen(): boolean {
     return this.#session === null
+  }
+
+  /**
+   * Whether the credential of the session, or of the exchange in progress, has been removed. A new password does not
+   * revoke it.
+   */
+  get isRevoked(): boolean {
+    return (this.#session ?? this.#exchange)?.isRevoked?.() === true
   }
 
   isTimedOut(nowMs: number): boolean {
@@ -251,6 +262,7 @@ export class SaslAuthenticator {
   #apply(client: ClientIdentity, exchange: Exchange, step: SaslStep): number {
     const { user, groups = NO_GROUPS, endMs, isTokenAuthenticated = false, failure } = step
     if (failure !== undefined) this.#log(client, exchange, failure)
+    exchange.isRevoked = step.isRevoked
     if (user === null) return 0
     const principal = `User:${user}`
     const before = this.#session
@@ -263,6 +275,7 @@ export class SaslAuthenticator {
       mechanism: exchange.mechanism,
       principal,
       endMs: this.#options.clock.monotonicMs() + (lifetimeMs ?? Number.POSITIVE_INFINITY),
+      isRevoked: step.isRevoked,
     }
     this.#exchange = null
     client.principal = principal

@@ -36,6 +36,11 @@ export interface SaslStep {
   readonly groups?: Groups
   /** Wall-clock expiry of the user's credential. Absent if the credential does not expire. */
   readonly endMs?: number
+  /**
+   * Returns whether the credential has been removed from the cluster. Absent if the cluster does not store it. It is
+   * given from the first step on.
+   */
+  readonly isRevoked?: () => boolean
   /** Whether the user authenticated with a delegation token. */
   readonly isTokenAuthenticated?: boolean
   /**

@@ -117,7 +117,7 @@ function outcomeOf({ header = 'n,,', first = 'n=ann,r=abc', final = 'c=biws,r=NO
     const key = hmac(SHA_256, SALTED, 'Client Key')
     const signature = hmac(SHA_256, createHash('sha256').update(key).digest(), messages)
     const proof = Buffer.from(key.map((byte, i) => byte ^ signature[i]!)).toString('base64')
-    const { challenge, ...identity } = server.next(Buffer.from(around.join(`${withoutProof},p=${proof}`)))
+    const { challenge, isRevoked: _, ...identity } = server.next(Buffer.from(around.join(`${withoutProof},p=${proof}`)))
     assert.equal(`${challenge}`, `v=${hmac(SHA_256, CREDENTIAL.serverKey, messages).toString('base64')}`)
     return identity
   } catch (error) {

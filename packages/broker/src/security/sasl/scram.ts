@@ -1,6 +1,6 @@
 /**
  * The server side of SCRAM. Credentials are looked up when the client sends its user name, so changes apply to the next
- * authentication.
+ * authentication. The removal of a credential also ends its sessions (network/sasl-authenticator.ts).
  */
 import type { Random } from '@ottla/base'
 import { hmac, isProof, SCRAM_ITERATIONS_MIN, type ScramCredential, type ScramMechanism } from '@ottla/protocol/sasl'
@@ -41,7 +41,7 @@ const BY_TOKEN = /,tokenauth=[Tt][Rr][Uu][Ee](?:,|$)/
 /** The state after the server-first message. */
 interface Offer {
   /** The identity that is authenticated if the exchange succeeds. */
-  readonly identity: Pick<SaslStep, 'user' | 'groups' | 'endMs' | 'isTokenAuthenticated'>
+  readonly identity: Pick<SaslStep, 'user' | 'groups' | 'endMs' | 'isTokenAuthenticated' | 'isRevoked'>
   readonly credential: ScramCredential
   /** The client-first and server-first messages, which the client's proof covers. */
   readonly messages: string
@@ -79,13 +79,13 @@ class ScramExchange implements SaslExchange {
     const nonce = clientNonce + this.#options.random.bytes(NONCE_BYTES).toString('base64url')
     const serverFirst = `r=${nonce},s=${credential.salt.toString('base64')},i=${credential.iterations}`
     this.#offer = { identity, credential, nonce, messages: `${bare},${serverFirst}` }
-    return { challenge: Buffer.from(serverFirst), user: null }
+    return { challenge: Buffer.from(serverFirst), user: null, isRevoked: identity.isRevoked! }
   }
 
   #ofUser(user: string): Pick<Offer, 'credential' | 'identity'> {
     const credential = this.#options.credentialOf(user)
     if (credential === undefined) throw this.#failed(this.#options.absenceOf?.(user))
-    return { credential, identity: { user } }
+    return { credential, identity: { user, isRevoked: () => this.#options.credentialOf(user) === undefined } }
   }
 
   /** Looks up the credential if the client has sent a delegation token id instead of a user name. */
@@ -93,7 +93,8 @@ class ScramExchange implements SaslExchange {
     const token = this.#options.tokenOf?.(id)
     if (token === undefined) throw this.#failed()
     const { credential, ...owner } = token
-    return { credential, identity: { ...owner, isTokenAuthenticated: true } }
+    const isRevoked = (): boolean => this.#options.tokenOf!(id) === undefined
+    return { credential, identity: { ...owner, isTokenAuthenticated: true, isRevoked } }
   }
 
   #final(message: string, { identity, credential, messages, nonce }: Offer): SaslStep {
