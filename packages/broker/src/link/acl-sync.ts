@@ -1,6 +1,6 @@
 /**
- * Copies and compares the ACLs and quotas of a link's source cluster. Only additions are copied: entries that are
- * removed or changed in the source remain unchanged in this cluster.
+ * Copies and compares the ACLs and quotas of a link's source cluster. A copied ACL is removed with its original. Quotas
+ * that are removed or changed in the source remain unchanged in this cluster.
  */
 
 import type { Client } from '@ottla/client'
@@ -9,20 +9,42 @@ import {
   alterQuotas,
   type ClientQuotas,
   createAcls,
+  deleteAcls,
+  describeCluster,
   hasError,
+  incrementalAlterConfigs,
   listAcls,
   listQuotas,
 } from '@ottla/client/admin'
-import type { MetadataImage } from '@ottla/metadata'
+import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import { planAlterQuotas } from '../cluster/controller/quota-plans.ts'
 import { groupAclRejection } from '../security/group-acls.ts'
 import { type ComparedClusters, WAIT } from './compared-clusters.ts'
-import { type AclScope, type AclTarget, aclsLeftBehind, aclsToCopy, aclText } from './copied-acls.ts'
+import {
+  type AclScope,
+  type AclTarget,
+  aclsLeftBehind,
+  aclsToCopy,
+  aclText,
+  markOf,
+  marksOfPromoted,
+  obsoleteMarks,
+  revokedAcls,
+  type SourceAcls,
+} from './copied-acls.ts'
+import { aclMarksOf, OWN_GROUPS } from './link-settings.ts'
 
 type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
 
+interface Link {
+  readonly link: string
+  readonly image: () => MetadataImage
+}
+
 const REJECTIONS_LISTED_MAX = 50
+/** The controller compares each item of a change with the whole list, on its event loop. */
+const MARKS_PER_CHANGE_MAX = 200
 
 /** Returns the ACLs of a cluster, or null if it has no authorizer. */
 async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | null> {
@@ -36,19 +58,64 @@ export function aclTargetOf(image: MetadataImage): AclTarget {
   return { acceptsGroups: groupAclRejection(image) === null }
 }
 
-export async function copyAcls({ source, own, bounds }: Clusters, target: AclTarget): Promise<void> {
-  const missing = aclsToCopy((await aclsOf(source, bounds)) ?? [], (await aclsOf(own, bounds)) ?? [], target)
-  if (missing.length === 0) return
-  const rejected = (await createAcls(own, missing, bounds)).find(({ error }) => error !== null)
+function marksOf({ link, image }: Link): string[] {
+  return aclMarksOf(dynamicConfig(image(), 'link', link).values)
+}
+
+/** Returns null if the source has no authorizer. It may still store ACLs, so that does not mean that it has none. */
+async function sourceAcls({ source, bounds }: Clusters): Promise<SourceAcls | null> {
+  const theirs = await aclsOf(source, bounds)
+  return theirs && { theirs, sourceId: (await describeCluster(source, bounds)).clusterId }
+}
+
+async function changeMarks(
+  { own, bounds }: Clusters,
+  { link, operation, marks }: { link: string; operation: 'append' | 'subtract'; marks: readonly string[] },
+): Promise<void> {
+  for (let at = 0; at < marks.length; at += MARKS_PER_CHANGE_MAX) {
+    const changes = [{ name: OWN_GROUPS, operation, value: marks.slice(at, at + MARKS_PER_CHANGE_MAX).join() }]
+    const [outcome] = await incrementalAlterConfigs(own, [{ resource: { type: 'link', name: link }, changes }], bounds)
+    if (outcome!.error !== null) throw outcome!.error
+  }
+}
+
+/** Copies the source's new ACLs, and removes the copies of those that it has removed. */
+export async function syncAcls(clusters: Clusters, of: Link): Promise<void> {
+  const { own, bounds } = clusters
+  const inSource = await sourceAcls(clusters)
+  if (inSource === null) return
+  const ours = (await aclsOf(own, bounds)) ?? []
+  const missing = aclsToCopy(inSource.theirs, ours, aclTargetOf(of.image()))
+  const added = missing.map((acl) => markOf(acl, inSource.sourceId))
+  await changeMarks(clusters, { link: of.link, operation: 'append', marks: added })
+  // Additions come first, so that a replaced ACL leaves no gap. One that is rejected must not hold up a revocation.
+  const outcomes = missing.length === 0 ? [] : await createAcls(own, missing, bounds)
+  const marks = marksOf(of)
+  const revoked = revokedAcls({ ours, marks }, inSource)
+  if (revoked.length > 0) await deleteAcls(own, revoked, bounds)
+  await changeMarks(clusters, { link: of.link, operation: 'subtract', marks: obsoleteMarks(marks, inSource) })
+  const rejected = outcomes.find(({ error }) => error !== null)
   if (rejected !== undefined) throw rejected.error
 }
 
-export async function compareAcls(
-  { source, own, bounds, differences }: ComparedClusters,
-  target: AclTarget,
-): Promise<void> {
-  const theirs = (await aclsOf(source, bounds)) ?? []
+/** Makes the ACLs of topics that are being promoted this cluster's own. It does not contact the source. */
+export async function keepAcls(clusters: Clusters, of: Link, topics: readonly string[]): Promise<void> {
+  const { acls, topicsByName } = of.image()
+  const marks = marksOf(of)
+  const hasOtherMirrors = topicsByName
+    .values()
+    .some(({ name, configs }) => configs.get('mirror.link') === of.link && !topics.includes(name))
+  const kept =
+    hasOtherMirrors && marks.length > 0 ? marksOfPromoted({ ours: [...acls.values()], marks }, topics) : marks
+  await changeMarks(clusters, { link: of.link, operation: 'subtract', marks: kept })
+}
+
+export async function compareAcls(clusters: ComparedClusters, of: Link): Promise<void> {
+  const { own, bounds, differences } = clusters
+  const inSource = await sourceAcls(clusters)
+  const theirs = inSource?.theirs ?? []
   const ours = await aclsOf(own, bounds)
+  const target = aclTargetOf(of.image())
   const [status, remedy] =
     ours === null
       ? (['different', 'Set authorizer.class.name on the brokers of this cluster'] as const)
@@ -60,12 +127,19 @@ export async function compareAcls(
       remedy,
     })
   }
-  for (const acl of aclsToCopy(ours ?? [], theirs, target)) {
+  const revoked = inSource === null ? [] : revokedAcls({ ours: ours ?? [], marks: marksOf(of) }, inSource)
+  for (const acl of revoked)
+    differences.add('acls', {
+      status: 'pending',
+      reason: `The source has removed an ACL: ${aclText(acl)}`,
+      remedy: WAIT,
+    })
+  for (const acl of aclsToCopy(ours ?? [], [...theirs, ...revoked], target)) {
     const reason = `An ACL exists only in this cluster: ${aclText(acl)}`
     differences.add('acls', {
       status: 'note',
       reason,
-      remedy: 'Delete the ACL in this cluster if it was deleted in the source',
+      remedy: 'The link leaves it as it is. Delete it if the applications do not need it',
     })
   }
 }

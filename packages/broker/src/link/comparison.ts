@@ -131,7 +131,7 @@ export class Comparison {
       ownGroups: new OwnGroups(dynamicConfig(this.#image(), 'link', link).values),
     })
     if (acls)
-      await compareAcls(this.#clusters, aclTargetOf(this.#image())).catch((error) =>
+      await compareAcls(this.#clusters, { link, image: this.#image }).catch((error) =>
         this.#differences.unknown('acls', error),
       )
     if (quotas)

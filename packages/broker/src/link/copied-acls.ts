@@ -1,4 +1,8 @@
-/** Pure functions that decide which ACLs of the source cluster a link copies. A link never deletes an ACL. */
+/**
+ * Pure functions that decide which ACLs of the source cluster a link copies, and which of its copies it removes. A link
+ * marks each ACL before it copies it, and removes no ACL that lacks its mark (README.md).
+ */
+import { createHash } from 'node:crypto'
 import { type Acl, isGroupPrincipal } from '@ottla/protocol'
 import { canApply } from '../security/acl-authorizer.ts'
 
@@ -35,6 +39,63 @@ export function aclsLeftBehind(acls: readonly Acl[], present: readonly Acl[], sc
   const { copies, linkUser } = scope
   const isOfLink = ({ principal }: Acl): boolean => linkUser !== null && principal === `User:${linkUser}`
   return without(acls, present).filter((acl) => !(copies && isWanted(acl, scope)) && !isOfLink(acl))
+}
+
+/** The start of a mark. The marks share a list with URL-encoded group ids, in which a colon does not occur. */
+export const MARK_START = 'acl:'
+
+/** The mark that a link has copied this ACL from the cluster with this id. */
+export function markOf(acl: Acl, sourceId: string | null): string {
+  return `${markStartOf(acl)}${digestOf(sourceId ?? '').slice(0, 6)}`
+}
+
+function markStartOf(acl: Acl): string {
+  return `${MARK_START}${digestOf(aclText(acl)).slice(0, 12)}:`
+}
+
+function digestOf(text: string): string {
+  return createHash('sha256').update(text).digest('base64url')
+}
+
+export interface MarkedAcls {
+  /** The ACLs of this cluster. */
+  readonly ours: readonly Acl[]
+  readonly marks: readonly string[]
+}
+
+/** The ACLs of the source, and its cluster id. */
+export interface SourceAcls {
+  readonly theirs: readonly Acl[]
+  readonly sourceId: string | null
+}
+
+/** Returns the copies whose original is gone. Another cluster at the source's address has removed nothing. */
+export function revokedAcls({ ours, marks }: MarkedAcls, { theirs, sourceId }: SourceAcls): Acl[] {
+  const marked = new Set(marks)
+  return without(ours, theirs).filter((acl) => marked.has(markOf(acl, sourceId)))
+}
+
+/** Returns the marks that are obsolete once the revoked ACLs have been removed. */
+export function obsoleteMarks(marks: readonly string[], { theirs, sourceId }: SourceAcls): string[] {
+  const current = new Set(marks.length === 0 ? [] : theirs.map((acl) => markOf(acl, sourceId)))
+  return marks.filter((mark) => !current.has(mark))
+}
+
+/**
+ * Returns the marks of the ACLs on which the applications of promoted topics depend: those for the topics, and those of
+ * the same principals for groups and transactional ids. An operator may then clean up the source without an outage.
+ */
+export function marksOfPromoted({ ours, marks }: MarkedAcls, topics: readonly string[]): string[] {
+  const covers = ({ resourceType, patternType, resourceName }: Acl): boolean =>
+    resourceType === 'topic' &&
+    topics.some((topic) =>
+      patternType === 'prefixed' ? topic.startsWith(resourceName) : resourceName === topic || resourceName === '*',
+    )
+  const ofTopics = ours.filter(covers)
+  const principals = new Set(ofTopics.map(({ principal }) => principal))
+  const others = ours.filter(({ resourceType, principal }) => resourceType !== 'topic' && principals.has(principal))
+  const starts = new Set([...ofTopics, ...others].map(markStartOf))
+  return marks.filter((mark) => starts.has(mark.slice(0, mark.lastIndexOf(':') + 1)))
 }
 
 function without(acls: readonly Acl[], others: readonly Acl[]): Acl[] {

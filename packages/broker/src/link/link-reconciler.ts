@@ -22,7 +22,7 @@ import {
 } from '@ottla/client/admin'
 import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import { SAFEGUARD_CHANGES } from '../cluster/controller/topic-defaults.ts'
-import { aclTargetOf, copyAcls, copyQuotas } from './acl-sync.ts'
+import { copyQuotas, keepAcls, syncAcls } from './acl-sync.ts'
 import { readClusterDefaults } from './cluster-defaults.ts'
 import { LinkFailures } from './link-failures.ts'
 import { type LinkSettings, OwnGroups } from './link-settings.ts'
@@ -140,7 +140,7 @@ export class LinkReconciler implements AsyncDisposable {
   }
 
   async #follow(): Promise<void> {
-    const { source, settings, own, image } = this.#options
+    const { source, settings, image } = this.#options
     const { signal } = this.#stop
     const wanted = (await listTopics(source, { signal })).filter(({ name, isInternal, error }) => {
       const mirror = image().topicsByName.get(name)
@@ -154,10 +154,15 @@ export class LinkReconciler implements AsyncDisposable {
       this.#attempt(`topic:${topic.name}`, `Cannot copy topic "${topic.name}"`, () => this.#followTopic(topic))
     await forEachAtOnce(wanted, follow, { signal })
     await this.#attempt('groups', 'Cannot sync consumer group offsets', async () => await this.#followGroups())
-    const clusters = { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal } }
+    const clusters = this.#clusters
     if (settings.acls)
-      await this.#attempt('acls', 'Cannot sync ACLs', async () => await copyAcls(clusters, aclTargetOf(image())))
+      await this.#attempt('acls', 'Cannot sync ACLs', async () => await syncAcls(clusters, this.#options))
     if (settings.quotas) await this.#attempt('quotas', 'Cannot sync quotas', async () => await copyQuotas(clusters))
+  }
+
+  get #clusters() {
+    const { source, own } = this.#options
+    return { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal: this.#stop.signal } }
   }
 
   async #followGroups(): Promise<void> {
@@ -252,6 +257,12 @@ export class LinkReconciler implements AsyncDisposable {
   async #release(topics: readonly TopicImage[]): Promise<void> {
     const { own, logger, link } = this.#options
     const { signal } = this.#stop
+    if (topics.length === 0) return
+    await keepAcls(
+      this.#clusters,
+      this.#options,
+      topics.map(({ name }) => name),
+    )
     let failure: Error | null = null
     for (const { name } of topics) {
       const changes: ConfigChange[] = ['mirror.link', 'mirror.promote', 'mirror.source.id'].map((setting) => {

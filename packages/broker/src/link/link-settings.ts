@@ -6,6 +6,7 @@ import { KEYTAB_EXAMPLE, parseJaas, parseKrb5Login } from '@ottla/base'
 import { type ClientTls, clientTls } from '@ottla/base/tls'
 import type { KerberosOptions, SaslOptions } from '@ottla/client'
 import { items } from '@ottla/config'
+import { MARK_START } from './copied-acls.ts'
 
 type Values = ReadonlyMap<string, string>
 
@@ -27,8 +28,16 @@ export interface LinkSecurity {
   readonly kerberos?: KerberosOptions
 }
 
-/** The name of the setting in which the link records the groups that consume a mirror in this cluster. */
+/**
+ * The name of the setting in which the link records the groups that consume a mirror in this cluster. It also has the
+ * marks of copied ACLs (copied-acls.ts), because an earlier release rejects every change of a link with an unknown
+ * setting.
+ */
 export const OWN_GROUPS = 'own.groups'
+
+export function aclMarksOf(values: Values): string[] {
+  return items(values.get(OWN_GROUPS) ?? '').filter((item) => item.startsWith(MARK_START))
+}
 
 /**
  * The groups that consume a mirror in this cluster. Each item is `GROUP/TOPIC`, with the group URL-encoded. Earlier
