@@ -110,6 +110,7 @@ for (const isTrusted of [true, false]) {
     await using one = await start({
       'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
       'sasl.oauthbearer.jwks.endpoint.url': provider.urlOf('keys'),
+      'sasl.oauthbearer.allow.unverified.issuer': 'true',
       'sasl.oauthbearer.expected.audience': 'kafka',
       'audit.access.topics': 'salaries',
       'http.trusted.proxies': isTrusted ? '127.0.0.0/8' : '192.0.2.0/24',

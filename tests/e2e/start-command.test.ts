@@ -153,19 +153,16 @@ test('a startup error includes a suggested fix and the absolute path of the data
   }
 })
 
-test('warns of a new cluster, and if --listen replaces a TLS listener', async () => {
+test('warns only of a new cluster if --listen replaces a plaintext listener', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(data, 'server.properties')
-  writeFileSync(file, 'listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092\nnum.io.threads=3\n')
+  writeFileSync(file, 'listeners=PLAINTEXT://127.0.0.1:9092\nnum.io.threads=3\n')
   const args = [file, '--data', join(data, 'data'), '--listen', '127.0.0.1:0', '--no-console', '--log-level', 'warn']
   await using broker = new Child([OTTLA, 'start', ...args, '--end-with-stdin'], { stdin: 'pipe' })
   await broker.untilPrinted(/^ready/m)
   broker.endInput()
   await broker.exited
-  assert.match(
-    broker.errors,
-    /^\{.*"warn".*Created a new, empty cluster in .*\}\n\{.*"warn".*setting listeners has no effect.*\}\n$/,
-  )
+  assert.match(broker.errors, /^\{.*"warn".*Created a new, empty cluster in .*\}\n$/)
   rmSync(data, { recursive: true })
 })
 

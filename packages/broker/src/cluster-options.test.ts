@@ -49,7 +49,7 @@ test('starts one broker per core, but no fewer than the number of brokers that a
   assert.equal(brokersFor(1000, { dataDirectory: '/data' }, disk), 128)
 })
 
-test('assigns consecutive ports to the configured TLS and SASL listeners, unless an address is specified', () => {
+test('assigns consecutive ports to the configured TLS and SASL listeners, which no address replaces', () => {
   const text = 'listeners=SASL_SSL://:9094,PLAINTEXT://[::1]:9095\nadvertised.listeners=SASL_SSL://name:9094'
   const listenersOf = (options: StartOptions, id: number) =>
     configFor(optionsOfBroker(options, id)).config.listeners.map(
@@ -58,7 +58,8 @@ test('assigns consecutive ports to the configured TLS and SASL listeners, unless
     )
   assert.deepEqual(listenersOf(file(text), 1), ['SASL_SSL://:9094 name:9094', 'PLAINTEXT://::1:9095 ::1:9095'])
   assert.deepEqual(listenersOf(file(text), 3), ['SASL_SSL://:9098 name:9098', 'PLAINTEXT://::1:9099 ::1:9099'])
-  assert.deepEqual(listenersOf({ ...file(text), host: '::1', port: 5 }, 2), ['PLAINTEXT://::1:6 ::1:6'])
+  assert.throws(() => listenersOf({ ...file(text), host: '::1', port: 5 }, 2), /Cannot use --listen/)
+  assert.deepEqual(listenersOf({ host: '::1', port: 5 }, 2), ['PLAINTEXT://::1:6 ::1:6'])
   assert.deepEqual(listenersOf(file('listeners=PLAINTEXT://:5'), 1), ['PLAINTEXT://127.0.0.1:9092 127.0.0.1:9092'])
   assert.deepEqual(listenersOf(withListenersOfFiles(file('listeners=PLAINTEXT://:5')), 3), [
     'PLAINTEXT://:7 localhost:7',

@@ -23,6 +23,7 @@ export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schem
 export {
   bracketed,
   configFor,
+  DEFAULTS,
   type HeldBroker,
   type HttpServices,
   httpUrl,

@@ -27,14 +27,28 @@ test('the address option overrides the configured advertised listener, unless it
   assert.deepEqual(advertisedWith({ host: '10.0.0.1', port: 9192, settings }), ['set', 2])
 })
 
-test('warns when the address option replaces a TLS or SASL listener', () => {
-  const ignoredKeysOf = (text: string, options: StartOptions = { port: 0 }) =>
-    configFor({ files: [{ name: 'server.properties', text }], ...options }).ignored.map(({ key }) => key)
-  const text = 'listeners=SASL_SSL://:9093\ninter.broker.listener.name=SASL_SSL'
-  assert.throws(() => ignoredKeysOf(text), /to one of PLAINTEXT/)
-  assert.deepEqual(ignoredKeysOf('listeners=SASL_SSL://:9093,PLAINTEXT://:9092'), ['listeners'])
-  assert.deepEqual(ignoredKeysOf('listeners=SASL_SSL://:9093,PLAINTEXT://:9092', {}), [])
-  assert.deepEqual(ignoredKeysOf('listeners=PLAINTEXT://:9092'), [])
+test('the address option cannot replace a listener with TLS or SASL', () => {
+  const load = (text: string, options: StartOptions = { port: 0 }) =>
+    configFor({ files: [{ name: 'server.properties', text }], ...options })
+  const both = 'listeners=PLAINTEXT://:9092,SASL_SSL://:9093'
+  for (const text of [
+    both,
+    'listeners=SASL_SSL://:9093\ninter.broker.listener.name=SASL_SSL',
+    'listeners=out://:9093\nlistener.security.protocol.map=OUT : ssl,PLAINTEXT:PLAINTEXT',
+    'advertised.listeners=SASL_PLAINTEXT://a:9093',
+    // Without the option, these settings are invalid.
+    `${both}\nmetadata.store=etcd://127.0.0.1:1/a`,
+  ])
+    assert.throws(() => load(text), /Cannot use --listen .*Remove the option/, text)
+  assert.throws(() => load('', { host: '::1', settings: { listeners: 'SSL://:1' } }), /the listener SSL/)
+  load(both, {})
+  load(both, { port: 0, settings: { listeners: 'PLAINTEXT://:9092' } })
+  load('listeners=PLAINTEXT://:9092\nlistener.name.old.ssl.client.auth=required')
+  load('listeners=PLAINTEXT://:9092\nlistener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT')
+  load(
+    'listeners=PLAINTEXT://:9092,C://:9093\ncontroller.listener.names=C\nlistener.security.protocol.map=C:SSL,PLAINTEXT:PLAINTEXT',
+  )
+  assert.throws(() => load('a=\\u12'), /Cannot read server.properties/)
 })
 
 test('the address option replaces listeners with custom names, including the inter-broker listener', () => {

@@ -33,13 +33,17 @@ import type { HttpOwner } from './network/browser-connections.ts'
 import type { ListenerTls } from './network/listener-tls.ts'
 import type { SchemaIds } from './partition/leader/schema-ids.ts'
 import type { Partition } from './partition/partition.ts'
+import { checkReplacedListeners } from './security/replaced-listeners.ts'
 
 export interface StartOptions {
   /**
    * The storage type. `memory` is intended for tests: it uses no disk, so all records are lost when the process exits.
    */
   readonly storage?: 'disk' | 'memory'
-  /** The address to listen on. Default: 127.0.0.1, which is reachable only from this machine. */
+  /**
+   * The address to listen on. Default: 127.0.0.1, which is reachable only from this machine. `host` and `port` replace
+   * the setting `listeners`, so the start fails if that has a listener with TLS or SASL.
+   */
   readonly host?: string
   /** The port to listen on. Default: 9092. Port 0 selects a free port, which `bootstrap` reports. */
   readonly port?: number
@@ -292,30 +296,17 @@ export function configFor(options: StartOptions): LoadedConfig {
   const isListenerReplaced = overrides['listeners'] !== settings['listeners']
   const hasReplaced = isListenerReplaced || dataDirectory !== undefined
   const given = hasReplaced ? withoutOptions({ files, overrides: settings, foreignSettings }) : null
-  const isLessSecure = isListenerReplaced && given?.listeners.some(isSecured) === true
+  if (isListenerReplaced) checkReplacedListeners(files, settings)
   const loaded = loadConfig({
     defaults,
     files,
     overrides,
     foreignSettings,
     hasHttps: options.http?.tls === true,
-    hasOtherListeners: isListenerReplaced && given !== null && !isLessSecure,
+    hasOtherListeners: isListenerReplaced && given !== null,
   })
-  const replaced = [
-    ...(isLessSecure ? [REPLACED_LISTENERS] : []),
-    ...(dataDirectory === undefined || given === null ? [] : replacedDirectories(given, dataDirectory)),
-  ]
+  const replaced = dataDirectory === undefined || given === null ? [] : replacedDirectories(given, dataDirectory)
   return { ...loaded, ignored: [...loaded.ignored, ...replaced] }
-}
-
-const REPLACED_LISTENERS: IgnoredKey = {
-  key: 'listeners',
-  reason: 'the specified address overrides this setting, so clients connect without TLS or authentication',
-  isWarning: true,
-}
-
-function isSecured({ securityProtocol }: Listener): boolean {
-  return securityProtocol !== 'PLAINTEXT'
 }
 
 /**
@@ -326,7 +317,7 @@ function replacedDirectories(given: BrokerConfig, dataDirectory: string): Ignore
   const key = ['log.dirs', 'log.dir'].find((name) => given.isSet(name))
   const isInside = `${dataDirectory}/`.startsWith(`${given.logDirs.join()}/`)
   if (key === undefined || isInside) return []
-  const reason = `the broker stores its data in ${dataDirectory}, because --data and --brokers take precedence`
+  const reason = `the broker stores its data in ${dataDirectory}, the directory of --data or --brokers`
   return [{ key: `${key}=${given.text(key)}`, reason, isWarning: true }]
 }
 

@@ -566,10 +566,7 @@ const INCOMPLETE: readonly (readonly [Settings, warned: readonly string[]])[] = 
   ],
   [{ ...TWO_LISTENERS, 'sasl.jaas.config': JAAS }, ['sasl.jaas.config']],
   [{ ...TWO_LISTENERS, 'listener.name.login.sasl.jaas.config': JAAS }, ['listener.name.login.sasl.jaas.config']],
-  [
-    { ...TWO_LISTENERS, 'sasl.enabled.mechanisms': 'OAUTHBEARER' },
-    ['sasl.oauthbearer.expected.audience', 'sasl.oauthbearer.expected.issuer'],
-  ],
+  [{ ...TWO_LISTENERS, 'sasl.enabled.mechanisms': 'OAUTHBEARER' }, ['sasl.oauthbearer.expected.audience']],
 ]
 
 test('a broker-wide setting that no listener uses causes a warning', () => {
@@ -613,12 +610,25 @@ test('warns about token claims that are not verified, and names the settings tha
     reasons[0]!,
     /^sasl.oauthbearer.expected.audience: .*\. Set it to the "aud" .*allow.unverified.audience=true/,
   )
-  assert.match(reasons[1]!, /^sasl.oauthbearer.expected.issuer: .*: set it to the "iss" .*allow.unverified.issuer=true/)
 })
 
-test('a listener that admits any account of Google is reported', () => {
+test('ssl.client.auth=required is rejected if it would be ignored by every listener with TLS', () => {
+  const load = (listeners: string, more: Settings = {}) =>
+    loadConfig({ overrides: { listeners, 'ssl.client.auth': 'required', ...more } })
+  const [open, sasl] = ['PLAINTEXT://:1', 'PLAINTEXT://:1,SASL_SSL://:2']
+  const advice = /no listener obeys it.*listener\.name\.sasl_ssl\.ssl\.client\.auth=required/
+  assert.throws(() => load(sasl), advice)
+  assert.throws(() => load(`${sasl},SSL://:3`, { 'listener.name.ssl.ssl.client.auth': 'none' }), advice)
+  load(`${sasl},SSL://:3`)
+  load(open)
+  load(sasl, { 'ssl.client.auth': 'requested' })
+  for (const own of ['required', 'none']) load(sasl, { 'listener.name.sasl_ssl.ssl.client.auth': own })
+})
+
+test('a listener that admits any account of Google is reported, and rejected unless ACLs limit the accounts', () => {
   const google = {
     ...OAUTH,
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'sasl.oauthbearer.expected.issuer': 'https://accounts.google.com',
     'sasl.oauthbearer.expected.audience': 'kafka',
   }
@@ -626,6 +636,10 @@ test('a listener that admits any account of Google is reported', () => {
   const reported = (more: Settings) => loadConfig({ overrides: { ...google, ...more } }).ignored.map(({ key }) => key)
   assert.deepEqual([reported({}), reported({ [claims]: 'email_verified=true' })], [[claims], [claims]])
   assert.deepEqual(reported({ [`listener.name.login.oauthbearer.${claims}`]: 'hd=example.com' }), [])
+  for (const open of [{ 'authorizer.class.name': '' }, { 'allow.everyone.if.no.acl.found': 'true' }]) {
+    assert.throws(() => reported(open), /Cannot start with this sasl.oauthbearer.required.claims: .*hd=YOUR_DOMAIN/)
+    reported({ ...open, [claims]: 'hd=example.com' })
+  }
 })
 
 test('expected token claims may be set per listener or per mechanism', () => {
@@ -639,7 +653,7 @@ test('expected token claims may be set per listener or per mechanism', () => {
       })
       assert.deepEqual(
         ignored.map(({ key }) => key),
-        ['sasl.oauthbearer.expected.issuer'],
+        [],
         place + audience,
       )
     }

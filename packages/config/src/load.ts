@@ -11,7 +11,7 @@ import { namesAnotherMachine, resolveListeners } from './listeners.ts'
 import { isExternalStore } from './metadata-store.ts'
 import { isSecret } from './secret-settings.ts'
 import { BROKER_KEYS } from './tables.ts'
-import { unprotected, uselessSuperUsers } from './unprotected.ts'
+import { unenforced, unprotected, uselessSuperUsers } from './unprotected.ts'
 import { type IgnoredKey, isUnlistedKafkaSetting, reasonIgnored, reasonRejected } from './unsupported.ts'
 import { canonical, items, violation } from './values.ts'
 
@@ -83,7 +83,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const nodeId = nodeIdOf(written, problems)
   if (problems.length > 0) throw new ConfigError(problems.map((problem) => placed(problem, texts)))
   const config = new BrokerConfig({ nodeId, listeners, hostName, written })
-  const broken = [...listenerSettingProblems(config, written), ...brokenRules(config)]
+  const broken = [...listenerSettingProblems(config, written), ...brokenRules(config), ...unenforced(config)]
   if (broken.length > 0) throw new ConfigError(broken.map((problem) => placed(problem, texts)))
   return { config, ignored: withoutEffect(config, written, { hasHttps: sources.hasHttps ?? false }) }
 }

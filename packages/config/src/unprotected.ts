@@ -1,7 +1,7 @@
 /**
  * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism
  * that the broker does not have. Kafka configuration files may legitimately contain such settings, so they only cause
- * warnings.
+ * warnings, unless the broker would admit clients that they are meant to keep out.
  */
 import { parseRequiredClaims } from '@ottla/base'
 import type { BrokerConfig } from './broker-config.ts'
@@ -55,7 +55,7 @@ export function unprotected(
     ...withoutCertificates(config, written, hasHttps),
     ...forNoListener(config, written, hasHttps),
     ...unusedPrincipalMappings(config, written),
-    ...unverifiedTokenClaims(config),
+    ...unverifiedAudience(config),
     ...anyGoogleAccount(config),
     ...tokenWithSasl(config),
     ...unusedProviderSettings(config, written),
@@ -63,6 +63,29 @@ export function unprotected(
   // Keep only the first reason for each setting, because any further reasons are consequences of the first.
   const reasons = new Map(found.toReversed())
   return Array.from(reasons, ([key, reason]) => ({ key, reason, isWarning: true as const })).toReversed()
+}
+
+/** Returns why the broker must not start: it would admit clients that its settings are meant to keep out. */
+export function unenforced(config: BrokerConfig): string[] {
+  const isOpenToAll = !config.hasAuthorizer || config.boolean('allow.everyone.if.no.acl.found')
+  const google = isOpenToAll ? anyGoogleAccount(config) : []
+  return [...unenforcedClientAuth(config), ...google.map(([key, reason]) => `Cannot start with this ${key}: ${reason}`)]
+}
+
+/** As in Kafka, the broker-wide `ssl.client.auth` applies only to listeners with the protocol SSL. */
+function unenforcedClientAuth(config: BrokerConfig): string[] {
+  const setting = 'ssl.client.auth'
+  const inheriting = config.listeners.filter(({ name }) => config.ownListenerText(name, setting) === null)
+  const open = inheriting.find(({ securityProtocol }) => securityProtocol === 'SASL_SSL')
+  const isObeyed = config.listeners.some(
+    ({ name, securityProtocol }) =>
+      securityProtocol === 'SSL' && config.clientAuth(name, { hasSasl: false }) === 'required',
+  )
+  if (config.text(setting) !== 'required' || open === undefined || isObeyed) return []
+  const own = `${PREFIX}${open.name.toLowerCase()}.${setting}`
+  return [
+    `Cannot start with ${setting}=required: no listener obeys it, so ${open.name} would admit clients without a certificate. Set ${own}=required to require one, or ${own}=none if SASL is enough`,
+  ]
 }
 
 /**
@@ -263,34 +286,16 @@ function unusedPrincipalMappings(config: BrokerConfig, written: ReadonlyMap<stri
     .map(([key]) => [key, reason])
 }
 
-/**
- * For each claim: the setting that holds the expected value, the setting that disables the check, and the warning if
- * neither is set.
- */
-const CLAIMS = [
-  [
-    'sasl.oauthbearer.expected.audience',
-    'sasl.oauthbearer.allow.unverified.audience',
-    'it is empty, so tokens with an audience are rejected, and tokens without an audience are accepted even if issued for another application. Set it to the "aud" of the tokens for this cluster, or set sasl.oauthbearer.allow.unverified.audience=true to accept all',
-  ],
-  [
-    'sasl.oauthbearer.expected.issuer',
-    'sasl.oauthbearer.allow.unverified.issuer',
-    'it is empty, so tokens from any issuer with a key in the JWKS are accepted: set it to the "iss" of the tokens, or set sasl.oauthbearer.allow.unverified.issuer=true if this is intended',
-  ],
-] as const
-
-/**
- * Warns about unverified token claims. The reasoning is the same as Kafka's: an identity provider issues tokens to many
- * applications, and a token for another application would also be accepted here.
- */
-function unverifiedTokenClaims(config: BrokerConfig): Found[] {
-  const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
-  const textOf = (listener: string, setting: string): string | null =>
-    config.mechanismText({ listener, mechanism: 'oauthbearer' }, setting)
-  return CLAIMS.filter(([setting, allowed]) =>
-    listeners.some(({ name }) => !textOf(name, setting) && textOf(name, allowed)?.toLowerCase() !== 'true'),
-  ).map(([setting, , reason]) => [setting, reason])
+/** Tokens without an audience may be meant for another application of the same issuer. */
+function unverifiedAudience(config: BrokerConfig): Found[] {
+  const [setting, allowed] = ['sasl.oauthbearer.expected.audience', 'sasl.oauthbearer.allow.unverified.audience']
+  const isUnverified = config.listeners.some(({ name: listener }) => {
+    const textOf = (name: string): string | null => config.mechanismText({ listener, mechanism: 'oauthbearer' }, name)
+    const hasTokens = mechanismsOf(config, listener).includes('oauthbearer')
+    return hasTokens && !textOf(setting) && textOf(allowed)?.toLowerCase() !== 'true'
+  })
+  const reason = `it is empty, so tokens with an audience are rejected, and tokens without an audience are accepted even if issued for another application. Set it to the "aud" of the tokens for this cluster, or set ${allowed}=true to accept all`
+  return isUnverified ? [[setting, reason]] : []
 }
 
 /** Matches Google's issuer, the addresses of its keys, and its client ids. */

@@ -30,7 +30,11 @@ interface StartOption {
 
 /** The options of `ottla start`, used by the parser, the help text and docs/reference/commands.md. */
 export const START_OPTIONS = {
-  data: { type: 'string', value: 'DIR', help: 'data directory (default ./data)' },
+  data: {
+    type: 'string',
+    value: 'DIR',
+    help: 'data directory (default ./data). The setting log.dirs takes precedence, unless DIR has data',
+  },
   memory: {
     type: 'boolean',
     help: 'for tests: keep all data in memory instead of a data directory, and form groups without delay',
@@ -87,7 +91,7 @@ export const START_OPTIONS = {
   },
   check: {
     type: 'boolean',
-    help: 'only check the settings and the files that they name, and exit with 0 if they are valid.\nIt opens no port, data directory or store, so it can run beside the broker',
+    help: 'only check the settings, the files that they name, and whether stored ACLs need an authorizer.\nIt exits with 0 if all is valid. It opens no port and takes no lock, so it can run beside the broker',
   },
   'log-level': { type: 'string', value: 'LEVEL', help: 'debug, info, warn or error (default info)' },
   'log-format': {

@@ -27,6 +27,7 @@ import {
   brokersFor,
   checkClusterOptions,
   configFor,
+  DEFAULTS,
   httpUrl,
   optionsOfBroker,
   portsFor,
@@ -38,6 +39,7 @@ import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
+import { withIntendedDirectory } from './intended-directory.ts'
 import { waitForAddresses } from './late-addresses.ts'
 import type { ServiceEntry } from './services.ts'
 import { servingBrokers } from './serving-brokers.ts'
@@ -288,6 +290,7 @@ async function check(parsed: StartArguments): Promise<void> {
   const isInMemory = options.storage === 'memory'
   if (isInMemory) checkMemoryStore(options)
   const brokers = requestedBrokers(values.brokers ?? '1', options)
+  const sharedDirectory = values.brokers === undefined ? undefined : (options.dataDirectory ?? DEFAULTS['log.dirs'])
   if (values.brokers !== undefined) {
     const given = values['in-process'] === true && !isInMemory ? options : withListenersOfFiles(options)
     checkClusterOptions({ ...given, brokers })
@@ -295,7 +298,7 @@ async function check(parsed: StartArguments): Promise<void> {
   } else if (!isInMemory) await hostBrokers(options)
   const { checkSettings } = await import('@ottla/broker/check-settings')
   const ports = portsFor(options)
-  logIgnored(await checkSettings(options, { ports, hasLocalPeers: brokers > 1 }), ports.logger)
+  logIgnored(await checkSettings(options, { ports, hasLocalPeers: brokers > 1, sharedDirectory }), ports.logger)
   process.stdout.write('The settings are valid\n')
 }
 
@@ -329,7 +332,10 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
 async function resolvedOptions(parsed: StartArguments): Promise<StartOptions> {
   const options = startOptions(parsed)
   const image = parsed.values['image-env'] ? await import('./image-environment.ts') : null
-  return await withNamedValues(image?.withImageEnvironment(options, process.env) ?? options)
+  const resolved = await withNamedValues(image?.withImageEnvironment(options, process.env) ?? options)
+  // The image's script has chosen the directory already, and knows which ones are on a volume.
+  if (image !== null || resolved.storage === 'memory') return resolved
+  return withIntendedDirectory(resolved, { disk: new NodeDisk(), isShared: parsed.values.brokers !== undefined })
 }
 
 function explain(error: unknown): number {

@@ -59,6 +59,7 @@ test('the packed adapter replaces kafkajs', await needs('openssl'), async (t) =>
     'sasl.enabled.mechanisms=PLAIN,OAUTHBEARER',
     'listener.name.sasl_ssl.plain.sasl.jaas.config=PlainLoginModule required user_ann="secret";',
     `sasl.oauthbearer.jwks.endpoint.url=${provider.urlOf('keys')}`,
+    'sasl.oauthbearer.allow.unverified.issuer=true',
     'sasl.oauthbearer.expected.audience=kafka',
     'listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=OAuthBearerLoginModule required;',
     'listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler',

@@ -56,6 +56,7 @@ export class SaslFixture implements AsyncDisposable {
         (name) => `listener.name.${name}.plain.sasl.jaas.config=PlainLoginModule required user_${USER}="${PASSWORD}";`,
       ),
       `sasl.oauthbearer.jwks.endpoint.url=${provider.urlOf('keys')}`,
+      'sasl.oauthbearer.allow.unverified.issuer=true',
       'sasl.oauthbearer.expected.audience=kafka',
       'group.initial.rebalance.delay.ms=0',
       `super.users=User:${USER}`,

@@ -225,7 +225,11 @@ export async function security(page: ManualPage): Promise<void> {
   await authenticating.stop()
 
   const keys = pathToFileURL(page.directory.write('keys.json', [new TestProvider().keySet()]))
-  const oauth = ['sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER', `sasl.oauthbearer.jwks.endpoint.url=${keys.href}`]
+  const oauth = [
+    'sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER',
+    `sasl.oauthbearer.jwks.endpoint.url=${keys.href}`,
+    'sasl.oauthbearer.expected.issuer=https://login.example.com',
+  ]
   const claim = page.take('properties', 'groups.claim.name')
   appendFileSync(page.directory.of('server.properties'), ['', ...oauth, claim].join('\n'))
   await using _withGroups = await startCommandLine(page, startCommand)

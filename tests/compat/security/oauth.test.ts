@@ -29,6 +29,7 @@ const trustIn = ({ cert }: CertificateAuthority): string =>
 const settingsOf = (issuer: CertificateAuthority, provider: IdentityProvider): string[] => [
   'sasl.enabled.mechanisms=OAUTHBEARER',
   `sasl.oauthbearer.jwks.endpoint.url=${provider.urlOf('keys')}`,
+  'sasl.oauthbearer.allow.unverified.issuer=true',
   'sasl.oauthbearer.expected.audience=kafka',
   `listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=OAuthBearerLoginModule required ${trustIn(issuer)};`,
   'listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler',

@@ -1,16 +1,27 @@
 /**
- * Checks what a broker can reject at startup without its data or its cluster: the settings, the first users, and the
- * certificates, keytabs and password files. It binds no port, and opens no log directory and no store.
+ * Checks what a broker can reject at startup without its cluster: the settings, the first users, the certificates,
+ * keytabs and password files, and the ACLs in its own metadata. It binds no port, and takes no lock.
  */
-import { type IgnoredKey, type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
+import { errorMessageOf } from '@ottla/base'
+import { type BrokerConfig, type IgnoredKey, type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
+import { STORE_FILE_NAME } from '@ottla/metadata/thread'
+import { readCopies } from '../cluster/history/copy-files.ts'
 import { addedUser } from '../security/sasl/added-users.ts'
+import { ACL_PREFIX, unenforcedAcls } from '../security/unenforced-acls.ts'
 import { type BrokerPorts, configFor, type StartOptions } from '../start-options.ts'
 import { httpTls, listenerSecurity } from './listeners.ts'
+
+interface CheckOptions {
+  readonly ports: BrokerPorts
+  readonly hasLocalPeers: boolean
+  /** With `--brokers`, the directory with the metadata of all brokers. */
+  readonly sharedDirectory?: string | undefined
+}
 
 /** Resolves with the settings that have no effect. Rejects with ConfigError or DiskError. */
 export async function checkSettings(
   options: StartOptions,
-  { ports, hasLocalPeers }: { readonly ports: BrokerPorts; readonly hasLocalPeers: boolean },
+  { ports, hasLocalPeers, sharedDirectory }: CheckOptions,
 ): Promise<readonly IgnoredKey[]> {
   const { config, ignored } = configFor(options)
   for (const text of options.addScram ?? []) addedUser(text, ports.random)
@@ -29,7 +40,33 @@ export async function checkSettings(
     opened.use(await listenerSecurity(securityProtocol, { ...shared, name, isBetweenBrokers }))
   }
   if (options.http?.tls === true) opened.use(await httpTls(ports, shared.config))
+  if (!config.hasAuthorizer) await checkNoAcls(config, sharedDirectory, ports)
   return ignored
+}
+
+async function checkNoAcls(
+  config: BrokerConfig,
+  sharedDirectory: string | undefined,
+  ports: BrokerPorts,
+): Promise<void> {
+  for (const directory of [...config.logDirs, ...(sharedDirectory === undefined ? [] : [sharedDirectory])]) {
+    const count = await aclCountIn(directory, ports).catch((error) => {
+      ports.logger.warn(
+        `Cannot check whether the cluster has ACLs, which would need an authorizer: ${errorMessageOf(error)}. Run the check as the broker's user`,
+        { event: 'config.acls-unchecked' },
+      )
+      return 0
+    })
+    if (count > 0) throw unenforcedAcls(count)
+  }
+}
+
+/** Reads the directory's latest copy of an external store, or else its embedded store. */
+async function aclCountIn(directory: string, { disk }: BrokerPorts): Promise<number> {
+  const [copy] = readCopies(disk, directory).toSorted((a, b) => b.sequence - a.sequence)
+  if (copy !== undefined) return copy.snapshot.entries.filter(({ key }) => key.startsWith(ACL_PREFIX)).length
+  const path = `${directory}/${STORE_FILE_NAME}`
+  return disk.exists(path) ? (await import('@ottla/metadata/sqlite')).countKeys(path, ACL_PREFIX) : 0
 }
 
 function filesOf(store: MetadataStoreLocation): (string | null | undefined)[] {

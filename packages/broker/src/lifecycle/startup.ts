@@ -25,6 +25,7 @@ import { tokenLimits } from '../cluster/controller/token-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import type { Expiry } from '../conditions/certificate-watch.ts'
 import type { AdminServer } from '../metrics/server.ts'
+import { ACL_PREFIX, unenforcedAcls } from '../security/unenforced-acls.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { ConditionChecks } from './conditions.ts'
@@ -92,6 +93,10 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
     newNodeIds: options.newNodeIds,
     isRestart: previous !== null,
   })
+  if (!storage.config.hasAuthorizer) {
+    const { entries } = await lifetime.step(storage.store.read(ACL_PREFIX))
+    if (entries.length > 0) throw unenforcedAcls(entries.length)
+  }
   if (storage.held !== null) {
     const { advertiseOnHold, assembleOnHold } = await import('./on-hold.ts')
     const parts = await assembleOnHold(storage, { held: storage.held, ports, lifetime })

@@ -76,20 +76,6 @@ test('a certificate without host names can be renewed', () => {
   assert.equal(problemForClients(change, { nowMs: Date.now(), isAllowed: () => false }), null)
 })
 
-test('a listener that verifies client certificates cannot lose its truststore', () => {
-  const own = selfSigned('own')
-  for (const [clientCertificate, before, after, isRefused] of [
-    ['required', own.chain, null, true],
-    ['none', own.chain, null, false],
-    ['required', null, null, false],
-    ['required', own.chain, own.chain, false],
-  ] as const) {
-    const trusting = (trusted: string | null) => testServerTls(own, { trusted, clientCertificate })
-    const change = { before: trusting(before), after: trusting(after) }
-    assert.equal(problemForClients(change, { nowMs: Date.now(), isAllowed: () => true }) !== null, isRefused)
-  }
-})
-
 test('a broker that already rejects its own services may change its truststore', () => {
   const own = testServerTls(selfSigned('own'), { trusted: selfSigned('other').chain, clientCertificate: 'required' })
   assert.equal(problemForServices({ before: own, after: own }), null)

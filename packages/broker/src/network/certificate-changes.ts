@@ -25,8 +25,6 @@ export function problemForClients(
   { before, after }: CertificateChange,
   { nowMs, isAllowed }: { readonly nowMs: number; readonly isAllowed: (setting: string) => boolean },
 ): string | null {
-  if (after.clientCertificate !== 'none' && before.trusted !== null && after.trusted === null)
-    return 'without a truststore, client certificates from any public CA would be accepted'
   const [old, wanted] = [ownCertificate(before), ownCertificate(after)]
   if (old.raw.equals(wanted.raw)) return null
   if (old.subject.toLowerCase() !== wanted.subject.toLowerCase() && !isAllowed('ssl.allow.dn.changes')) {

@@ -191,15 +191,27 @@ for (const [purpose, clientAuth, problem] of [
   })
 }
 
-test('warns if a listener requests client certificates without a truststore', () => {
-  const { logger, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required' })
-  using _ = open()
-  assert.match(logger.lines[0]!.message, /any public CA/)
+const TRUSTING = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': PATH }
+
+test('a listener that identifies clients by their certificates needs a truststore', () => {
+  for (const clientAuth of ['required', 'requested']) {
+    const { open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth })
+    assert.throws(open, { name: 'ConfigError', message: /any public CA.*Set ssl\.truststore\.location/ })
+  }
+})
+
+test('with SASL, only a required certificate needs a truststore', () => {
+  const { open, store } = fixture({ 'ssl.keystore.location': PATH })
+  using tls = open()
+  store({ 'listener.name.front.ssl.client.auth': 'requested' })
+  using _ = tls.with({ hasSasl: true })
+  store({ 'listener.name.front.ssl.client.auth': 'required' })
+  assert.throws(() => tls.with({ hasSasl: true }), /any public CA/)
 })
 
 test('listener-specific settings take precedence over broker-wide settings', () => {
   const own = { 'listener.name.front.ssl.keystore.location': PATH, 'listener.name.front.ssl.client.auth': 'required' }
-  using tls = fixture({ 'ssl.keystore.location': '/nowhere', ...own }).open()
+  using tls = fixture({ 'ssl.keystore.location': '/nowhere', ...TRUSTING, ...own }).open()
   assert.equal(tls.settings.clientCertificate, 'required')
 })
 
@@ -230,7 +242,7 @@ test('a listener with SASL requests client certificates only by its own setting'
     ['ssl.client.auth', 'none'],
     ['listener.name.front.ssl.client.auth', 'required'],
   ] as const) {
-    using tls = fixture({ 'ssl.keystore.location': PATH, [name]: 'required' }).open()
+    using tls = fixture({ 'ssl.keystore.location': PATH, ...TRUSTING, [name]: 'required' }).open()
     using withSasl = tls.with({ hasSasl: true })
     assert.deepEqual([tls.settings.clientCertificate, withSasl.settings.clientCertificate], ['required', expected])
   }

@@ -29,6 +29,9 @@ export const CERTIFICATE_CHECK_MS = 10_000
 /** A file that is unchanged for this long, in ms, is considered completely written. */
 export const CERTIFICATE_SETTLED_MS = 1_000
 
+const TRUSTSTORE_MISSING =
+  "without a truststore, client certificates from any public CA would be accepted. Set ssl.truststore.location to a file with your clients' CA, or set ssl.client.auth=none"
+
 /** The modification time of each file, keyed by path. The time is null if the file is missing or inaccessible. */
 type FileTimes = ReadonlyMap<string, bigint | null>
 
@@ -80,10 +83,6 @@ export class ListenerTls implements Disposable {
     } catch (error) {
       if (!(error instanceof TlsSettingsError || error instanceof PrincipalRuleError)) throw error
       throw new ConfigError([`Cannot ${what}: ${error.message}`])
-    }
-    if (this.#settings.clientCertificate !== 'none' && this.#settings.trusted === null) {
-      const why = 'accepts client certificates from any public CA: set ssl.truststore.location'
-      options.logger.warn(`Listener ${options.name} ${why}`, { event: 'tls.truststore-missing' })
     }
     this.#logExpiry()
     this.#checkLater(CERTIFICATE_CHECK_MS)
@@ -157,6 +156,9 @@ export class ListenerTls implements Disposable {
       readFile,
     }
     const settings = serverTls(sources)
+    // With SASL, a certificate that is only requested grants nothing.
+    const grantsAccess = hasSasl ? clientAuth === 'required' : clientAuth !== 'none'
+    if (grantsAccess && settings.trusted === null) throw new TlsSettingsError(TRUSTSTORE_MISSING)
     const rejection = isBetweenBrokers ? peerConnectionProblem(settings) : null
     if (rejection !== null) throw new TlsSettingsError(`brokers could not connect to each other: ${rejection}`)
     return [settings, clientTls(sources)]

@@ -92,6 +92,7 @@ test('the ACLs of groups can be added, applied from a file, explained and remove
       listeners: 'PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
       'sasl.enabled.mechanisms': 'OAUTHBEARER',
       'sasl.oauthbearer.jwks.endpoint.url': keys.href,
+      'sasl.oauthbearer.allow.unverified.issuer': 'true',
       'sasl.oauthbearer.groups.claim.name': 'groups',
     },
   })

@@ -24,6 +24,7 @@ async function start() {
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
     'sasl.oauthbearer.expected.audience': 'kafka',
     'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': '0',
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     [URL_SETTING]: provider.urlOf('keys'),
   }
   const launch = async (id: number) => {

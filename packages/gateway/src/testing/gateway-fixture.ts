@@ -161,7 +161,10 @@ function securedBy(users: readonly string[], keysUrl: URL | undefined): Texts {
   return {
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': keysUrl === undefined ? 'PLAIN' : 'PLAIN,OAUTHBEARER',
-    ...(keysUrl && { 'sasl.oauthbearer.jwks.endpoint.url': keysUrl.href }),
+    ...(keysUrl && {
+      'sasl.oauthbearer.jwks.endpoint.url': keysUrl.href,
+      'sasl.oauthbearer.allow.unverified.issuer': 'true',
+    }),
     'listener.name.plaintext.plain.sasl.jaas.config': `a.PlainLoginModule required ${passwords};`,
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:admin',

@@ -89,6 +89,17 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   }
 }
 
+/** Counts the keys with this prefix. It changes nothing, so the store may be open in another process. */
+export function countKeys(path: string, prefix: string): number {
+  const database = new DatabaseSync(path, { readOnly: true })
+  try {
+    const query = database.prepare('SELECT count(*) AS count FROM entries WHERE instr(key, ?) = 1')
+    return Number(query.get(prefix)!['count'])
+  } finally {
+    database.close()
+  }
+}
+
 function remedyFor(message: string): string {
   if (/unable to open|readonly/.test(message)) return '. Check the owner and permissions of this file and its directory'
   // SQLite reports an I/O error if there is no space for its shared-memory file.

@@ -141,6 +141,7 @@ test('the registry and the gateway apply the ACLs of a bearer token’s groups, 
   const oauth = {
     'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
     'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(keys).href,
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     'sasl.oauthbearer.groups.claim.name': 'groups',
   }
   await using cluster = await startCluster({ ...SASL, ...oauth }, 1)

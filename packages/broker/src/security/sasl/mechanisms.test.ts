@@ -62,9 +62,23 @@ for (const [token, expected] of [
   })
 }
 
+const ISSUER = { 'sasl.oauthbearer.expected.issuer': 'https://provider' }
+
+test('OAUTHBEARER needs an issuer, or the permission to accept any', async () => {
+  const enabled = {
+    'sasl.enabled.mechanisms': 'OAUTHBEARER',
+    'sasl.oauthbearer.jwks.endpoint.url': 'file:///keys.json',
+  }
+  const [issuer, allowed] = ['sasl.oauthbearer.expected.issuer', 'sasl.oauthbearer.allow.unverified.issuer']
+  for (const more of [{}, { [issuer]: '' }, { [allowed]: 'false' }, { [`listener.name.old.${issuer}`]: 'a' }])
+    await assert.rejects(mechanismsOf({ ...enabled, ...more }), /expected\.issuer is missing.*unverified\.issuer=true/)
+  for (const more of [{ [allowed]: 'true' }, { [`listener.name.front.oauthbearer.${issuer}`]: 'a' }])
+    (await mechanismsOf({ ...enabled, ...more })).get('OAUTHBEARER')![Symbol.dispose]!()
+})
+
 test('a callback handler class for other mechanisms does not affect OAUTHBEARER', async () => {
   const url = { 'sasl.oauthbearer.jwks.endpoint.url': 'file:///keys.json' }
-  const enabled = { 'sasl.enabled.mechanisms': 'OAUTHBEARER', ...url }
+  const enabled = { 'sasl.enabled.mechanisms': 'OAUTHBEARER', ...url, ...ISSUER }
   const name = 'sasl.server.callback.handler.class'
   const mechanisms = await mechanismsOf({ ...enabled, [name]: 'com.acme.Guard' })
   mechanisms.get('OAUTHBEARER')![Symbol.dispose]!()
@@ -86,13 +100,14 @@ for (const [settings, expected] of [
   [{ 'sasl.enabled.mechanisms': 'PLAIN', [LISTENER]: 'secret' }, /must have the form/],
   [{ 'sasl.enabled.mechanisms': 'PLAIN', [LISTENER]: 'PlainLoginModule required password="secret";' }, /has no users/],
   [
-    { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER', [LISTENER]: JAAS },
+    { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER', [LISTENER]: JAAS, ...ISSUER },
     /jwks\.endpoint\.url is missing: tokens cannot be verified/,
   ],
   [
     {
       'sasl.enabled.mechanisms': 'OAUTHBEARER',
       'sasl.oauthbearer.jwks.endpoint.url': 'http://ann:secret@provider/keys?key=secret',
+      ...ISSUER,
     },
     /jwks\.endpoint\.url cannot be used: plaintext http to provider is insecure/,
   ],

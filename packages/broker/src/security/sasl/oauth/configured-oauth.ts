@@ -59,7 +59,7 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
   const rules = {
     audiences: items(setting('sasl.oauthbearer.expected.audience') ?? ''),
     allowsAnyAudience: setting('sasl.oauthbearer.allow.unverified.audience')?.trim().toLowerCase() === 'true',
-    issuer: setting('sasl.oauthbearer.expected.issuer')?.trim() || null,
+    issuer: issuerOf(sources),
     clockSkewSeconds,
     subjectClaim: claimName(sources, 'sasl.oauthbearer.sub.claim.name'),
     scopeClaim: claimName(sources, 'sasl.oauthbearer.scope.claim.name'),
@@ -74,6 +74,16 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
     ...(isGate && { restartProblem: () => keys.problem }),
     ...(tls && { providerTls: tls }),
   }
+}
+
+/** Providers sign the tokens of all their tenants with the same keys, so only the issuer tells the tenants apart. */
+function issuerOf({ setting }: OauthSources): string | null {
+  const [name, allowed] = ['sasl.oauthbearer.expected.issuer', 'sasl.oauthbearer.allow.unverified.issuer']
+  const issuer = setting(name)?.trim() || null
+  if (issuer !== null || setting(allowed)?.trim().toLowerCase() === 'true') return issuer
+  throw new OauthSettingsError(
+    `${name} is missing, so the tokens of the provider's other tenants would be accepted. Set it to the "iss" of your tokens, or set ${allowed}=true if the keys sign only yours`,
+  )
 }
 
 function requiredClaimsOf({ setting }: OauthSources): RequiredClaims | undefined {
