@@ -41,12 +41,13 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
     return value
   }
   const { clientTls } = await import('@ottla/base/tls')
+  const urlEncode = values.get('sasl.oauthbearer.header.urlencode')
   const request = {
     url,
     clientId: needed('sasl.oauthbearer.client.credentials.client.id', 'clientId'),
     clientSecret: needed('sasl.oauthbearer.client.credentials.client.secret', 'clientSecret'),
     scope: values.get('sasl.oauthbearer.scope') ?? options.get('scope') ?? '',
-    encodes: values.get('sasl.oauthbearer.header.urlencode')?.toLowerCase() === 'true',
+    encodes: urlEncode == null ? null : urlEncode.toLowerCase() === 'true',
     // As in Kafka, the TLS settings for the provider are options of the login module.
     tls: clientTls({ setting: (name) => options.get(name) ?? null, readFile }),
   }
@@ -69,7 +70,7 @@ export function registryToken(
   const url = endpointOf(REGISTRY_URL_SETTING, needed(REGISTRY_URL_SETTING))
   if (url.protocol === 'file:') return () => tokenIn(url, sources)
   const client = { clientId: needed('bearer.auth.client.id'), clientSecret: needed('bearer.auth.client.secret') }
-  const request = { url, ...client, scope: values.get('bearer.auth.scope') ?? '', encodes: false, ...(tls && { tls }) }
+  const request = { url, ...client, scope: values.get('bearer.auth.scope') ?? '', encodes: null, ...(tls && { tls }) }
   return cachedToken(request, { clock })
 }
 

@@ -12,21 +12,35 @@ export interface ClientCredentialsOptions {
   readonly clientSecret: string
   /** The scopes to request, separated by spaces. Default: none. */
   readonly scope?: string
+  /** The API for which the token is meant, which providers such as Auth0 require. Default: none. */
+  readonly audience?: string
+  /** Further fields of the request, such as `{ resource: 'https://kafka.example.com' }`. Default: none. */
+  readonly parameters?: Readonly<Record<string, string>>
   /**
    * Whether the id and the secret are URL-encoded in the Authorization header, like Java's
-   * `sasl.oauthbearer.header.urlencode`. Some providers need that for a secret with special characters. Default: false.
+   * `sasl.oauthbearer.header.urlencode`. By default, they are sent as they are, and then encoded if the provider refuses
+   * them.
    */
   readonly urlEncode?: boolean
   /** TLS options for the provider, such as its private `ca`. Default: the public CAs that Node trusts. */
   readonly ssl?: SslOptions
 }
 
-const NAMES = { url: true, clientId: true, clientSecret: true, scope: true, urlEncode: true, ssl: true }
+const NAMES = {
+  url: true,
+  clientId: true,
+  clientSecret: true,
+  scope: true,
+  audience: true,
+  parameters: true,
+  urlEncode: true,
+  ssl: true,
+}
 
 /**
  * Returns a function for `sasl.token`, or for a schema registry's `auth.token`, that obtains tokens with OAuth's client
  * credentials grant. It renews a token after 80 % of its lifetime. While the provider is down, it returns the last token
- * until that expires. A request times out after 10 seconds.
+ * until that expires, and obeys `Retry-After` for up to 10 minutes. A request times out after 10 seconds.
  *
  * The function rejects with AuthenticationError if the provider refuses the credentials. This call throws if an option
  * is missing, or if the URL is invalid or insecure.
@@ -37,10 +51,23 @@ export function clientCredentials(options: ClientCredentialsOptions): () => Prom
       throw new TypeError(`clientCredentials requires the option "${name}", as a string`)
   }
   warnOfUnknown(null, 'clientCredentials', { options, known: NAMES })
-  const { clientId, clientSecret, scope, urlEncode, ssl } = options
+  const { clientId, clientSecret, scope, audience, urlEncode, ssl } = options
+  const parameters = { ...options.parameters, ...(audience != null && { audience }) }
+  if (
+    typeof (options.parameters ?? {}) !== 'object' ||
+    Object.values(parameters).some((one) => typeof one !== 'string')
+  )
+    throw new TypeError('clientCredentials requires a string as "audience", and an object of strings as "parameters"')
   const url = providerUrl(options.url)
   if (url.protocol === 'file:') throw new TypeError('clientCredentials requires an https URL, not a file')
-  const request = { url, clientId, clientSecret, scope: scope ?? '', encodes: urlEncode === true }
+  const request = {
+    url,
+    clientId,
+    clientSecret,
+    scope: scope ?? '',
+    parameters,
+    encodes: urlEncode == null ? null : urlEncode === true,
+  }
   // The modules are imported lazily, so that applications without tokens do not load them.
   const load = async (): Promise<() => Promise<string>> => {
     const { cachedToken } = await import('./token-endpoint.ts')

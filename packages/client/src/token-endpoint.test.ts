@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
@@ -18,9 +22,10 @@ const REQUEST: TokenRequest = {
 /** A provider whose clock is `aheadMs` ahead of the client's, and whose tokens are valid for 100 seconds. */
 function provider({ aheadMs = 0, ...more }: Partial<TokenRequest> & { aheadMs?: number } = {}) {
   const time = new FakeTime({ wallMs: 1_000_000 })
-  const state = { reply: null as HttpReply | Error | null, sent: [] as OutgoingRequest[] }
+  const state = { reply: null as HttpReply | Error | null, sent: [] as OutgoingRequest[], retryAfter: '' }
   const http = async (request: OutgoingRequest): Promise<HttpReply> => {
     const n = state.sent.push(request)
+    request.onHeaders?.(state.retryAfter === '' ? {} : { 'retry-after': state.retryAfter })
     if (state.reply instanceof Error) throw state.reply
     const iat = (time.wallMs() + aheadMs) / 1000
     const claims = Buffer.from(JSON.stringify({ iat, exp: iat + 100, n })).toString('base64url')
@@ -50,27 +55,92 @@ test('a refusal names its reason', async () => {
   await assert.rejects(token(), { name: 'AuthenticationError', message })
 })
 
-for (const [status, atFirst, later] of [
-  [400, AuthenticationError, AuthenticationError],
-  [401, AuthenticationError, AuthenticationError],
-  [403, AuthenticationError, AuthenticationError],
-  [200, AuthenticationError, NetworkError],
-  [404, AuthenticationError, NetworkError],
-  [408, NetworkError, NetworkError],
-  [429, NetworkError, NetworkError],
-  [500, NetworkError, NetworkError],
+for (const [status, error, atFirst, later] of [
+  [400, 'invalid_scope', AuthenticationError, AuthenticationError],
+  [401, 'invalid_client', AuthenticationError, AuthenticationError],
+  [403, 'access_denied', AuthenticationError, AuthenticationError],
+  [400, 'temporarily_unavailable', NetworkError, NetworkError],
+  [403, 'Forbidden', AuthenticationError, NetworkError],
+  [401, null, AuthenticationError, NetworkError],
+  [403, null, AuthenticationError, NetworkError],
+  [200, null, AuthenticationError, NetworkError],
+  [404, null, AuthenticationError, NetworkError],
+  [408, null, NetworkError, NetworkError],
+  [429, 'access_denied', NetworkError, NetworkError],
+  [500, 'invalid_request', NetworkError, NetworkError],
 ] as const) {
-  test(`status ${status} without a token causes ${atFirst.name} at first, and ${later.name} later`, async () => {
+  test(`status ${status} with ${error ?? 'a page'} causes ${atFirst.name} at first, and ${later.name} later`, async () => {
     const { time, state, token } = provider()
-    state.reply = { status, body: 'hello' }
+    const reply = { status, body: error === null ? '<html>' : JSON.stringify({ error }) }
+    state.reply = reply
     await assert.rejects(token(), atFirst)
     state.reply = null
     await token()
     time.advance(100_000)
-    state.reply = { status, body: 'hello' }
+    state.reply = reply
     await assert.rejects(token(), later)
   })
 }
+
+for (const [retryAfter, waitMs] of [
+  ['30', 30_000],
+  [new Date(1_030_000).toUTCString(), 30_000],
+  ['86400', 600_000],
+] as const) {
+  test(`after Retry-After: ${retryAfter}, no request is sent for ${waitMs} ms`, async () => {
+    const { time, state, token } = provider()
+    Object.assign(state, { reply: { status: 429, body: '' }, retryAfter })
+    await assert.rejects(token(), /status 429/)
+    state.reply = null
+    time.advance(waitMs - 1)
+    await assert.rejects(token(), /status 429/)
+    time.advance(1)
+    await token()
+    assert.equal(state.sent.length, 2)
+  })
+}
+
+test('credentials that are refused as they are get one try with URL encoding, and the form that works is kept', async () => {
+  const usersWith = async (more: Partial<TokenRequest>, accepted: string): Promise<string[]> => {
+    const users: string[] = []
+    const http = async ({ headers }: OutgoingRequest): Promise<HttpReply> => {
+      users.push(atob(headers!['authorization']!.replace('Basic ', '')))
+      if (users.at(-1) === accepted && users.length < 3) return { status: 200, body: '{"access_token":"a"}' }
+      return { status: accepted === 'down' ? 503 : 401, body: '{"error":"invalid_client"}' }
+    }
+    const token = cachedToken({ ...REQUEST, clientId: 'a', encodes: null, ...more }, { clock: new FakeTime(), http })
+    for (let isValid = true; isValid; ) isValid = await token().then(Boolean, () => false)
+    return users
+  }
+  const [plain, encoded] = ['a:hush/+', 'a:hush%2F%2B']
+  assert.deepEqual(await usersWith({}, encoded), [plain, encoded, encoded])
+  assert.deepEqual(await usersWith({}, plain), [plain, plain, plain])
+  assert.deepEqual(await usersWith({}, 'other'), [plain, encoded])
+  assert.deepEqual(await usersWith({}, 'down'), [plain])
+  assert.deepEqual(await usersWith({ encodes: false }, encoded), [plain])
+  assert.deepEqual(await usersWith({ clientSecret: 'b' }, 'other'), ['a:b'])
+})
+
+test('clientCredentials sends its audience and parameters, and works with a provider that decodes the secret', async () => {
+  const bodies: string[] = []
+  await using server = createServer(async (request, response) => {
+    bodies.push(await text(request))
+    const isRight = request.headers.authorization === `Basic ${btoa('a:b%2B')}`
+    response.writeHead(isRight ? 200 : 401).end(isRight ? '{"access_token":"t"}' : '{"error":"invalid_client"}')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const account = {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    clientId: 'a',
+    clientSecret: 'b+',
+  }
+  assert.equal(await clientCredentials({ ...account, audience: 'kafka', parameters: { resource: 'a&b' } })(), 't')
+  assert.equal(bodies.at(-1), 'grant_type=client_credentials&resource=a%26b&audience=kafka')
+  await assert.rejects(clientCredentials({ ...account, urlEncode: false })(), AuthenticationError)
+  assert.equal(bodies.at(-1), 'grant_type=client_credentials')
+  for (const odd of [{ audience: 1 }, { parameters: 'a=b' }, { parameters: { a: ['b'] } }])
+    assert.throws(() => clientCredentials({ ...account, ...(odd as object) }), /TypeError: .*"parameters"/)
+})
 
 for (const aheadMs of [0, 600_000]) {
   test(`a token is reused for most of its lifetime, if the provider’s clock is ${aheadMs} ms ahead`, async () => {
@@ -113,7 +183,7 @@ test('falls back to the unexpired cached token while the identity provider is un
 test('stops using the cached token once the identity provider rejects the client', async () => {
   const { time, state, token } = provider()
   await token()
-  state.reply = { status: 401, body: '' }
+  state.reply = { status: 401, body: '{"error":"invalid_client"}' }
   time.advance(80_000)
   await assert.rejects(token(), AuthenticationError)
 })

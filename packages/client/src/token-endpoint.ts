@@ -13,35 +13,68 @@ export interface TokenRequest {
   readonly clientId: string
   readonly clientSecret: string
   readonly scope: string
+  /** Further fields of the request, such as `audience`. */
+  readonly parameters?: Readonly<Record<string, string>>
   /**
-   * Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect
-   * this encoding.
+   * Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Providers differ in what
+   * they expect. With null, credentials that are refused as they are get a second try with the encoding.
    */
-  readonly encodes: boolean
+  readonly encodes: boolean | null
   readonly tls?: ClientTls
 }
 
-/** The statuses with which a provider refuses a client (RFC 6749, 5.2). */
-const REFUSALS = [400, 401, 403]
+/** The errors with which a provider refuses a client (RFC 6749, 4.1.2.1 and 5.2, and RFC 8707). */
+const REFUSALS: readonly unknown[] = [
+  'invalid_request',
+  'invalid_client',
+  'invalid_grant',
+  'invalid_scope',
+  'invalid_target',
+  'unauthorized_client',
+  'unsupported_grant_type',
+  'access_denied',
+]
+/** The errors with which a provider reports an outage of its own. */
+const OUTAGES: readonly unknown[] = ['temporarily_unavailable', 'server_error', 'slow_down']
+/** The longest `Retry-After` that is obeyed, so that a wrong header cannot prolong an outage by hours. */
+const RETRY_AFTER_MS_MAX = 600_000
+
+interface TokenReply extends HttpReply {
+  readonly retryAfter: string | undefined
+}
 
 /**
  * Returns a token function, which rejects with AuthenticationError if the provider rejects the client, or with
  * NetworkError. Connections that authenticate concurrently share one request. While the provider is unavailable, its
- * last token is used until it expires.
+ * last token is used until it expires, and no request is sent before its `Retry-After`.
  */
 export function cachedToken(
   request: TokenRequest,
   { clock, http = httpRequest }: { readonly clock: Clock; readonly http?: HttpClient },
 ): () => Promise<string> {
   let hasWorked = false
-  const cache = new TokenCache({
-    request: async () => {
-      const reply = await send(request, http)
-      const issued = tokenIn(reply, clock.wallMs())
-      if (issued === null) throw errorOf(reply, { url: request.url, hasWorked })
+  let encodes = request.encodes ?? false
+  let outage: { readonly error: Error; readonly untilMs: number } | null = null
+  const requestToken = async (isEncoded: boolean): Promise<IssuedToken> => {
+    if (outage !== null && clock.monotonicMs() < outage.untilMs) throw outage.error
+    const reply = await send({ ...request, encodes: isEncoded }, http)
+    const issued = tokenIn(reply, clock.wallMs())
+    if (issued !== null) {
       hasWorked = true
+      encodes = isEncoded
       return issued
-    },
+    }
+    const error = errorOf(reply, { url: request.url, hasWorked })
+    if (error instanceof NetworkError) outage = { error, untilMs: clock.monotonicMs() + retryAfterMs(reply, clock) }
+    throw error
+  }
+  const hasTwoForms = request.encodes === null && userOf(request, true) !== userOf(request, false)
+  const cache = new TokenCache({
+    request: () =>
+      requestToken(encodes).catch((error: unknown) => {
+        if (hasWorked || !hasTwoForms || !(error instanceof AuthenticationError)) throw error
+        return requestToken(true)
+      }),
     nowMs: () => clock.wallMs(),
     // If the provider rejects the client, its access has been revoked, so the cached token must not be used.
     keepsLastAfter: (error) => !(error instanceof AuthenticationError),
@@ -49,25 +82,38 @@ export function cachedToken(
   return () => cache.get()
 }
 
-function send(
-  { url, clientId, clientSecret, scope, encodes, tls }: TokenRequest,
-  http: HttpClient,
-): Promise<HttpReply> {
-  const user = [clientId, clientSecret].map((part) => (encodes ? formEncoded(part) : part)).join(':')
+async function send(request: TokenRequest, http: HttpClient): Promise<TokenReply> {
+  const { url, scope, parameters, encodes, tls } = request
   const fields = new URLSearchParams({
     grant_type: 'client_credentials',
     ...(scope.trim() === '' ? {} : { scope: scope.trim() }),
+    ...parameters,
   })
-  return http({
+  let retryAfter: string | undefined
+  const reply = await http({
     url,
     headers: {
       accept: 'application/json',
-      authorization: `Basic ${Buffer.from(user).toString('base64')}`,
+      authorization: `Basic ${Buffer.from(userOf(request, encodes === true)).toString('base64')}`,
       'content-type': 'application/x-www-form-urlencoded',
     },
     body: fields.toString(),
+    onHeaders: (headers) => {
+      retryAfter = headers['retry-after']
+    },
     ...(tls === undefined ? {} : { tls }),
   })
+  return { ...reply, retryAfter }
+}
+
+function userOf({ clientId, clientSecret }: TokenRequest, encodes: boolean): string {
+  return [clientId, clientSecret].map((part) => (encodes ? formEncoded(part) : part)).join(':')
+}
+
+/** The header has a number of seconds, or a date. Returns 0 without a valid one. */
+function retryAfterMs({ retryAfter = '' }: TokenReply, clock: Clock): number {
+  const waitMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - clock.wallMs()
+  return Math.min(waitMs, RETRY_AFTER_MS_MAX) || 0
 }
 
 function tokenIn({ status, body }: HttpReply, nowMs: number): IssuedToken | null {
@@ -80,14 +126,15 @@ function tokenIn({ status, body }: HttpReply, nowMs: number): IssuedToken | null
 }
 
 /**
- * At first, a 404 or a page without a token means that the URL is wrong. After the URL has worked, it comes from a proxy
- * whose provider is down.
+ * After the URL has worked, only an OAuth error is a refusal, and any other page comes from a proxy whose provider is
+ * down. At first, such a page means that the URL is wrong.
  */
 function errorOf({ status, body }: HttpReply, { url, hasWorked }: { url: URL; hasWorked: boolean }): Error {
   const reply = jsonObject(body)
   const reasons = [reply['error'], reply['error_description']].filter((text) => typeof text === 'string')
   const why = `Cannot get a token from ${url.origin}${url.pathname}: ${[`status ${status}`, ...reasons].join(', ')}`
-  const isOutage = hasWorked ? !REFUSALS.includes(status) : status >= 500 || status === 429 || status === 408
+  const isUnavailable = status >= 500 || status === 429 || status === 408 || OUTAGES.includes(reply['error'])
+  const isOutage = isUnavailable || (hasWorked && !REFUSALS.includes(reply['error']))
   return isOutage ? new NetworkError(why, 'EPROTO') : new AuthenticationError(why)
 }
 
