@@ -20,8 +20,6 @@ const CHANNEL = channel('ottla:client')
  * warnings.
  */
 const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
-/** The number of different ignored options that a client reports. An application might generate names. */
-const IGNORED_OPTIONS_MAX = 100
 /** The minimum time between two warnings with the same code and key, in ms. */
 const WARNING_INTERVAL_MS = 60_000
 const LIMITED_WARNINGS_MAX = 1_000
@@ -173,7 +171,6 @@ export class ClientEvents {
     'topic-denied': 0,
     'consumer-failed': 0,
   }
-  readonly #ignoredOptions = new Set<string>()
   readonly #limitedWarnings = new BoundedMap<string, { readonly atMs: number; omitted: number }>(LIMITED_WARNINGS_MAX)
 
   constructor(clientId: string, listener: Listener | undefined) {
@@ -186,7 +183,7 @@ export class ClientEvents {
     if (data.type === 'send-retried') this.#emit({ ...data, type: 'send-repeated' })
   }
 
-  /** Emits a process warning. It is no event, because applications may handle each type of event exhaustively. */
+  /** Emits a process warning, which an application sees even without a listener. */
   warn(code: string, message: string): void {
     process.emitWarning(message, 'OttlaWarning', code)
   }
@@ -207,13 +204,6 @@ export class ClientEvents {
   /** Like `warnAtTimes`, with a limit for each group. */
   warnOfGroup(code: string, { group, nowMs, message }: { group: string; nowMs: number; message: () => string }): void {
     this.warnAtTimes(code, { key: group, nowMs, message: () => `Group "${group}": ${message()}` })
-  }
-
-  /** Warns once for each key. */
-  ignoredOption(key: string, message: () => string): void {
-    if (this.#ignoredOptions.has(key) || this.#ignoredOptions.size >= IGNORED_OPTIONS_MAX) return
-    this.#ignoredOptions.add(key)
-    this.warn('OTTLA_IGNORED_OPTION', message())
   }
 
   #emit(data: ClientEventData): void {

@@ -13,7 +13,6 @@ import type { Caller } from './api-versions.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import { type ClientEvent, ClientEvents, type ClientMetrics } from './client-events.ts'
 import { Connections } from './connections.ts'
-import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from './ignored-options.ts'
 import { checkKerberos, type KerberosOptions, type KerberosPorts, KerberosSasl } from './kerberos.ts'
 import { Metadata } from './metadata.ts'
 import { MissingTopics } from './missing-topics.ts'
@@ -26,6 +25,7 @@ import type { AnySasl, CustomSaslOptions, SaslOptions, SaslTokenOptions } from '
 import type { SslOptions } from './ssl.ts'
 import { retriableToken } from './token-function.ts'
 import type { Tracing } from './tracing.ts'
+import { checkNames, NO_OPTIONS, SIGNAL } from './unknown-options.ts'
 
 export interface ClientOptions {
   /** `host:port[,host:port…]`, IPv6 in brackets. Default: `127.0.0.1:9092`. */
@@ -100,15 +100,13 @@ export const DEFAULT_BOOTSTRAP = '127.0.0.1:9092'
  */
 export async function openClient(options: ClientOptions = {}, abort: { signal?: AbortSignal } = {}): Promise<Client> {
   checkNodeVersion()
-  const { ssl, sasl } = options
+  const { sasl } = options
   checkOptions('openClient', options)
-  if (typeof ssl === 'object') checkOptions('ssl', ssl)
-  if (sasl !== undefined) checkOptions('sasl', sasl)
+  checkNames('openClient', abort, SIGNAL)
   if (sasl !== undefined && options.customSasl !== undefined)
     throw new TypeError('Cannot authenticate with both sasl and customSasl: omit one of them')
   if (options.kerberos !== undefined) {
     checkKerberos(options.kerberos)
-    checkOptions('kerberos', options.kerberos)
     if (sasl !== undefined || options.customSasl !== undefined)
       throw new TypeError('Cannot authenticate with both kerberos and another mechanism: omit one of them')
   }
@@ -118,8 +116,6 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   if (!Number.isInteger(requestsInFlightMax) || requestsInFlightMax < 1)
     throw new RangeError(`Invalid requestsInFlightMax ${requestsInFlightMax}: it must be a positive integer`)
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
-  warnOfOptions(client, 'openClient', options)
-  warnOfUnknown(client, 'openClient', { options: abort, known: SIGNAL })
   try {
     await retryRequest(client, () => client.metadata.refresh(abort), {
       timeoutMs: options.waitForBrokersMs ?? 0,
@@ -212,7 +208,7 @@ export class Client {
 
   /** Closes all connections. Pending requests fail. Idempotent. */
   async close(): Promise<void> {
-    warnOfUnknown(this, 'Client.close', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('Client.close', arguments[0], NO_OPTIONS)
     await this[Symbol.asyncDispose]()
   }
 
@@ -232,7 +228,7 @@ export class Client {
       this.events.warnAtTimes('OTTLA_TOKEN_FAILED', { key: '', nowMs, message: () => text })
     }
     const timeout = { of: '"sasl" of openClient', name: 'tokenTimeoutMs', byDefault: Number.POSITIVE_INFINITY }
-    const timeoutMs = durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs ?? timeout.byDefault })
+    const timeoutMs = durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs })
     const token = (): string | Promise<string> => sasl.token()
     const isClosed = (): boolean => this.connections.isDisposed
     return {

@@ -14,7 +14,7 @@ export {
   type RecordPart,
   type StandardSchema,
 } from './formats.ts'
-export { type Reporter, warnOfUnknown } from './ignored-options.ts'
+export { warnOfUnknown } from './ignored-options.ts'
 export type { KerberosOptions } from './kerberos.ts'
 export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'
@@ -35,3 +35,4 @@ export {
   type TypedRecord,
   TypedTopic,
 } from './typed-topic.ts'
+export { checkNames } from './unknown-options.ts'

@@ -16,16 +16,17 @@ import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
-import { SIGNAL, warnOfOptions, warnOfUnknown } from './ignored-options.ts'
+import { withNumbers } from './nested-options.ts'
 import { checkOptions } from './option-names.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { Producer } from './producer/producer.ts'
-import type { ProducerOptions } from './producer/producer-options.ts'
+import { PRODUCER_LIMITS, type ProducerOptions } from './producer/producer-options.ts'
 import { copyOf, type NewRecord, type ProducerRecord, withHeaderLists } from './producer/producer-record.ts'
 import { Queue, type QueueOptions } from './queue/queue.ts'
 import { QueueHost } from './queue/queue-host.ts'
 import type { RegistryAddress } from './registry/registry-connection.ts'
 import type { SchemaRegistry, SchemaRegistryOptions } from './registry/schema-registry.ts'
+import { checkEach, checkNames, PARTITION, WAIT } from './unknown-options.ts'
 import { UnsentCalls } from './unsent-calls.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
@@ -77,7 +78,7 @@ export class Kafka {
     checkOptions('Producer', producer)
     if ('transactionalId' in producer)
       throw new TypeError('The shared producer has no transactionalId: use kafka.producer({ transactionalId })')
-    this.#producerOptions = producer
+    this.#producerOptions = withNumbers(null, { of: 'Producer', options: producer, names: PRODUCER_LIMITS })
     const { clock = systemClock, timers = systemTimers } = options.ports ?? {}
     this.#activeTime = new ActiveTime({ clock, timers })
     const client = (): Promise<Client> => this.client()
@@ -96,9 +97,7 @@ export class Kafka {
       this.#opening = null
       throw error
     })
-    const isFirst = this.#opened === null
     this.#opened = await this.#opening
-    if (isFirst) warnOfOptions(this.#opened, 'Producer', this.#producerOptions)
     return this.#opened
   }
 
@@ -122,7 +121,6 @@ export class Kafka {
       const sent = this.#unsent.begin(signal)
       try {
         const client = await this.client()
-        warnOfOptions(client, 'send', options)
         signal?.throwIfAborted()
         this.#producer ??= new Producer(client, this.#producerOptions)
         return this.#producer.sendSoon(topic, coming)
@@ -192,6 +190,7 @@ export class Kafka {
 
   /** Reads given partitions without a group: see AssignedConsumer.open. */
   async reader(options: AssignedConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<AssignedConsumer> {
+    checkEach('An assignment', options?.assignments, { ...PARTITION, from: true, until: true })
     return await AssignedConsumer.open(await this.client(), options, abort)
   }
 
@@ -219,7 +218,7 @@ export class Kafka {
     const limits = typeof options === 'object' && options !== null ? options : {}
     const { signal, timeoutMs } = limits
     checkTimeout(timeoutMs)
-    warnOfUnknown(this.#opened, 'Kafka.close', { options: limits, known: { ...SIGNAL, timeoutMs: true } })
+    checkNames('Kafka.close', limits, WAIT)
     this.#closing.abort(new DisposedError('client'))
     if (signal === undefined && timeoutMs === undefined) await this.#closeParts(null)
     else await this.#closePartsWithin(limits)

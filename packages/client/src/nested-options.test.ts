@@ -3,37 +3,35 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
-import { formats } from './formats.ts'
 import { completeBackoff } from './nested-options.ts'
 import { PRODUCER_LIMITS } from './producer/producer-options.ts'
 import { SchemaRegistry } from './registry/schema-registry.ts'
-import { Intercepts } from './testing/intercepts.ts'
 import { type Application, runApplication } from './testing/queue-fixture.ts'
 
 const DEFAULTS = { firstMs: 100, maxMs: 1000 }
 
-for (const [given, firstMs, maxMs, ignored] of [
-  [undefined, 100, 1000, []],
-  [null, 100, 1000, []],
-  [{ firstMs: 0, maxMs: 0 }, 0, 0, []],
-  [{ firstMs: '5', maxMs: '50' }, 5, 50, []],
-  [{ firstMs: 5, maxMs: Number.POSITIVE_INFINITY }, 5, 2 ** 30 - 1, []],
-  [{ firstMs: 5 }, 5, 1000, ['maxMs']],
-  [{ firstMs: 2000 }, 2000, 2000, ['maxMs']],
-  [{ maxMs: 500 }, 100, 500, ['firstMs']],
-  [{ firstMs: Number.NaN, maxMs: null }, 100, 1000, ['firstMs', 'maxMs']],
-  [{ firstMs: -1, maxMs: '' }, 100, 1000, ['firstMs', 'maxMs']],
-  [{ firstMs: '2s', maxMs: true }, 100, 1000, ['firstMs', 'maxMs']],
-  [2000, 100, 1000, ['backoff']],
+const backoffOf = (given: unknown) => completeBackoff(null, { of: 'forEach', given, defaults: DEFAULTS })
+
+for (const [given, firstMs, maxMs] of [
+  [undefined, 100, 1000],
+  [null, 100, 1000],
+  [{ firstMs: 0, maxMs: 0 }, 0, 0],
+  [{ firstMs: '5', maxMs: '50' }, 5, 50],
+  [{ firstMs: 5, maxMs: Number.POSITIVE_INFINITY }, 5, 2 ** 30 - 1],
+  [{ firstMs: 5 }, 5, 1000],
+  [{ firstMs: 2000, maxMs: null }, 2000, 2000],
+  [{ maxMs: 500 }, 100, 500],
 ] as const) {
   test(`the backoff ${JSON.stringify(given)} goes from ${firstMs} to ${maxMs} ms`, () => {
-    const names: string[] = []
-    const client = { events: { ignoredOption: (key: string) => void names.push(key.split(' ').at(-1)!) } }
-    assert.deepEqual(completeBackoff(client, { of: 'forEach', given, defaults: DEFAULTS }), { firstMs, maxMs })
-    assert.deepEqual(names, ignored)
+    assert.deepEqual(backoffOf(given), { firstMs, maxMs })
   })
 }
+
+test('a backoff that is no duration is rejected', () => {
+  for (const firstMs of [Number.NaN, -1, '', ' ', '2s', true])
+    assert.throws(() => backoffOf({ firstMs }), /^RangeError: Invalid firstMs .* in "backoff" of forEach/)
+  assert.throws(() => backoffOf(2000), /Invalid backoff 2000 in forEach: write \{ firstMs, maxMs \}/)
+})
 
 /** The topics `a` and `b` each have the values 0 to 2 in their second partition. */
 async function filled(t: TestContext, { open }: Application) {
@@ -64,21 +62,19 @@ for (const kind of ['consumer', 'bulkConsumer'] as const) {
       void consumer.forEach(insert, { attempts: 2, backoff: { firstMs: 2000 } as never, deadLetters })
       await time.sleep(10_000)
       assert.deepEqual(counts, { stored: 6, dead: 0 })
-      assert.match(`${warnings}`, /^OTTLA_IGNORED_OPTION "backoff" .* "maxMs": .* is undefined, .* default of 60000/)
+      assert.deepEqual(warnings, [])
     }))
 
-  test(`${kind}: unusable deadLetters are reported at the start, and do not hide the handler's error`, (t) =>
+  test(`${kind}: unusable deadLetters are rejected before the handler runs`, (t) =>
     runApplication(async (application) => {
-      const { kafka, warnings, member } = await filled(t, application)
+      const { kafka, member } = await filled(t, application)
+      const fail = () => assert.fail('The handler ran')
       const forms = ['dead', { topic: 'dead' }, { producer: kafka }, { producer: kafka, topic: '' }]
       for (const deadLetters of [...forms, { producer: kafka.producer(), topic: 'dead' }]) {
         await using own = application.open()
         const consumer = await own[kind](member)
-        const error = new Error('no JSON')
-        warnings.length = 0
-        const ended = consumer.forEach(async () => await Promise.reject(error), { deadLetters: deadLetters as never })
-        assert.match(`${warnings}`, /ignores the option "deadLetters": write/)
-        await assert.rejects(ended, (thrown) => thrown === error)
+        const ended = consumer.forEach(fail, { deadLetters: deadLetters as never })
+        await assert.rejects(ended, /^TypeError: Invalid deadLetters .*: write/)
       }
     }))
 }
@@ -106,69 +102,38 @@ for (const [kind, method, place] of [
   }
 }
 
-test('the client completes its own backoff, and an invalid commit interval is the default', (t) =>
+test('the client completes its own backoff, and an invalid commit interval is rejected', (t) =>
   runApplication(async (application) => {
-    const { warnings, member } = await filled(t, application)
+    const { member } = await filled(t, application)
     const kafka = application.open({ backoff: { maxMs: 500 } as never })
     assert.deepEqual((await kafka.client()).backoff, { firstMs: 100, maxMs: 500 })
-    let commits = 0
-    new Intercepts(t).on(OffsetCommit, (_request, send) => {
-      commits++
-      return send()
-    })
-    const consumer = await kafka.consumer({ ...member, autoCommit: { everyMs: Number.NaN } })
-    void consumer.forEach(async () => await application.time.sleep(500))
-    await application.time.sleep(4000)
-    assert.equal(commits, 0)
-    await application.time.sleep(2000)
-    assert.equal(commits, 1)
-    assert.match(warnings.join('\n'), /"firstMs".*\n.*"everyMs": .* is NaN, so the default of 5000/)
+    await assert.rejects(kafka.consumer({ ...member, autoCommit: { everyMs: Number.NaN } }), /Invalid everyMs NaN/)
+    await assert.rejects(kafka.consumer({ ...member, autoCommit: 'false' as never }), /Invalid autoCommit/)
   }))
 
-test("a producer's limit that is not a number is the default, and a number in a string still works", (t) =>
+test("a producer's limit that is not a number is rejected, and a number in a string works", (t) =>
   runApplication(async (application) => {
     const { open, time } = application
-    const { warnings } = await filled(t, application)
+    await filled(t, application)
     for (const name of PRODUCER_LIMITS) {
-      for (const given of [Number.NaN, '1 MB', '']) {
-        warnings.length = 0
-        await open({ producer: { [name]: given } }).send('a', { value: 'v' }, { timeoutMs: 1000 })
-        assert.match(`${warnings}`, new RegExp(`^OTTLA_IGNORED_OPTION Producer ignores the option "${name}"`))
-      }
+      for (const given of [Number.NaN, '1 MB', ''])
+        assert.throws(() => open({ producer: { [name]: given } }), new RegExp(`^RangeError: Invalid ${name} `))
     }
-    warnings.length = 0
     const beganMs = time.monotonicMs()
     await open({ producer: { lingerMs: '500' as never } }).send('a', { value: 'v' })
-    assert.deepEqual([warnings, Math.floor((time.monotonicMs() - beganMs) / 500)], [[], 1])
+    assert.equal(Math.floor((time.monotonicMs() - beganMs) / 500), 1)
   }))
 
-test('a queue adds a job with an id although deliveryTimeoutMs is not a number', (t) =>
-  runApplication(async ({ open, stallBroker }) => {
-    t.mock.method(process, 'emitWarning', () => {})
-    const queue = open({ producer: { deliveryTimeoutMs: Number.NaN } }).queue('jobs', { value: formats.text })
-    await queue.add('v', { id: 'one' })
-    await Promise.all([stallBroker(1000), assert.doesNotReject(queue.add('v', { id: 'two' }))])
-  }))
-
-for (const [given, timeoutMs] of [
-  [Number.NaN, 30_000],
-  ['10000', 10_000],
-] as const) {
-  test(`a registry with the timeoutMs ${given} retries for ${timeoutMs} ms`, async (t) => {
-    t.mock.method(process, 'emitWarning', () => {})
-    const time = new FakeTime()
-    await time.run(1)
-    const ports = {
-      clock: time,
-      timers: time,
-      random: seededRandom(1),
-      request: () => Promise.reject(new Error('down')),
-    }
-    const registry = new SchemaRegistry({ url: 'http://registry:8081', timeoutMs: given as number, ports })
-    const beganMs = time.monotonicMs()
-    const decode = async () =>
-      await registry.avro().decode(Buffer.from([0, 0, 0, 0, 1, 0]), { topic: 'a', part: 'value', headers: [] })
-    await time.until(assert.rejects(decode, /down/), { withinMs: timeoutMs })
-    assert.ok(time.monotonicMs() - beganMs > timeoutMs - 6000)
-  })
-}
+test('a registry rejects a timeoutMs that is not a number, and retries for one in a string', async () => {
+  const url = 'http://registry:8081'
+  assert.throws(() => new SchemaRegistry({ url, timeoutMs: Number.NaN }), /Invalid timeoutMs NaN/)
+  const time = new FakeTime()
+  await time.run(1)
+  const ports = { clock: time, timers: time, random: seededRandom(1), request: () => Promise.reject(new Error('down')) }
+  const registry = new SchemaRegistry({ url, timeoutMs: '10000' as never, ports })
+  const beganMs = time.monotonicMs()
+  const decode = async () =>
+    await registry.avro().decode(Buffer.from([0, 0, 0, 0, 1, 0]), { topic: 'a', part: 'value', headers: [] })
+  await time.until(assert.rejects(decode, /down/), { withinMs: 10_000 })
+  assert.ok(time.monotonicMs() - beganMs > 4000)
+})

@@ -9,8 +9,8 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { abortOf } from './abort.ts'
 import { checkList } from './admin/forms.ts'
 import type { Client } from './client.ts'
-import { SIGNAL, warnOfUnknown } from './ignored-options.ts'
 import { backoffMs, isRetriable } from './retry.ts'
+import { checkNames, WAIT } from './unknown-options.ts'
 
 /**
  * `end` is the high watermark, or the last stable offset for read_committed. `max-timestamp` is the offset of the
@@ -66,7 +66,7 @@ export async function listOffsets(
   queries: readonly OffsetQuery[],
   options: OffsetOptions = {},
 ): Promise<OffsetAnswer[]> {
-  warnOfUnknown(client, 'listOffsets', { options, known: { ...SIGNAL, timeoutMs: true, isolation: true } })
+  checkNames('listOffsets', options, { ...WAIT, isolation: true })
   checkList('listOffsets', queries)
   for (const query of queries) checkSpec(query)
   const deadlineMs = client.activeTime.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)

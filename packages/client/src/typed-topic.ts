@@ -9,9 +9,9 @@ import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'
-import { warnOfUnknown } from './ignored-options.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { copyOf, headerList, type NewRecord, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
+import { checkNames } from './unknown-options.ts'
 
 /** A Kafka, a Producer or a Transaction. */
 export interface Sender {
@@ -82,8 +82,8 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
 
   constructor(name: string, options: TopicFormats<KIn, KOut, VIn, VOut>) {
     // `formats` of another topic may be passed, which includes `isAsync`.
-    const { key, value, isAsync: _, ...others } = options as typeof options & { isAsync?: boolean }
-    warnOfUnknown(null, 'TypedTopic', { options: others, known: { key: true, value: true } })
+    checkNames('TypedTopic', options, { key: true, value: true, isAsync: false })
+    const { key, value } = options
     this.name = name
     this.#key = key ?? (formats.text as unknown as Format<KIn, KOut>)
     this.#value = value

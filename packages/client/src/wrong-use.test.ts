@@ -19,7 +19,6 @@ import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-cons
 import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
 import type { Admin, KafkaOptions } from './kafka.ts'
-import { Kafka } from './kafka.ts'
 import type { KerberosOptions } from './kerberos.ts'
 import { checkOptions, OPTION_NAMES } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
@@ -32,6 +31,7 @@ import type { WorkOptions } from './queue/work-options.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 import { fakeCluster, metadataResponse, settled } from './testing/fake-broker.ts'
+import { KERBEROS, SASL, SSL } from './unknown-options.ts'
 
 test('a misnamed brokers option does not fall back to localhost', async () => {
   for (const name of ['brokers', 'bootstrapServers', 'bootstrap.servers']) {
@@ -51,9 +51,9 @@ test('brokers and topics of the wrong type are rejected with an error that shows
   }
 })
 
-test('a name that resembles only an internal option is ignored', () => {
-  const options = { onLog: 1, onTopic: 1, isSingle: 1 }
-  assert.deepEqual(checkOptions('Producer', options), Object.keys(options))
+test('an internal option is accepted, but never suggested', () => {
+  checkOptions('Producer', { isRelay: true })
+  assert.throws(() => checkOptions('Producer', { isRela: true }), /its options are acks, (?!.*isRelay)/)
 })
 
 test('rejects an unknown option and suggests the closest name', async () => {
@@ -78,10 +78,13 @@ test('rejects an unknown option and suggests the closest name', async () => {
     /"fromBeginning": write from: 'begin/,
   )
   await assert.rejects(joining({ groupId: 'g', topic: 't' }), /"groupId": use the "group" option/)
-  await assert.rejects(openClient({ ssl: { rejectUnauthorized: false } as object }), /ssl has no option "rejectUnauth/)
+  await assert.rejects(
+    openClient({ ssl: { rejectUnauthorized: false } as object }),
+    /"ssl" of openClient has no option "rejectUnauthorized": set ca/,
+  )
   await assert.rejects(
     openClient({ sasl: { user: 'a' } as never }),
-    /sasl has no option "user": did you mean "username"/,
+    /"sasl" of openClient has no option "user": did you mean "username"/,
   )
   const reading = AssignedConsumer.open(client, { assignment: [] } as never)
   await assert.rejects(reading, /AssignedConsumer.open has no option "assignment": did you mean "assignments"/)
@@ -90,9 +93,6 @@ test('rejects an unknown option and suggests the closest name', async () => {
 interface OptionTypes {
   Kafka: KafkaOptions
   openClient: ClientOptions
-  ssl: SslOptions
-  sasl: Omit<SaslOptions, 'mechanism'> & SaslTokenOptions
-  kerberos: KerberosOptions
   Producer: ProducerOptions
   send: WaitOptions
   'AssignedConsumer.open': AssignedConsumerOptions
@@ -116,6 +116,9 @@ type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], b
 // an unknown option.
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
+SSL satisfies Record<keyof SslOptions, boolean>
+SASL satisfies Record<keyof SaslOptions | keyof SaslTokenOptions, boolean>
+KERBEROS satisfies Record<keyof KerberosOptions, boolean>
 
 type Last<List> = List extends readonly [...unknown[], infer Item] ? Item : never
 type Listed<Name> = Name extends keyof typeof OWN_OPTIONS ? (typeof OWN_OPTIONS)[Name][number] : never
@@ -125,13 +128,6 @@ type Unlisted = {
 
 // This fails to compile if an option of an admin operation is missing from `OWN_OPTIONS`.
 void ([] as Unlisted[] satisfies never[])
-
-test('unknown producer and SASL options are ignored, but unknown options of the Kafka constructor are rejected', async () => {
-  const { open } = await fakeCluster()
-  checkOptions('sasl', { mechanism: 'PLAIN', username: 'ann', password: 'secret', ca: 'PEM', constructor: 1 })
-  new Producer(await open(), { acks: 'all', tenant: 'a' } as object)
-  assert.throws(() => new Kafka({ brokers: 'kafka:9092', tenant: 'a' } as never), /its options are .*brokers/)
-})
 
 test('malformed headers are rejected with an error that shows the expected format', async () => {
   const { time, open } = await fakeCluster()

@@ -1,5 +1,5 @@
 /**
- * No entry point ignores an unknown option silently: it rejects it, or warns. The entry points are read from the API
+ * Every entry point rejects an unknown option. The entry points are read from the API
  * reference, which is generated from the public types, so a new one with options fails this test until it has a case
  * here. Streams have their own test.
  */
@@ -7,7 +7,7 @@ import 'reflect-metadata'
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { after, test } from 'node:test'
-import { systemTimers } from '@ottla/base/time'
+import { aclOf, OPEN_AUTHORIZER } from '@ottla/client/testing/two-brokers.ts'
 import { OttlaClient, OttlaServer } from '@ottla/nestjs'
 import { TestCluster } from '@ottla/testing'
 import { Broker, LocalCluster } from './broker.ts'
@@ -21,20 +21,16 @@ const value = formats.text
 const RECORD = { value: 'v' }
 const MEMORY = { storage: 'memory', port: 0 } as const
 const assignments = [{ topic: 't', partition: 0, from: 'beginning', until: 'end' }] as const
+const PLACE = { topic: 't', partition: 0 }
+const TRANSACTION = { producerId: 1, producerEpoch: 0, coordinatorEpoch: 0 }
+const resource = { type: 'topic', name: 't' } as const
+const RESET = { name: 'retention.ms', operation: 'delete', value: null } as const
+const ACL = aclOf('ann allow read topic other')
 const handle = () => {}
-/** Warnings are emitted after the call that causes them. */
-const turn = () => systemTimers.sleep(1)
 
-const reported: string[] = []
-const onWarning = ({ message }: Error) => void reported.push(message)
-/** A listener of events does not suppress the warnings. */
-const onEvent = () => {}
-const printers = process.listeners('warning')
-process.removeAllListeners('warning').on('warning', onWarning)
-
-const cluster = await TestCluster.start({ topics: [{ name: 't' }] })
+const cluster = await TestCluster.start({ topics: [{ name: 't' }], settings: OPEN_AUTHORIZER })
 const brokers = cluster.bootstrap
-const kafka = new Kafka({ brokers, onEvent })
+const kafka = new Kafka({ brokers })
 const [client, producer, registry] = [await kafka.client(), await kafka.producer(), await kafka.registry()]
 const transactional = await kafka.producer({ transactionalId: 'x' })
 const member = { group: 'g', topics: ['t'] }
@@ -46,8 +42,6 @@ const queue = kafka.queue('q', { value, result: value })
 after(async () => {
   await kafka.close()
   await cluster.close()
-  process.off('warning', onWarning)
-  for (const printer of printers) process.on('warning', printer)
 })
 
 /** Each case gets an object with one unknown option. */
@@ -58,12 +52,6 @@ const closed = async (opening: AsyncDisposable | Promise<AsyncDisposable>) =>
 const opened = async (options: object) => {
   await using other = new Kafka({ brokers, ...options })
   await other.client()
-}
-const briefly = async (options: object) => {
-  await using other = new Kafka({ brokers, onEvent })
-  const working = other.queue('q', { value }).work(() => void other.close(), options)
-  await queue.add('job')
-  await working
 }
 
 const ENTRIES: Cases = {
@@ -145,12 +133,39 @@ const OTHERS: Cases = {
   concurrency: (odd) => group.forEach(handle, { signal, concurrency: { keys: 1, ...odd } }),
   deadLetters: (odd) => group.forEach(handle, { signal, deadLetters: { producer, topic: 'd', ...odd } }),
   auth: (odd) => kafka.registry({ auth: { token: 't', ...odd } }),
-  'backoff of a worker': (odd) => briefly({ backoff: { firstMs: 1, maxMs: 1, ...odd } }),
-  rateLimit: (odd) => briefly({ rateLimit: { max: 100, perMs: 1000, ...odd } }),
+  'backoff of a worker': (odd) => queue.work(() => '', { backoff: { firstMs: 1, maxMs: 1, ...odd } }),
+  rateLimit: (odd) => queue.work(() => '', { rateLimit: { max: 100, perMs: 1000, ...odd } }),
   ottla: (odd) => new OttlaServer({ ottla: odd }),
   run: (odd) => new OttlaServer({ run: odd }),
   'new topic': (odd) => ottla.createTopics(client, [{ name: 'n', ...odd }], { signal }),
-  'ACL query': (odd) => ottla.deleteAcls(client, [odd], { signal }),
+  'ACL query': (odd) => ottla.deleteAcls(client, [odd]),
+  'listed ACLs': (odd) => ottla.listAcls(client, odd),
+  'new ACL': (odd) => ottla.createAcls(client, [{ ...ACL, ...odd }]),
+  'access query': (odd) => ottla.explainAccess(client, { checks: [], ...odd }),
+  'partition count': (odd) => ottla.createPartitions(client, [{ name: 't', total: 2, ...odd }]),
+  deletion: (odd) => ottla.deleteRecords(client, [{ ...PLACE, beforeOffset: 0, ...odd }]),
+  offset: (odd) => ottla.alterGroupOffsets(client, 'o', { offsets: [{ ...PLACE, offset: 0, ...odd }] }),
+  'deleted offset': (odd) => ottla.deleteGroupOffsets(client, 'o', { partitions: [{ ...PLACE, ...odd }] }),
+  election: (odd) => ottla.electLeaders(client, 'preferred', { partitions: [{ ...PLACE, ...odd }] }),
+  reassignment: (odd) => ottla.alterPartitionReassignments(client, [{ ...PLACE, replicas: null, ...odd }]),
+  member: (odd) => ottla.removeMembers(client, 'g', { members: [{ memberId: 'm', ...odd }] }),
+  'described resource': (odd) => ottla.describeConfigs(client, [{ ...resource, ...odd }]),
+  alteration: (odd) => ottla.incrementalAlterConfigs(client, [{ resource, changes: [], ...odd }]),
+  resource: (odd) => ottla.incrementalAlterConfigs(client, [{ resource: { ...resource, ...odd }, changes: [] }]),
+  setting: (odd) => ottla.incrementalAlterConfigs(client, [{ resource, changes: [{ ...RESET, ...odd }] }]),
+  quotas: (odd) => ottla.alterQuotas(client, [{ entity: { user: 'u' }, values: {}, ...odd }]),
+  entity: (odd) => ottla.alterQuotas(client, [{ entity: { user: 'u', ...odd }, values: {} }]),
+  'listed entity': (odd) => ottla.listQuotas(client, odd),
+  credential: (odd) => ottla.setUserCredential(client, { user: 'u', password: 'p', ...odd }),
+  'deleted credential': (odd) => ottla.deleteUserCredential(client, { user: 'u', mechanism: 'SCRAM-SHA-256', ...odd }),
+  feature: (odd) => ottla.updateFeatures(client, [{ name: 'f', level: 1, ...odd }]),
+  'aborted transaction': (odd) => ottla.abortTransaction(client, { ...PLACE, ...TRANSACTION, ...odd }),
+  assignment: (odd) => kafka.reader({ assignments: [{ ...assignments[0], ...odd }] }),
+  ssl: (odd) => opened({ ssl: odd }),
+  'ssl of a registry': (odd) => kafka.registry({ ssl: odd }),
+  sasl: (odd) => opened({ sasl: { mechanism: 'PLAIN', username: 'u', password: 'p', ...odd } }),
+  http: (odd) => closed(Broker.start({ ...MEMORY, http: { host: '127.0.0.1', port: 0, ...odd } })),
+  'topic of a test cluster': (odd) => closed(TestCluster.start({ topics: [{ name: 't', ...odd }] })),
   'groupConsumer.subscribe': (odd) => call(group, 'subscribe', ['t'], odd),
   'transaction.send': (odd) => transactional.transaction((one) => call(one, 'send', 't', RECORD, odd)),
   'producer.transaction': (odd) => call(transactional, 'transaction', handle, odd),
@@ -175,67 +190,99 @@ function adminCase({ name, parameters }: { name: string; parameters: string }): 
   return undefined
 }
 
-async function messagesOf(act: () => unknown): Promise<string[]> {
-  await turn()
-  reported.length = 0
+async function failureOf(act: () => unknown): Promise<string> {
   try {
     await act()
+    return 'nothing'
   } catch (error) {
-    reported.push((error as Error).message)
+    return String(error)
   }
-  await turn()
-  return [...reported]
 }
 
-test('each entry point rejects an unknown option or warns about it', async () => {
+test('each entry point rejects an unknown option', async () => {
   const entries = documented()
   assert.deepEqual(
     Object.keys(ENTRIES).filter((name) => !entries.some((entry) => entry.name === name)),
     [],
   )
   const cases = entries.map((entry) => [entry.name, ENTRIES[entry.name] ?? adminCase(entry)] as const)
-  const silent: string[] = []
-  for (const [index, [name, run]] of [...cases, ...Object.entries(OTHERS)].entries()) {
-    assert.ok(run !== undefined, `${name} has options: check them with warnOfUnknown, and add a case to this test`)
-    const option = `zzzzzz${index}`
-    const messages = await messagesOf(() => run({ [option]: 1 }))
-    if (!messages.some((message) => message.includes(`"${option}"`))) silent.push(name)
+  const wrong: string[] = []
+  for (const [name, run] of [...cases, ...Object.entries(OTHERS)]) {
+    assert.ok(run !== undefined, `${name} has options: check them with checkNames, and add a case to this test`)
+    const failure = await failureOf(() => run({ zzzzzz: 1 }))
+    if (!/^TypeError: .* has no option "zzzzzz"/.test(failure)) wrong.push(`${name}: ${failure}`)
   }
-  assert.deepEqual(silent, [])
+  assert.deepEqual(wrong, [])
 })
 
-test('the leftovers of kafkajs are sent as before, with one warning each that names the right option', async () => {
-  const messages = await messagesOf(async () => {
-    for (const _ of [1, 2]) await call(producer, 'send', 'old', { value: 'v', timestamp: '5' }, { acks: 0 })
-    await call(ottla, 'createTopics', client, [{ name: 'sized', numPartitions: 3 }])
-  })
-  assert.deepEqual(messages, [
-    'send ignores the option "acks": it is an option of the producer, as in kafka.producer({ acks, compression })',
-    'A record ignores the option "timestamp": did you mean "timestampMs"?',
-    'An item of createTopics ignores the option "numPartitions": did you mean "partitions"?',
-  ])
-  assert.equal((await cluster.records('old')).length, 2)
+test('a call with a name of another library changes nothing, and says what to write', async () => {
+  const admin = await kafka.admin()
+  await admin.createAcls([ACL])
+  // biome-ignore format: one row for each call
+  const rows: [act: () => unknown, advice: RegExp][] = [
+    [() => call(producer, 'send', 'new', RECORD, { acks: 0 }), /"acks": it is an option of the producer/],
+    [() => call(producer, 'sendBatch', 'new', [RECORD, { ...RECORD, timestamp: '5' }]), /did you mean "timestampMs"/],
+    [() => call(producer, 'send', 'new', { ...RECORD, topic: 'new' }), /"topic": its options are partition, key/],
+    [() => call(admin, 'createTopics', [{ name: 'new' }, { name: 'u', numPartitions: 3 }]), /did you mean "partitions"/],
+    [() => call(admin, 'createTopics', [{ name: 'new', configEntries: [] }]), /write configs: /],
+    [() => call(admin, 'createTopics', [{ name: 'new' }], { dryRun: true }), /did you mean "validateOnly"/],
+    [() => call(admin, 'deleteTopics', ['t'], { validateOnly: true }), /its options are signal, timeoutMs$/],
+    [() => call(admin, 'deleteAcls', [{ user: 'User:max' }]), /did you mean "principal"/],
+    [() => call(admin, 'deleteAcls', [new (class { user = 'User:max' })()]), /did you mean "principal"/],
+    [() => call(admin, 'listQuotas', { clientId: 'a' }), /did you mean "client-id"/],
+    [() => call(admin, 'deleteRecords', [{ ...PLACE, offset: 1 }]), /beforeOffset/],
+    [() => call(admin, 'alterPartitionReassignments', [{ ...PLACE, replica: [1] }]), /did you mean "replicas"/],
+    [() => call(group, 'close', { timeoutMs: 1 }), /it has no options$/],
+  ]
+  for (const [act, advice] of rows) assert.match(await failureOf(act), advice)
+  const topics = (await admin.listTopics()).map(({ name }) => name)
+  assert.deepEqual([topics.includes('t'), topics.includes('new')], [true, false])
+  assert.deepEqual(await admin.deleteAcls(await admin.listAcls()), [ACL])
 })
 
-test('an entry point without a client warns once, however often it is called', async () => {
-  const messages = await messagesOf(() => [1, 2].map(() => new TypedTopic('t', { value, keys: value } as never)))
-  assert.deepEqual(messages, ['TypedTopic ignores the option "keys": did you mean "key"?'])
-})
-
-test('consumed records are sent on without a warning, and so are the options that admin functions pass on', async () => {
-  const typed = new TypedTopic('t', { value })
-  const messages = await messagesOf(async () => {
-    await producer.send('t', RECORD)
-    const record = (await cluster.records('t'))[0]!
-    await producer.sendBatch('t', [record, { ...record, key: 'other' }])
-    await typed.send(producer, typed.decode(record) as never)
-    for await (const shared of share.records()) {
-      await producer.send('t', shared)
-      break
+test('consumed records are sent on, and so are instances of classes and fields that are undefined', async () => {
+  class Order {
+    readonly _book = 'Emma'
+    get value() {
+      return this._book
     }
-    await ottla.createTopics(client, [{ name: 't' }], { validateOnly: false })
-    await ottla.resetGroupOffsets(client, 'idle', { topics: ['t'], to: 'end' })
-    await call(kafka, 'consumer', { ...member, autoCreateTopic: undefined })
-  })
-  assert.deepEqual(messages, [])
+  }
+  const typed = new TypedTopic('copies', { value })
+  await producer.send('t', RECORD)
+  const record = (await cluster.records('t')).at(-1)!
+  await producer.sendBatch('copies', [record, { ...record, key: 'other' }, new Order()])
+  await typed.send(producer, typed.decode(record) as never)
+  for await (const shared of share.records()) {
+    await producer.send('copies', shared)
+    break
+  }
+  await call(kafka, 'send', 'copies', { ...RECORD, timestamp: undefined }, { acks: undefined })
+  await call(producer, 'send', 'copies', Object.assign(Object.create({ describe() {} }), RECORD))
+  assert.equal((await cluster.records('copies')).map((one) => one.value).join(), 'v,v,Emma,v,v,v,v')
+})
+
+test('the results of admin calls are valid items of the matching changes', async () => {
+  const admin = await kafka.admin()
+  await admin.createTopics([{ name: 'passed' }])
+  const [topic] = await admin.describeTopics(['passed'])
+  const partitions = topic!.partitions.map((one) => ({ ...one, topic: 'passed' }))
+  await admin.electLeaders('preferred', { partitions })
+  await admin.alterPartitionReassignments(partitions)
+  const ends = await admin.listOffsets(partitions.map((one) => ({ ...one, at: 'end' })))
+  await admin.deleteRecords(ends.map((end) => ({ ...end, beforeOffset: end.offset })))
+  await closed(kafka.reader({ assignments: ends.map((end) => ({ ...end, from: end.offset })) }))
+  await admin.alterGroupOffsets('a', { offsets: ends })
+  await admin.alterGroupOffsets('a', { offsets: await admin.resetGroupOffsets('c', { topics: ['passed'], to: 'end' }) })
+  await admin.alterGroupOffsets('c', { offsets: await admin.listGroupOffsets('a') })
+  await admin.deleteGroupOffsets('c', { partitions: await admin.listGroupOffsets('c') })
+  await admin.createPartitions([{ ...topic!, total: 2 }])
+  const [settings] = await admin.describeConfigs([{ type: 'topic', name: 'passed' }], { names: ['retention.ms'] })
+  const changes = settings!.entries.map((entry) => ({ ...entry, operation: 'set' as const }))
+  await admin.incrementalAlterConfigs([{ ...settings!, changes }])
+  await admin.setUserCredential({ user: 'ann', password: 'secret' })
+  for (const credential of await admin.listUserCredentials()) await admin.deleteUserCredential(credential)
+  await admin.updateFeatures((await admin.describeFeatures()).slice(0, 1), { validateOnly: true })
+  const [described] = await admin.describeGroups(['g'])
+  await admin.removeMembers('g', { members: described!.members })
+  assert.deepEqual([await admin.listGroupOffsets('c'), await admin.listUserCredentials()], [[], []])
 })

@@ -1,5 +1,5 @@
 /** The options of a test cluster, and the broker settings that make tests fast. */
-import { nearest } from '@ottla/base'
+import { checkNames as checkKnown } from '@ottla/client'
 import type { NewTopic } from '@ottla/client/admin'
 import { ConfigError } from '@ottla/config'
 import { testSettings } from '@ottla/server/test-settings'
@@ -68,9 +68,5 @@ export function checkNames(of: string, options: object, names: readonly string[]
   if (typeof options !== 'object' || options === null) {
     throw new TypeError(`${of} takes an object with the options ${names.join(', ')}, not ${String(options)}`)
   }
-  const unknown = Object.keys(options).find((name) => !names.includes(name))
-  if (unknown === undefined) return
-  const meant = nearest(unknown, names)
-  const advice = meant === null ? `its options are ${names.join(', ')}` : `did you mean "${meant}"?`
-  throw new TypeError(`${of} has no option "${unknown}": ${advice}`)
+  checkKnown(of, options, Object.fromEntries(names.map((name) => [name, true])))
 }

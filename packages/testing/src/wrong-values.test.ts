@@ -53,7 +53,7 @@ test('an admin call names the field, or shows the form of its argument', async (
       () => admin.createTopics([{ name: 'u', partitions: 1.5 }]),
       /Invalid topics\[0\].numPartitions .* integer.*not 1.5/,
     ],
-    [() => admin.createTopics([{ topic: 'u' }] as never), /Invalid topics\[0\].name .* a string, not undefined/],
+    [() => admin.createTopics([{ topic: 'u' }] as never), /no option "topic": did you mean "name"/],
     [() => admin.createTopics([{ name: 'u', configs: { a: 5 } }] as never), /configs\[0\].value .* a string, not 5/],
     [() => admin.createTopics([cyclic(), cyclic()] as never), /Invalid topics\[0\].name .* a string/],
     [() => admin.listGroupOffsets('g'.repeat(40_000)), /^RangeError: Invalid \w+.* at most 32,767 bytes$/],

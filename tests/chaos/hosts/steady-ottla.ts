@@ -9,10 +9,8 @@ import { endOfInput, nextRound, printAcked, printReport, steadyArguments, UNDER_
 
 const { bootstrap, topic, partitions, credentials } = steadyArguments()
 const over = endOfInput()
-const client = await openClient({
-  bootstrap,
-  ...(credentials === null ? {} : { ssl: { ca: credentials.ca }, sasl: credentials }),
-})
+const secured = ({ ca, ...sasl }: NonNullable<typeof credentials>) => ({ ssl: { ca }, sasl })
+const client = await openClient({ bootstrap, ...(credentials && secured(credentials)) })
 const failed = (error: unknown): void => printReport({ failed: String(error) })
 read().catch(failed)
 await produce()

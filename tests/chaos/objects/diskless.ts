@@ -84,7 +84,10 @@ async function asFastAsPossible(producer: Producer, bytes: number): Promise<void
     while (sent < end) {
       await producer.writable()
       const records = Array.from({ length: CALL_RECORDS }, nextRecord)
-      await producer.sendBatch(TOPIC, records)
+      await producer.sendBatch(
+        TOPIC,
+        records.map(({ partition, value }) => ({ partition, value })),
+      )
       for (const { number } of records) acknowledged.add(number)
     }
   }

@@ -6,7 +6,7 @@ import type { Client } from '../client.ts'
 import { aclOf } from './acls.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 /** An operation on a resource. */
 export interface AccessCheck {
@@ -69,9 +69,9 @@ export async function explainAccess(
   query: AccessQuery,
   options: AdminOptions = {},
 ): Promise<AccessExplanation> {
-  warnOfCall(client, 'explainAccess', options)
-  warnOfItems(client, 'explainAccess', [query])
+  checkCall('explainAccess', options)
   checkList('explainAccess', query?.checks)
+  checkItems('An access query', query)
   const { principal = null, groups = [], host = null } = query
   checkList('explainAccess', groups)
   const { activeTime } = client

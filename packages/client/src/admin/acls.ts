@@ -18,7 +18,7 @@ import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 /** An ACL filter. An omitted field matches any value. */
 export type AclQuery = Partial<AclFilter>
@@ -30,8 +30,8 @@ export interface AclOutcome {
 
 /** Rejects with ProtocolError SECURITY_DISABLED if the brokers have no authorizer. */
 export async function listAcls(client: Client, query: AclQuery = {}, options: AdminOptions = {}): Promise<Acl[]> {
-  warnOfCall(client, 'listAcls', options)
-  warnOfItems(client, 'listAcls', [query])
+  checkCall('listAcls', options)
+  checkItems('An ACL filter', query)
   const response = await adminRequest(client, { api: DescribeAcls, request: filterCodes(query), reads: true }, options)
   const error = errorOf('list the ACLs', response.errorCode, response.errorMessage)
   if (error !== null) throw error
@@ -44,7 +44,7 @@ export async function createAcls(
   acls: readonly Acl[],
   options: AdminOptions = {},
 ): Promise<AclOutcome[]> {
-  warnOfCall(client, 'createAcls', options)
+  checkCall('createAcls', options)
   checkList('createAcls', acls)
   const creations = acls.map((acl) => ({
     resourceType: ACL_RESOURCE_TYPES[acl.resourceType],
@@ -77,9 +77,9 @@ export async function deleteAcls(
   queries: readonly AclQuery[],
   options: AdminOptions = {},
 ): Promise<Acl[]> {
-  warnOfCall(client, 'deleteAcls', options)
-  warnOfItems(client, 'deleteAcls', queries)
+  checkCall('deleteAcls', options)
   checkList('deleteAcls', queries)
+  checkItems('An ACL filter', queries)
   const codes = (response: { readonly filterResults: readonly { readonly errorCode: number }[] }) =>
     response.filterResults.map(({ errorCode }) => errorCode)
   const request = { filters: queries.map(filterCodes) }

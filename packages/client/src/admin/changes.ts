@@ -1,6 +1,7 @@
 /**
- * The public form of the changes that have an outcome for each item: it rejects if an item has failed, so that a program
- * cannot miss a failure. Ottla's own tools, which report or handle each outcome, call the functions below this layer.
+ * The public form of the changes that have an outcome for each item: it rejects an unknown field of an item, and rejects
+ * if an item has failed, so that a program cannot miss either. Ottla's own tools, which report or handle each outcome,
+ * call the functions below this layer.
  */
 
 import { recognizeAcrossCopies } from '@ottla/base'
@@ -15,6 +16,7 @@ import * as config from './configs.ts'
 import * as leader from './elections.ts'
 import * as offset from './group-offsets.ts'
 import * as group from './groups.ts'
+import { checkItems } from './option-names.ts'
 import * as quota from './quotas.ts'
 import * as reassignment from './reassignments.ts'
 import * as record from './records.ts'
@@ -99,6 +101,7 @@ export async function createPartitions(
   topics: readonly { readonly name: string; readonly total: number }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<Outcome[]> {
+  checkItems('A partition count', topics)
   return unlessFailed(await topic.createPartitions(client, topics, options))
 }
 
@@ -108,6 +111,7 @@ export async function deleteRecords(
   deletions: readonly record.RecordDeletion[],
   options: AdminOptions = {},
 ): Promise<record.DeletedRecords[]> {
+  checkItems('A deletion', deletions)
   return unlessFailed(await record.deleteRecords(client, deletions, options))
 }
 
@@ -123,6 +127,7 @@ export async function incrementalAlterConfigs(
   }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<{ readonly resource: config.ConfigResource; readonly error: ProtocolError | null }[]> {
+  checkItems('An alteration', alterations)
   return unlessFailed(await config.incrementalAlterConfigs(client, alterations, options))
 }
 
@@ -132,6 +137,7 @@ export async function createAcls(
   acls: readonly Acl[],
   options: AdminOptions = {},
 ): Promise<acl.AclOutcome[]> {
+  checkItems('An ACL', acls)
   return unlessFailed(await acl.createAcls(client, acls, options))
 }
 
@@ -141,6 +147,7 @@ export async function alterQuotas(
   changes: readonly quota.QuotaChange[],
   options: AdminOptions = {},
 ): Promise<(ProtocolError | null)[]> {
+  checkItems('A change of quotas', changes)
   const errors = await quota.alterQuotas(client, changes, options)
   unlessFailed(errors.map((error, i) => ({ entity: changes[i]!.entity, error })))
   return errors
@@ -167,6 +174,7 @@ export async function removeMembers(
   groupId: string,
   options: AdminOptions & { members: readonly ({ memberId: string } | { groupInstanceId: string })[] },
 ): Promise<Outcome[]> {
+  checkItems('A member', options?.members)
   return unlessFailed(await group.removeMembers(client, groupId, options))
 }
 
@@ -181,6 +189,7 @@ export async function alterGroupOffsets(
   groupId: string,
   options: AdminOptions & { offsets: readonly NewOffset[]; share?: boolean },
 ): Promise<offset.PartitionOutcome[]> {
+  checkItems('An offset', options?.offsets)
   return unlessFailed(await offset.alterGroupOffsets(client, groupId, options))
 }
 
@@ -206,6 +215,7 @@ export async function deleteGroupOffsets(
   groupId: string,
   options: AdminOptions & { partitions: readonly GroupPartition[] },
 ): Promise<offset.PartitionOutcome[]> {
+  checkItems('A partition', options?.partitions)
   return unlessFailed(await offset.deleteGroupOffsets(client, groupId, options))
 }
 
@@ -218,6 +228,7 @@ export async function alterPartitionReassignments(
   reassignments: readonly reassignment.Reassignment[],
   options: reassignment.ReassignmentOptions = {},
 ): Promise<reassignment.ReassignmentOutcome[]> {
+  checkItems('A reassignment', reassignments)
   return unlessFailed(await reassignment.alterPartitionReassignments(client, reassignments, options))
 }
 
@@ -231,5 +242,6 @@ export async function electLeaders(
   election: 'preferred' | 'unclean',
   options: AdminOptions & { partitions?: readonly GroupPartition[] } = {},
 ): Promise<leader.ElectionOutcome[]> {
+  checkItems('A partition', options.partitions)
   return unlessFailed(await leader.electLeaders(client, election, options), 'ELECTION_NOT_NEEDED')
 }

@@ -7,7 +7,7 @@ import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { type AdminOptions, adminRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string | null
@@ -58,7 +58,7 @@ export async function describeCluster(
   client: Client,
   options: AdminOptions & { readonly includeFenced?: boolean } = {},
 ): Promise<ClusterDescription> {
-  warnOfCall(client, 'describeCluster', options)
+  checkCall('describeCluster', options)
   const { includeFenced: includeFencedBrokers = false } = options
   try {
     const request = { includeClusterAuthorizedOperations: false, includeFencedBrokers }
@@ -91,7 +91,7 @@ export async function describeCluster(
  * or is still running.
  */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
-  warnOfCall(client, 'unregisterBroker', options)
+  checkCall('unregisterBroker', options)
   const retryState = new RetryState()
   const call = { api: UnregisterBroker, request: { brokerId: nodeId }, reads: false, retryState }
   const { errorCode: code, errorMessage: message } = await adminRequest(client, call, options)
@@ -111,7 +111,7 @@ export async function describeLogDirs(
     topics?: readonly { topic: string; partitions: readonly number[] }[]
   } = {},
 ): Promise<LogDirectory[]> {
-  warnOfCall(client, 'describeLogDirs', options)
+  checkCall('describeLogDirs', options)
   const nodeIds = options.nodeIds ?? [...client.connections.brokers.keys()].sort((a, b) => a - b)
   const found = await Promise.all(nodeIds.map((nodeId) => logDirsOf(client, nodeId, options)))
   return found.flat()

@@ -7,7 +7,7 @@ import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resourc
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 const RESOURCE_TYPES = { topic: 2, broker: 4, 'broker-logger': 8, 'client-metrics': 16, group: 32, link: 120 } as const
 const SOURCES = [
@@ -76,9 +76,9 @@ export async function describeConfigs(
   resources: readonly ConfigResource[],
   options: DescribeOptions = {},
 ): Promise<ConfigDescription[]> {
-  warnOfCall(client, 'describeConfigs', options)
-  warnOfItems(client, 'describeConfigs', resources)
+  checkCall('describeConfigs', options)
   checkList('describeConfigs', resources)
+  checkItems('A resource', resources)
   const descriptions: ConfigDescription[] = []
   // Each resource needs a separate request, because a broker can describe only its own settings.
   for (const resource of resources) descriptions.push(await describeResource(client, resource, options))
@@ -91,7 +91,7 @@ export async function incrementalAlterConfigs(
   alterations: readonly { readonly resource: ConfigResource; readonly changes: readonly ConfigChange[] }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<{ readonly resource: ConfigResource; readonly error: ProtocolError | null }[]> {
-  warnOfCall(client, 'incrementalAlterConfigs', options)
+  checkCall('incrementalAlterConfigs', options)
   checkList('incrementalAlterConfigs', alterations)
   const outcomes = []
   for (const { resource, changes } of alterations) {

@@ -4,7 +4,7 @@ import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import type { Client } from '../client.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 
 export interface ElectionOutcome {
   readonly topic: string
@@ -23,7 +23,7 @@ export async function electLeaders(
   election: keyof typeof ELECTION_TYPES,
   options: AdminOptions & { partitions?: readonly { readonly topic: string; readonly partition: number }[] } = {},
 ): Promise<ElectionOutcome[]> {
-  warnOfCall(client, 'electLeaders', options)
+  checkCall('electLeaders', options)
   const topicPartitions =
     options.partitions === undefined
       ? null

@@ -5,7 +5,7 @@ import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import { CLIENT_SOFTWARE_NAME, CLIENT_SOFTWARE_VERSION } from '../api-versions.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf } from './call.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 export interface FeatureUpdate {
   readonly name: string
@@ -33,7 +33,7 @@ const FEATURES_VERSION_MIN = 3
 
 /** Returns the features known to the cluster or the responding broker, with their levels, sorted by name. */
 export async function describeFeatures(client: Client, options: AdminOptions = {}): Promise<FeatureLevel[]> {
-  warnOfCall(client, 'describeFeatures', options)
+  checkCall('describeFeatures', options)
   const request = { clientSoftwareName: CLIENT_SOFTWARE_NAME, clientSoftwareVersion: CLIENT_SOFTWARE_VERSION }
   const response = await adminRequest(
     client,
@@ -59,8 +59,8 @@ export async function updateFeatures(
   updates: readonly FeatureUpdate[],
   options: AdminOptions & { readonly validateOnly?: boolean } = {},
 ): Promise<void> {
-  warnOfCall(client, 'updateFeatures', options)
-  warnOfItems(client, 'updateFeatures', updates)
+  checkCall('updateFeatures', options)
+  checkItems('A feature update', updates)
   const featureUpdates = updates.map(({ name, level, direction = 'upgrade' }) => ({
     feature: name,
     maxVersionLevel: level,

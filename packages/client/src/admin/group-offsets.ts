@@ -20,7 +20,7 @@ import { listOffsets, type OffsetSpec, startOffsets } from '../offsets.ts'
 import { type RetryRequestOptions, retryRequest } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, errorOf, groupBounds } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffsets } from './share-group-offsets.ts'
 import { describeTopics } from './topics.ts'
 
@@ -52,7 +52,7 @@ export async function listGroupOffsets(
   groupId: string,
   options: AdminOptions = {},
 ): Promise<GroupOffset[]> {
-  warnOfCall(client, 'listGroupOffsets', options)
+  checkCall('listGroupOffsets', options)
   const [offsets] = await withLags(client, [await groupPositions(client, groupId, options)], options)
   return offsets!
 }
@@ -108,7 +108,7 @@ export async function endOffsets(
   partitions: readonly GroupPartition[],
   options: AdminOptions = {},
 ): Promise<Map<string, number>> {
-  warnOfCall(client, 'endOffsets', options)
+  checkCall('endOffsets', options)
   const names = [...new Set(partitions.map(({ topic }) => topic))]
   for (const name of names) {
     const find = client.metadata.find(name, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
@@ -133,7 +133,7 @@ export async function alterGroupOffsets(
   groupId: string,
   { offsets, share = false, ...options }: AdminOptions & { offsets: readonly NewOffset[]; share?: boolean },
 ): Promise<PartitionOutcome[]> {
-  warnOfCall(client, 'alterGroupOffsets', options)
+  checkCall('alterGroupOffsets', options)
   checkList('alterGroupOffsets', offsets)
   checkOffsets(offsets, groupId)
   const coordinator = new Coordinator(client, groupId)
@@ -172,7 +172,7 @@ export async function resetGroupOffsets(
   groupId: string,
   { topics, to, ...options }: AdminOptions & { topics: readonly string[]; to: OffsetSpec },
 ): Promise<ResetOffset[]> {
-  warnOfCall(client, 'resetGroupOffsets', options)
+  checkCall('resetGroupOffsets', options)
   checkList('resetGroupOffsets', topics)
   const described = await describeTopics(client, topics, options)
   const topicPartitions = described.flatMap(({ name: topic, partitions, error }) => {
@@ -192,7 +192,7 @@ export async function deleteGroupOffsets(
   groupId: string,
   { partitions, ...options }: AdminOptions & { partitions: readonly GroupPartition[] },
 ): Promise<PartitionOutcome[]> {
-  warnOfCall(client, 'deleteGroupOffsets', options)
+  checkCall('deleteGroupOffsets', options)
   checkList('deleteGroupOffsets', partitions)
   const topics = byTopic(partitions).map((row) => ({
     name: row.topic,

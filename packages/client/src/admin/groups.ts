@@ -19,7 +19,7 @@ import { Coordinator } from '../coordinator.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { type AdminOptions, adminRequest, errorOf, groupBounds, type Outcome } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 
 export interface GroupListing {
   readonly groupId: string
@@ -71,7 +71,7 @@ export async function listGroups(
   client: Client,
   options: AdminOptions & { states?: readonly string[]; types?: readonly string[] } = {},
 ): Promise<GroupListing[]> {
-  warnOfCall(client, 'listGroups', options)
+  checkCall('listGroups', options)
   const { states = [], types = [] } = options
   await client.metadata.refresh(abortOf(options))
   const nodeIds = [...client.connections.brokers.keys()]
@@ -105,7 +105,7 @@ export async function describeGroups(
   groupIds: readonly string[],
   options: AdminOptions = {},
 ): Promise<GroupDescription[]> {
-  warnOfCall(client, 'describeGroups', options)
+  checkCall('describeGroups', options)
   checkList('describeGroups', groupIds)
   return await Promise.all(
     groupIds.map(async (groupId) => {
@@ -128,7 +128,7 @@ export async function deleteGroups(
   groupIds: readonly string[],
   options: AdminOptions = {},
 ): Promise<Outcome[]> {
-  warnOfCall(client, 'deleteGroups', options)
+  checkCall('deleteGroups', options)
   checkList('deleteGroups', groupIds)
   return await Promise.all(
     groupIds.map(async (groupId) => {
@@ -151,7 +151,7 @@ export async function removeMembers(
   groupId: string,
   { members, ...options }: AdminOptions & { members: readonly ({ memberId: string } | { groupInstanceId: string })[] },
 ): Promise<Outcome[]> {
-  warnOfCall(client, 'removeMembers', options)
+  checkCall('removeMembers', options)
   checkList('removeMembers', members)
   const { response, mayBeDone } = await new Coordinator(client, groupId).change({
     api: LeaveGroup,

@@ -1,5 +1,6 @@
-/** The names that admin operations accept, for the warnings about other names. */
-import { type Reporter, warnOfUnknown } from '../ignored-options.ts'
+/** The names that admin operations accept, in their options and in their items. */
+import { QUOTA_ENTITY_TYPES } from '@ottla/protocol'
+import { accepted, checkEach, checkNames, type Names, PARTITION, WAIT } from '../unknown-options.ts'
 
 /**
  * The options of each operation, besides those of AdminOptions. A type check in wrong-use.test.ts compares them with
@@ -25,33 +26,54 @@ export const OWN_OPTIONS = {
   updateFeatures: ['validateOnly'],
 } as const
 
-const ACL_QUERY = ['resourceType', 'patternType', 'resourceName', 'principal', 'host', 'operation', 'permission']
-const CREDENTIAL = ['user', 'password', 'mechanism', 'iterations']
+const ACL = namesOf(['resourceType', 'patternType', 'resourceName', 'principal', 'host', 'operation', 'permission'])
+const RESOURCE = namesOf(['type', 'name'])
+const SETTING = {
+  ...accepted('source isReadOnly isSensitive defaultValue documentation'),
+  ...namesOf(['name', 'operation', 'value']),
+}
+const ENTITY = namesOf(QUOTA_ENTITY_TYPES)
+const CREDENTIAL = namesOf(['user', 'password', 'mechanism', 'iterations'])
 
-/** The fields of the arguments that have optional fields, where a misnamed field would silently get its default. */
+/**
+ * The fields of each kind of item. Those that are only accepted belong to the results of other operations, which a
+ * program may pass on.
+ */
 const ITEM_FIELDS = {
-  createTopics: ['name', 'partitions', 'replicationFactor', 'assignments', 'configs'],
-  deleteAcls: ACL_QUERY,
-  deleteUserCredential: CREDENTIAL,
-  describeConfigs: ['type', 'name'],
-  explainAccess: ['checks', 'principal', 'groups', 'host'],
-  listAcls: ACL_QUERY,
-  listQuotas: ['user', 'client-id', 'ip'],
-  setUserCredential: CREDENTIAL,
-  updateFeatures: ['name', 'level', 'direction'],
+  'A new topic': namesOf(['name', 'partitions', 'replicationFactor', 'assignments', 'configs']),
+  'A partition count': { ...accepted('topicId isInternal partitions error'), name: true, total: true },
+  'A partition': PARTITION,
+  'A deletion': { ...PARTITION, beforeOffset: true },
+  'An offset': { ...PARTITION, ...namesOf(['offset', 'leaderEpoch', 'metadata']) },
+  'A reassignment': { ...PARTITION, replicas: true },
+  'A member': { ...accepted('clientId host assignment assignmentError'), memberId: true, groupInstanceId: true },
+  'An alteration': { ...accepted('error entries'), resource: RESOURCE, changes: SETTING },
+  'A resource': RESOURCE,
+  'An ACL': ACL,
+  'An ACL filter': ACL,
+  'An access query': namesOf(['checks', 'principal', 'groups', 'host']),
+  'A credential': CREDENTIAL,
+  'A change of quotas': { entity: ENTITY, values: true },
+  'A quota entity': ENTITY,
+  'A feature update': { ...accepted('levelMin levelMax'), ...namesOf(['name', 'level', 'direction']) },
+  'A transaction': {
+    ...PARTITION,
+    ...accepted('lastSequence lastTimestampMs transactionStartOffset'),
+    ...namesOf(['producerId', 'producerEpoch', 'coordinatorEpoch']),
+  },
 }
 
-export function warnOfCall(client: Reporter, operation: string, options: unknown): void {
+/** Throws TypeError for an option that the operation does not have. */
+export function checkCall(operation: string, options: unknown): void {
   const own: Readonly<Record<string, readonly string[]>> = OWN_OPTIONS
-  warnOfUnknown(client, operation, { options, known: namesOf([...(own[operation] ?? []), 'timeoutMs', 'signal']) })
+  checkNames(operation, options, { ...namesOf(own[operation] ?? []), ...WAIT })
 }
 
-export function warnOfItems(client: Reporter, operation: keyof typeof ITEM_FIELDS, items: unknown): void {
-  if (!Array.isArray(items)) return
-  const known = namesOf(ITEM_FIELDS[operation])
-  for (const options of items) warnOfUnknown(client, `An item of ${operation}`, { options, known })
+/** Throws TypeError for an unknown field of an item, or of each item of an array. */
+export function checkItems(kind: keyof typeof ITEM_FIELDS, items: unknown): void {
+  checkEach(kind, items, ITEM_FIELDS[kind])
 }
 
-function namesOf(names: readonly string[]): Record<string, boolean> {
+function namesOf(names: readonly string[]): Names {
   return Object.fromEntries(names.map((name) => [name, true]))
 }

@@ -6,7 +6,7 @@ import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.t
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 export interface ClientQuotas {
   readonly entity: QuotaEntity
@@ -28,8 +28,8 @@ export async function listQuotas(
   entity: QuotaEntity = {},
   options: AdminOptions = {},
 ): Promise<ClientQuotas[]> {
-  warnOfCall(client, 'listQuotas', options)
-  warnOfItems(client, 'listQuotas', [entity])
+  checkCall('listQuotas', options)
+  checkItems('A quota entity', entity)
   const components = partsOf(entity).map(({ entityType, entityName }) => ({
     entityType,
     matchType: entityName === null ? 1 : 0,
@@ -51,7 +51,7 @@ export async function alterQuotas(
   changes: readonly QuotaChange[],
   options: AdminOptions = {},
 ): Promise<(ProtocolError | null)[]> {
-  warnOfCall(client, 'alterQuotas', options)
+  checkCall('alterQuotas', options)
   checkList('alterQuotas', changes)
   const entries = changes.map(({ entity, values }) => ({
     entity: partsOf(entity),

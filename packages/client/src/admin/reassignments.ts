@@ -7,7 +7,7 @@ import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 
 export interface Reassignment {
   readonly topic: string
@@ -49,7 +49,7 @@ export async function alterPartitionReassignments(
   reassignments: readonly Reassignment[],
   options: ReassignmentOptions = {},
 ): Promise<ReassignmentOutcome[]> {
-  warnOfCall(client, 'alterPartitionReassignments', options)
+  checkCall('alterPartitionReassignments', options)
   checkList('alterPartitionReassignments', reassignments)
   const topics = Array.from(byTopic(reassignments), ([name, rows]) => ({
     name,
@@ -95,7 +95,7 @@ export async function listPartitionReassignments(
   client: Client,
   options: AdminOptions & { partitions?: readonly { readonly topic: string; readonly partition: number }[] } = {},
 ): Promise<RunningReassignment[]> {
-  warnOfCall(client, 'listPartitionReassignments', options)
+  checkCall('listPartitionReassignments', options)
   const requested =
     options.partitions &&
     Array.from(byTopic(options.partitions), ([name, rows]) => ({

@@ -7,7 +7,7 @@ import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall } from './option-names.ts'
 
 export interface RecordDeletion {
   readonly topic: string
@@ -34,8 +34,12 @@ export async function deleteRecords(
   deletions: readonly RecordDeletion[],
   options: AdminOptions = {},
 ): Promise<DeletedRecords[]> {
-  warnOfCall(client, 'deleteRecords', options)
+  checkCall('deleteRecords', options)
   checkList('deleteRecords', deletions)
+  for (const deletion of deletions) {
+    if (deletion.beforeOffset === undefined)
+      throw new TypeError(`Cannot delete records of ${textOf(deletion)}: specify beforeOffset`)
+  }
   // The leader may have changed since the last metadata refresh, and the old leader would reject the request.
   await client.metadata.refresh(abortOf(options))
   const byLeader = new Map<number, RecordDeletion[]>()

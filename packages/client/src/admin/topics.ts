@@ -20,7 +20,7 @@ import {
   withinQuota,
 } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 export interface NewTopic {
   readonly name: string
@@ -71,9 +71,9 @@ export async function createTopics(
   topics: readonly NewTopic[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<CreatedTopic[]> {
-  warnOfCall(client, 'createTopics', options)
-  warnOfItems(client, 'createTopics', topics)
+  checkCall('createTopics', options)
   checkList('createTopics', topics)
+  checkItems('A new topic', topics)
   return await withinQuota(client, topics, {
     options,
     send: (some, left) => create(client, some, { ...options, ...left }),
@@ -135,7 +135,7 @@ export async function deleteTopics(
   names: readonly string[],
   options: AdminOptions = {},
 ): Promise<Outcome[]> {
-  warnOfCall(client, 'deleteTopics', options)
+  checkCall('deleteTopics', options)
   checkList('deleteTopics', names)
   return await withinQuota(client, names, { options, send: (some, left) => remove(client, some, left) })
 }
@@ -195,7 +195,7 @@ export async function createPartitions(
   topics: readonly { readonly name: string; readonly total: number }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<Outcome[]> {
-  warnOfCall(client, 'createPartitions', options)
+  checkCall('createPartitions', options)
   checkList('createPartitions', topics)
   return await withinQuota(client, topics, {
     options,
@@ -240,7 +240,7 @@ export async function describeTopics(
   names: readonly string[],
   options: AdminOptions = {},
 ): Promise<TopicDescription[]> {
-  warnOfCall(client, 'describeTopics', options)
+  checkCall('describeTopics', options)
   checkList('describeTopics', names)
   if (names.length === 0) return []
   return await describe(
@@ -252,7 +252,7 @@ export async function describeTopics(
 
 /** Returns all topics that this client may describe, sorted by name. */
 export async function listTopics(client: Client, options: AdminOptions = {}): Promise<TopicDescription[]> {
-  warnOfCall(client, 'listTopics', options)
+  checkCall('listTopics', options)
   return await describe(client, null, options)
 }
 

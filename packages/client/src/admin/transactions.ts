@@ -16,7 +16,7 @@ import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
-import { warnOfCall } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 export interface TransactionListing {
   readonly transactionalId: string
@@ -84,7 +84,7 @@ export async function listTransactions(
   client: Client,
   options: AdminOptions & TransactionFilter = {},
 ): Promise<TransactionListing[]> {
-  warnOfCall(client, 'listTransactions', options)
+  checkCall('listTransactions', options)
   await client.metadata.refresh(abortOf(options))
   const nodeIds = [...client.connections.brokers.keys()]
   const found = await Promise.all(nodeIds.map(async (nodeId) => await listAt(client, nodeId, options)))
@@ -130,7 +130,7 @@ export async function describeTransactions(
   transactionalIds: readonly string[],
   options: AdminOptions = {},
 ): Promise<TransactionDescription[]> {
-  warnOfCall(client, 'describeTransactions', options)
+  checkCall('describeTransactions', options)
   checkList('describeTransactions', transactionalIds)
   return await Promise.all(
     transactionalIds.map(async (transactionalId) => {
@@ -171,7 +171,7 @@ export async function describeProducers(
   partitions: readonly GroupPartition[],
   options: AdminOptions & { nodeId?: number } = {},
 ): Promise<PartitionProducers[]> {
-  warnOfCall(client, 'describeProducers', options)
+  checkCall('describeProducers', options)
   checkList('describeProducers', partitions)
   await client.metadata.refresh(abortOf(options))
   const leaders = await Promise.all(
@@ -225,7 +225,8 @@ export async function abortTransaction(
   transaction: TransactionToAbort,
   options: AdminOptions = {},
 ): Promise<void> {
-  warnOfCall(client, 'abortTransaction', options)
+  checkCall('abortTransaction', options)
+  checkItems('A transaction', transaction)
   const { topic, partition, producerId, producerEpoch, coordinatorEpoch } = transaction
   await client.metadata.refresh(abortOf(options))
   const nodeId = await leaderOf(client, transaction, options)

@@ -13,7 +13,7 @@ import {
 } from '@ottla/protocol/sasl'
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
-import { warnOfCall, warnOfItems } from './option-names.ts'
+import { checkCall, checkItems } from './option-names.ts'
 
 export interface UserCredential {
   readonly user: string
@@ -34,7 +34,7 @@ const SALT_BYTES = 18
 
 /** Lists the users that have SCRAM credentials. Passwords are never returned. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
-  warnOfCall(client, 'listUserCredentials', options)
+  checkCall('listUserCredentials', options)
   // An empty list requests all users. Null has the same meaning, but Apache Kafka fails to build an error response to
   // such a request, and then never responds on that connection again.
   const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
@@ -55,8 +55,8 @@ export async function setUserCredential(
   credential: NewUserCredential,
   options: AdminOptions = {},
 ): Promise<void> {
-  warnOfCall(client, 'setUserCredential', options)
-  warnOfItems(client, 'setUserCredential', [credential])
+  checkCall('setUserCredential', options)
+  checkItems('A credential', credential)
   const { user, password, mechanism = 'SCRAM-SHA-256', iterations = SCRAM_ITERATIONS_MIN } = credential
   const salt = systemRandom.bytes(SALT_BYTES)
   const salted = saltedPassword(mechanism, { password, salt, iterations })
@@ -70,8 +70,8 @@ export async function deleteUserCredential(
   credential: Pick<UserCredential, 'user' | 'mechanism'>,
   options: AdminOptions = {},
 ): Promise<void> {
-  warnOfCall(client, 'deleteUserCredential', options)
-  warnOfItems(client, 'deleteUserCredential', [credential])
+  checkCall('deleteUserCredential', options)
+  checkItems('A credential', credential)
   const { user: name, mechanism } = credential
   await alter(client, { deletions: [{ name, mechanism: SCRAM_CODES[mechanism] }], upsertions: [] }, options)
 }

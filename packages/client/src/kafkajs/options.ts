@@ -50,6 +50,12 @@ const PRODUCER: Names = {
   maxInFlightRequests: null,
 }
 
+/** The options of Node's TLS that the client takes as `nodeOptions`. */
+const NODE_TLS = [
+  ...['servername', 'checkServerIdentity', 'crl', 'requestCert', 'ALPNProtocols', 'ciphers', 'ecdhCurve', 'sigalgs'],
+  ...['minVersion', 'maxVersion', 'minDHSize', 'secureProtocol', 'secureOptions'],
+]
+
 /** The options of the tables above that are numbers. */
 const NUMERIC = /^(\w+Timeout|heartbeatInterval|(min|max)Bytes\w*|maxWaitTimeInMs)$/
 
@@ -104,14 +110,12 @@ function coerced(name: string, value: unknown): unknown {
   return NUMERIC.test(name) ? numberOr(value, value) : value
 }
 
-/**
- * Maps the `ssl` option. Unsupported TLS options, including `rejectUnauthorized: false`, are passed on for the client
- * to reject.
- */
+/** Maps the `ssl` option. Other TLS options, and `rejectUnauthorized: false`, are passed on for the client to reject. */
 function sslOptions(ssl: boolean | Given): boolean | object {
   if (typeof ssl === 'boolean') return ssl
-  const { rejectUnauthorized, ...rest } = ssl
-  return rejectUnauthorized === true || rejectUnauthorized === undefined ? rest : ssl
+  const given = Object.entries(ssl).filter(([name, value]) => name !== 'rejectUnauthorized' || value !== true)
+  const { own = [], ofNode } = Object.groupBy(given, ([name]) => (NODE_TLS.includes(name) ? 'ofNode' : 'own'))
+  return { ...Object.fromEntries(own), ...(ofNode && { nodeOptions: Object.fromEntries(ofNode) }) }
 }
 
 function saslOptions({ oauthBearerProvider, ...rest }: Given): SaslOptions | SaslTokenOptions {

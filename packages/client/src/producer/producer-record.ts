@@ -4,6 +4,7 @@
  */
 import { isBytes } from '@ottla/base'
 import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records'
+import { rejectName } from '../unknown-options.ts'
 
 export interface ProducerRecord {
   /** The target partition. By default, it is derived from the key. Records without a key are spread evenly. */
@@ -27,6 +28,8 @@ export interface NewRecord extends Omit<ProducerRecord, 'headers'> {
 
 /** The maximum overhead of a record beyond its key, value and headers, including the batch header. */
 const RECORD_OVERHEAD_BYTES = 100
+
+const FIELDS = { partition: true, key: true, value: true, headers: true, timestampMs: true }
 
 /** Converts headers that are given as an object. Any other value is returned unchanged, for `checkTypes` to judge. */
 export function headerList(headers: NonNullable<NewRecord['headers']>): readonly NewRecordHeader[] {
@@ -78,6 +81,27 @@ export function copyOf(record: ProducerRecord): ProducerRecord {
 /** Returns a copy of a byte array. Any other value is returned unchanged. */
 export function ownBytes<Part>(part: Part): Part | Buffer {
   return isBytes(part) ? Buffer.from(part) : part
+}
+
+/** Throws TypeError for an unknown field. It runs for each record, so it only compares names, and allocates nothing. */
+export function checkFields(record: object): void {
+  for (const name in record) {
+    switch (name) {
+      case 'value':
+      case 'key':
+      case 'headers':
+      case 'partition':
+      case 'timestampMs':
+        continue
+      // A record from a consumer may be sent on as it is.
+      case 'offset':
+      case 'topic':
+      case 'deliveryCount':
+      case 'error':
+        if ('offset' in record) continue
+    }
+    if (Object.hasOwn(record, name)) rejectName('A record', { name, options: record, known: FIELDS })
+  }
 }
 
 /**

@@ -12,9 +12,9 @@ import { unlessAborted, type WaitOptions, withinLimits } from '../abort.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError, OverloadError, UsageError } from '../errors.ts'
-import { NO_OPTIONS, SIGNAL, warnOfFields, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { withNumbers } from '../nested-options.ts'
 import { checkOptions, withDefaults } from '../option-names.ts'
+import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
 import {
   BatchReport,
   type BatchResult,
@@ -32,7 +32,14 @@ import {
   type ProducerOptions,
   type ProducerSettings,
 } from './producer-options.ts'
-import { checkTypes, type NewRecord, notAnArray, type ProducerRecord, withHeaderLists } from './producer-record.ts'
+import {
+  checkFields,
+  checkTypes,
+  type NewRecord,
+  notAnArray,
+  type ProducerRecord,
+  withHeaderLists,
+} from './producer-record.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import { Sender } from './sender.ts'
 import type { Transaction } from './transaction.ts'
@@ -73,8 +80,6 @@ export class Producer {
   /** Throws RangeError for an unknown codec or level. */
   constructor(client: Client, options: ProducerOptions = {}) {
     checkOptions('Producer', options)
-    // The owner of a relay has already reported the application's options.
-    if (options.isRelay !== true) warnOfOptions(client, 'Producer', options)
     this.#client = client
     const valid = withNumbers(client, { of: 'Producer', options, names: PRODUCER_LIMITS })
     const settings = withDefaults(PRODUCER_DEFAULTS, valid)
@@ -220,7 +225,7 @@ export class Producer {
    * the call rejects with DeliveryTimeoutError, and the transaction may have been committed.
    */
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
-    warnOfUnknown(this.#client, 'Producer.transaction', { options: arguments[1], known: NO_OPTIONS })
+    checkNames('Producer.transaction', arguments[1], NO_OPTIONS)
     this.#closing.signal.throwIfAborted()
     if (this.#transactions !== null) return await this.#transactions.run(act)
     throw new UsageError('Cannot begin a transaction: the producer has no transactionalId')
@@ -236,13 +241,13 @@ export class Producer {
    * capacity.
    */
   async writable(options: { signal?: AbortSignal } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'Producer.writable', { options, known: SIGNAL })
+    checkNames('Producer.writable', options, SIGNAL)
     while (!this.hasCapacity) await this.#accumulator.waitForSpace(options)
   }
 
   /** Sends all buffered records without lingering. Resolves when each of them has been acknowledged or has failed. */
   async flush(options: { signal?: AbortSignal } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'Producer.flush', { options, known: SIGNAL })
+    checkNames('Producer.flush', options, SIGNAL)
     this.#sender.flushing++
     this.#sender.schedule()
     try {
@@ -260,7 +265,7 @@ export class Producer {
    * Idempotent.
    */
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'Producer.close', { options: arguments[0], known: { timeoutMs: true } })
+    checkNames('Producer.close', arguments[0], { timeoutMs: true })
     this.#closing.abort(new DisposedError('producer'))
     if (this.#transactions === null && !this.#disposing.signal.aborted) await this.#deliverFor(timeoutMs)
     await this.discard()
@@ -347,15 +352,16 @@ export class Producer {
   }
 
   async #within<T>(options: WaitOptions, send: () => Promise<T>): Promise<T> {
-    if (checkOptions('send', options).length > 0) warnOfOptions(this.#client, 'send', options)
+    checkOptions('send', options)
     const what = 'an acknowledgement; the records may still be stored'
     return await withinLimits({ ...options, timers: this.#client.activeTime, what }, send)
   }
 
   #take(name: string, given: readonly NewRecord[], delivery: Report<unknown>): void {
+    // A relay's records are Ottla's own.
+    if (this.#options.isRelay !== true) for (const record of given) checkFields(record)
     const records = withHeaderLists(given)
     for (const record of records) checkTypes(name, record)
-    if (this.#options.isRelay !== true) for (const record of given) warnOfFields(this.#client, record)
     const { tracing } = this.#client
     if (tracing === null) return this.#append(name, records, delivery)
     const sends = tracing.startSends(name, { records, isRelayed: this.#options.isRelay === true })

@@ -459,7 +459,7 @@ test('a misnamed option is rejected with an error that suggests the correct name
   assert.throws(wrong({ host: 'http://a' }), /no option "host": did you mean "url"\?/)
   assert.throws(wrong({}), /requires a URL/)
   assert.throws(wrong({ url: 'registry:8081' }), /"registry:8081" is not a URL like http/)
-  assert.throws(wrong({ url: 'http://a', ssl: { cert: 'x', kei: 'y' } }), /ssl has no option/)
+  assert.throws(wrong({ url: 'http://a', ssl: { cert: 'x', kei: 'y' } }), /"ssl" of SchemaRegistry has no option/)
 })
 
 test('concurrent callers share one request to a slow registry', async () => {

@@ -3,16 +3,15 @@
  * Confluent's serializers, so applications in any language can read and write them.
  */
 
-import { nearest, systemRandom } from '@ottla/base'
+import { systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Input, Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
-import { warnOfUnknown } from '../ignored-options.ts'
 import type { LateFormat } from '../legacy/deprecated-types.ts'
 import { withNumbers } from '../nested-options.ts'
-import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
+import { checkNames } from '../unknown-options.ts'
 import { type RegistryAddress, RegistryConnection } from './registry-connection.ts'
 import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts'
 import { type RegistryPorts, RetryingRegistry } from './retrying-registry.ts'
@@ -84,13 +83,13 @@ export interface ProtobufOptions extends AvroOptions {
  */
 export type SchemaSource = string | number | object | 'latest'
 
-const NAMES: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
+const NAMES: Readonly<Record<keyof SchemaRegistryOptions, boolean>> = {
   url: true,
   auth: true,
   ssl: true,
   timeoutMs: true,
-  address: true,
-  ports: true,
+  address: false,
+  ports: false,
 }
 const JSON_NAMES = {
   subject: true,
@@ -100,13 +99,11 @@ const JSON_NAMES = {
   longs: true,
   bigints: true,
   connectTypes: true,
-  input: true,
+  input: false,
 }
 const AVRO_NAMES: Record<keyof AvroOptions, boolean> = { ...JSON_NAMES, decimalPrefix: true }
 const PROTOBUF_NAMES: Record<keyof ProtobufOptions, boolean> = { ...AVRO_NAMES, message: true, fieldNames: true }
 const FORMAT_NAMES = { JSON: JSON_NAMES, AVRO: AVRO_NAMES, PROTOBUF: PROTOBUF_NAMES }
-/** The names that other libraries use for the `url` option. */
-const ADDRESSES = ['host', 'baseURLs', 'baseUrl', 'urls', 'schema.registry.url']
 const TIMEOUT_MS = 30_000
 const SYSTEM = { clock: systemClock, timers: systemTimers, random: systemRandom, request: httpRequest }
 
@@ -125,12 +122,14 @@ export class SchemaRegistry {
    * Does not contact the registry until the first record. Throws TypeError for unknown options, and TlsSettingsError.
    */
   constructor(options: SchemaRegistryOptions) {
-    checkNames(options)
-    warnOfUnknown(null, 'SchemaRegistry', { options, known: NAMES })
+    checkNames('SchemaRegistry', options, NAMES)
+    if (options.url === undefined)
+      throw new TypeError(
+        "SchemaRegistry requires a URL, such as url: 'http://registry:8081'. For the built-in registry, use kafka.registry()",
+      )
     const { url, auth, ssl, address } = options
     const { timeoutMs = TIMEOUT_MS } = withNumbers(null, { of: 'SchemaRegistry', options, names: ['timeoutMs'] })
     const ports = options.ports ?? SYSTEM
-    if (ssl !== undefined) checkOptions('ssl', ssl)
     const urls = [url].flat().flatMap((text) => text.split(',').map((one) => one.trim()))
     for (const one of urls) {
       if (!/^https?:\/\//i.test(one) || !URL.canParse(one))
@@ -192,25 +191,11 @@ export class SchemaRegistry {
   }
 
   #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
-    warnOfUnknown(null, `SchemaRegistry.${type.toLowerCase()}`, { options, known: FORMAT_NAMES[type] })
+    checkNames(`SchemaRegistry.${type.toLowerCase()}`, options, FORMAT_NAMES[type])
     const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames, input } = options
     const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames, input }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
     const format = new RegistryFormat({ registry: this.#registry, type, schema: text, codec, options })
     return format as AsyncFormat<unknown> as AsyncFormat<T> & LateFormat<T>
   }
-}
-
-function checkNames(options: SchemaRegistryOptions): void {
-  for (const name of Object.keys(options)) {
-    if (Object.hasOwn(NAMES, name)) continue
-    const known = Object.keys(NAMES).filter((one) => one !== 'ports' && one !== 'address')
-    const meant = ADDRESSES.includes(name) ? 'url' : nearest(name, known)
-    const advice = meant === null ? `its options are ${known.join(', ')}` : `did you mean "${meant}"?`
-    throw new TypeError(`SchemaRegistry has no option "${name}": ${advice}`)
-  }
-  if (options.url === undefined)
-    throw new TypeError(
-      "SchemaRegistry requires a URL, such as url: 'http://registry:8081'. For the built-in registry, use kafka.registry()",
-    )
 }
