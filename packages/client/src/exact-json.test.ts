@@ -3,10 +3,9 @@ import { test } from 'node:test'
 import { formats, type StandardSchema } from './formats.ts'
 
 const ID = 1800000000004194305n
-const format = formats.exactJson()
+const format = formats.json()
 
-test('integers beyond 2^53 are read as bigints, and written back with the same digits', (t) => {
-  const { mock } = t.mock.method(process, 'emitWarning')
+test('integers beyond 2^53 are read as bigints, and written back with the same digits', () => {
   const cases: [string, unknown][] = [
     [`{"id":${ID},"cents":5,"note":null,"text":"${ID}"}`, { id: ID, cents: 5, note: null, text: `${ID}` }],
     [`[-${ID},{"${ID}":[${2n ** 64n - 1n}]}]`, [-ID, { [`${ID}`]: [2n ** 64n - 1n] }]],
@@ -21,12 +20,22 @@ test('integers beyond 2^53 are read as bigints, and written back with the same d
     assert.equal(format.encode(value), text)
   }
   assert.equal(format.decode(Buffer.from(`${ID}.5`)), Number(ID))
-  assert.equal(mock.callCount(), 0)
+  assert.equal(formats.exactJson().decode(Buffer.from(`${ID}`)), ID)
 })
 
-test('what JSON would lose is rejected, as by formats.json', () => {
+test('an id is exact at any depth, and a value without one may be nested as deeply as JSON.parse allows', () => {
+  const nested = (inner: string, depth: number) => `${'{"a":['.repeat(depth)}${inner}${']}'.repeat(depth)}`
+  for (const depth of [1, 49, 50, 51, 200])
+    assert.equal(format.encode(format.decode(Buffer.from(nested(`1,${ID}`, depth)))), nested(`1,${ID}`, depth))
+  assert.equal(typeof format.decode(Buffer.from(nested('1', 50_000))), 'object')
+})
+
+test('what JSON would lose is rejected', () => {
   for (const lost of [Number.NaN, new Map(), new Set()])
     assert.throws(() => format.encode({ id: ID, lost }), /Cannot encode lost as JSON/)
+  const cyclic = { id: ID, inner: {} }
+  cyclic.inner = cyclic
+  assert.throws(() => format.encode(cyclic), /circular/)
   assert.throws(() => format.encode(undefined), /type undefined/)
   assert.throws(() => format.decode(Buffer.from(`{"id":${ID}`)), SyntaxError)
 })
@@ -48,11 +57,11 @@ test('a schema sees the exact ids, and the fields that it strips are omitted', (
       },
     },
   })
-  const strict = formats.exactJson(schemaOf((id) => id))
+  const strict = formats.json(schemaOf((id) => id))
   assert.equal(strict.encode({ id: ID, secret: ID }), `{"id":${ID}}`)
   assert.deepEqual(strict.decode(Buffer.from(`{"id":${ID}}`)), { id: ID })
   assert.throws(() => strict.decode(Buffer.from('{"id":"1"}')), /id: expected a bigint/)
   assert.throws(() => strict.encode({ id: 5n }), /z\.coerce\.bigint\(\)/)
-  const coercing = formats.exactJson(schemaOf((id) => BigInt(id as number)))
+  const coercing = formats.json(schemaOf((id) => BigInt(id as number)))
   assert.deepEqual(coercing.decode(Buffer.from(coercing.encode({ id: 5n }) as string)), { id: 5n })
 })

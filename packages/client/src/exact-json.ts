@@ -1,14 +1,41 @@
-/** Parses and writes JSON like the built-in functions, but keeps the digits of integers beyond 2^53, as bigints. */
-import type { JsonSyntax } from './json-text.ts'
+/**
+ * Parses and writes JSON like the built-in functions, but keeps the digits of integers beyond 2^53, as bigints. A
+ * reviver or a replacer makes those functions several times slower, so only a value with such an integer gets one.
+ */
 
 /** The shortest integers beyond 2^53 have this many digits. */
 const LONG_DIGITS = /\d{16}/
 const INTEGER = /^-?\d+$/
+/** The search for large numbers ends at this depth, because `JSON.parse` accepts values that would overflow the stack. */
+const DEPTH_MAX = 100
 
-export const EXACT_JSON: JsonSyntax = {
-  // A reviver makes parsing several times slower.
-  parse: (text) => (LONG_DIGITS.test(text) ? JSON.parse(text, toBigInt) : JSON.parse(text)),
-  stringify: (value) => JSON.stringify(value, toDigits),
+export function parseJson(text: string): unknown {
+  const value: unknown = JSON.parse(text)
+  return mayBeRounded(value, 0) && LONG_DIGITS.test(text) ? JSON.parse(text, toBigInt) : value
+}
+
+/** Returns undefined for a value that JSON lacks, such as a function. */
+export function stringifyJson(value: unknown): string | undefined {
+  // Many applications define this method, with which the built-in function would write strings.
+  if ('toJSON' in BigInt.prototype) return JSON.stringify(value, toDigits)
+  try {
+    return JSON.stringify(value)
+  } catch {
+    // If the cause is not a bigint, this throws the same error.
+    return JSON.stringify(value, toDigits)
+  }
+}
+
+function mayBeRounded(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER
+  if (typeof value !== 'object') return false
+  if (depth === DEPTH_MAX) return true
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) if (mayBeRounded(value[i], depth + 1)) return true
+    return false
+  }
+  for (const name in value) if (mayBeRounded((value as Record<string, unknown>)[name], depth + 1)) return true
+  return false
 }
 
 function toBigInt(_name: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
@@ -16,7 +43,7 @@ function toBigInt(_name: string, value: unknown, { source = '' }: { source?: str
 }
 
 function toDigits(this: Record<string, unknown>, name: string, value: unknown): unknown {
-  // Many applications define `BigInt.prototype.toJSON`, whose result is all that `value` shows.
+  // `value` shows only the result of `BigInt.prototype.toJSON`.
   const original = typeof value !== 'bigint' && 'toJSON' in BigInt.prototype ? this[name] : value
   if (typeof original !== 'bigint') return value
   return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON(`${original}`)

@@ -1,8 +1,7 @@
 /** Serialization of record keys and values: text, JSON or a custom format, optionally validated by a schema. */
 import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
-import { EXACT_JSON } from './exact-json.ts'
+import { parseJson } from './exact-json.ts'
 import { jsonText, type Validate } from './json-text.ts'
-import { warnOfRoundedIntegers } from './rounded-integers.ts'
 
 /**
  * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They
@@ -76,30 +75,10 @@ function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
 function json(schema?: StandardSchema): Format<unknown> {
   const validate = validatorOf(schema)
-  let hasWarned = false
   return {
     encode: (value) => jsonText(value, validate),
     decode: (encoded) => {
-      const source = UTF8.decode(encoded)
-      const value: unknown = JSON.parse(source)
-      if (!hasWarned) hasWarned = warnOfRoundedIntegers(value, source)
-      return schema === undefined ? value : validated(schema, value)
-    },
-  }
-}
-
-/**
- * Like `json`, but reads an integer beyond 2^53 as a bigint, and writes a bigint as its digits. Smaller integers are
- * read as numbers.
- */
-function exactJson<T = unknown>(): Format<T>
-function exactJson<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
-function exactJson(schema?: StandardSchema): Format<unknown> {
-  const validate = validatorOf(schema)
-  return {
-    encode: (value) => jsonText(value, validate, { json: EXACT_JSON }),
-    decode: (encoded) => {
-      const value = EXACT_JSON.parse(UTF8.decode(encoded))
+      const value = parseJson(UTF8.decode(encoded))
       return schema === undefined ? value : validated(schema, value)
     },
   }
@@ -107,17 +86,17 @@ function exactJson(schema?: StandardSchema): Format<unknown> {
 
 /**
  * - `formats.json<T>()` is JSON, without validation. `formats.json(schema)` validates values when they are sent and when they are read.
- * - `formats.exactJson` is the same, but reads an integer beyond 2^53 as a `bigint`, and writes a `bigint` as its digits.
+ * - `formats.exactJson` is another name for it.
  * - `formats.text` is UTF-8.
  * - `formats.bytes` leaves the bytes as they are.
  *
  * `formats.json` rejects a `Map`, a `Set`, `NaN` and `Infinity`, and a value whose JSON the schema would reject. It omits the fields that
  * the schema strips, unless the schema's output contains a function or an instance of a class, which may depend on them.
  *
- * Like `JSON.parse`, it rounds integers beyond 2^53. Each format then emits the warning `OTTLA_ROUNDED_INTEGER` once. `formats.exactJson`
- * keeps them. It reads smaller integers as numbers, and so a number with a fraction or an exponent, which keeps a double's precision.
+ * It reads an integer beyond 2^53 as a `bigint`, and writes a `bigint` as its digits. It reads smaller integers as numbers, and so a number
+ * with a fraction or an exponent, which keeps a double's precision.
  */
-export const formats = { bytes, text, json, exactJson } as const
+export const formats = { bytes, text, json, exactJson: json } as const
 
 function validatorOf(schema: StandardSchema | undefined): Validate | null {
   return schema === undefined ? null : (value) => validated(schema, value)

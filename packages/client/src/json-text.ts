@@ -3,20 +3,10 @@
  * text, which is what a reader will see, and the text omits the fields that the schema strips.
  */
 import { errorMessageOf, util } from '@ottla/base'
+import { parseJson, stringifyJson } from './exact-json.ts'
 
 /** Returns the schema's output. Throws if the value is invalid. */
 export type Validate = (value: unknown) => unknown
-
-/** The built-in `JSON`, or a variant of it. */
-export interface JsonSyntax {
-  parse(text: string): unknown
-  stringify(value: unknown): string
-}
-
-interface Reader {
-  readonly validate: Validate
-  readonly json: JsonSyntax
-}
 
 type Fields = Record<string, unknown>
 
@@ -31,16 +21,12 @@ interface Unused {
 }
 
 /** Throws TypeError if JSON cannot represent the value, and the error of `validate`. */
-export function jsonText(
-  value: unknown,
-  validate: Validate | null,
-  { json = JSON }: { json?: JsonSyntax } = {},
-): string {
-  let text: string | undefined = json.stringify(value)
+export function jsonText(value: unknown, validate: Validate | null): string {
+  let text = stringifyJson(value)
   if (text === undefined) throw new TypeError(`Cannot encode a value of type ${typeof value} as JSON`)
   if (validate !== null) {
     validate(value)
-    text = withoutStripped(text, { validate, json })
+    text = withoutStripped(text, validate)
   }
   // JSON.stringify writes `null` or `{}` in place of a value that it cannot represent.
   if (text.includes('null') || text.includes('{}')) checkNothingIsLost(value, JSON.parse(text), 'the value')
@@ -51,15 +37,15 @@ export function jsonText(
  * A field that the output lacks was either stripped or consumed by a transformation. It is omitted only if the output
  * is the same without it.
  */
-function withoutStripped(text: string, reader: Reader): string {
-  const output = readBack(text, reader)
-  const written = reader.json.parse(text)
+function withoutStripped(text: string, validate: Validate): string {
+  const output = readBack(text, validate)
+  const written = parseJson(text)
   const unused = [...unusedFields(written, output, '')]
   if (unused.length === 0 || !isComparable(output, new Set())) return text
   let kept = text
   let readPaths: ReadonlySet<string> | undefined
   const isUnread = ({ path }: Unused): boolean => {
-    readPaths ??= pathsReadBy(reader, { text, output })
+    readPaths ??= pathsReadBy(validate, { text, output })
     return !readPaths.has(path)
   }
   // Usually all fields can be omitted at once. Otherwise each half is tried on its own.
@@ -67,8 +53,8 @@ function withoutStripped(text: string, reader: Reader): string {
     const fields = groups.flat()
     const values = fields.map(({ owner, name }) => owner[name])
     for (const { owner, name } of fields) owner[name] = undefined
-    const shorter = reader.json.stringify(written)
-    if (readsAs(output, { shorter, text, reader, mayVary: () => fields.every(isUnread) })) {
+    const shorter = stringifyJson(written)!
+    if (readsAs(output, { shorter, text, validate, mayVary: () => fields.every(isUnread) })) {
       kept = shorter
       return
     }
@@ -81,12 +67,12 @@ function withoutStripped(text: string, reader: Reader): string {
   return kept
 }
 
-function readBack(text: string, { validate, json }: Reader): unknown {
+function readBack(text: string, validate: Validate): unknown {
   try {
-    return validate(json.parse(text))
+    return validate(parseJson(text))
   } catch (cause) {
     const dates = 'JSON has no dates, sets or maps, so the schema must accept their JSON form, as z.coerce.date() does'
-    const advice = json === JSON ? dates : `${dates}; a small bigint is read as a number, so use z.coerce.bigint()`
+    const advice = `${dates}; only an integer beyond 2^53 is read as a bigint, so use z.coerce.bigint()`
     const reason = errorMessageOf(cause)
     throw new TypeError(`Cannot encode a value that its schema would reject when it is read: ${reason} (${advice})`, {
       cause,
@@ -123,9 +109,9 @@ function isComparable(value: unknown, seen: Set<object>): boolean {
 }
 
 /** Returns the paths of the unused fields whose values the schema reads. */
-function pathsReadBy({ validate, json }: Reader, { text, output }: { text: string; output: unknown }): Set<string> {
+function pathsReadBy(validate: Validate, { text, output }: { text: string; output: unknown }): Set<string> {
   const paths = new Set<string>()
-  const probe = json.parse(text)
+  const probe = parseJson(text)
   for (const { owner, name, path } of [...unusedFields(probe, output, '')]) {
     let value = owner[name]
     const get = (): unknown => {
@@ -144,12 +130,11 @@ function pathsReadBy({ validate, json }: Reader, { text, output }: { text: strin
 /** `mayVary` tells whether the omitted fields are known not to cause a difference between outputs that vary anyway. */
 function readsAs(
   output: unknown,
-  { shorter, text, reader, mayVary }: { shorter: string; text: string; reader: Reader; mayVary: () => boolean },
+  { shorter, text, validate, mayVary }: { shorter: string; text: string; validate: Validate; mayVary: () => boolean },
 ): boolean {
-  const { validate, json } = reader
   try {
-    const actual = validate(json.parse(shorter))
-    return util.isDeepStrictEqual(output, actual) || (mayVary() && agrees(output, actual, validate(json.parse(text))))
+    const actual = validate(parseJson(shorter))
+    return util.isDeepStrictEqual(output, actual) || (mayVary() && agrees(output, actual, validate(parseJson(text))))
   } catch {
     // The schema requires the field.
     return false
