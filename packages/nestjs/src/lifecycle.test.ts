@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { type Application, runApplication } from '@ottla/client/testing/queue-fixture.ts'
 import { Connection } from './connection.ts'
-import { CONSUMER_EVENTS, KafkajsConsumer } from './consumer.ts'
+import { CONSUMER_EVENTS, KafkajsConsumer, type Payload } from './consumer.ts'
 import { KafkajsProducer } from './producer.ts'
 
 async function fixture({ open }: Application) {
@@ -108,4 +108,43 @@ test('options of other types than the declared ones mean what they mean in kafka
     await handled.promise
     await Promise.all([producer.disconnect(), consumer.disconnect()])
     assert.deepEqual(await admin.listGroupOffsets('g'), [])
+  }))
+
+for (const autoCommit of [true, false]) {
+  test(`with autoCommit: ${autoCommit}, a restart reads all stored messages since the first start, also in new partitions`, (t) =>
+    runApplication(async (application) => {
+      const warned = t.mock.method(process, 'emitWarning', () => {})
+      const { consumer, admin } = await fixture(application)
+      await consumer.subscribe({ topics: [] })
+      const received: string[] = []
+      const eachMessage = ({ partition, message }: Payload) => received.push(`${partition}:${message.offset}`)
+      await consumer.run({ autoCommit, eachMessage })
+      await consumer.stop()
+      await admin.createPartitions([{ name: 't', total: 3 }])
+      const kafka = application.open()
+      for (const partition of [0, 0, 1, 2]) await kafka.send('t', { partition, value: 'v' })
+      await admin.deleteRecords([{ topic: 't', partition: 0, beforeOffset: 2 }])
+      await consumer.run({ autoCommit, eachMessage })
+      await application.time.sleep(10_000)
+      await consumer.disconnect()
+      assert.deepEqual(received.toSorted(), ['0:2', '1:1', '2:0'])
+      assert.match(`${warned.mock.calls.map((call) => call.arguments)}`, /OTTLA_RECORDS_DELETED/)
+    }))
+}
+
+test('a stop commits the message that a handler finishes, and not the one at which a handler fails', () =>
+  runApplication(async (application) => {
+    const { consumer, admin } = await fixture(application)
+    const eachMessage = async ({ partition }: Payload): Promise<void> => {
+      await application.time.sleep(30_000)
+      if (partition === 1) throw new Error('The pool is closed')
+    }
+    await consumer.run({ eachMessage, partitionsConsumedConcurrently: 2 })
+    await application.time.sleep(1000)
+    await consumer.disconnect()
+    const offsets = (await admin.listGroupOffsets('g')).filter(({ offset }) => offset > 0)
+    assert.deepEqual(
+      offsets.map(({ partition, offset }) => [partition, offset]),
+      [[0, 1]],
+    )
   }))

@@ -362,6 +362,7 @@ test('waiting commits share a request, and a disconnect waits for them only for 
     await consumer.subscribe({ topic })
     await consumer.run({ autoCommit: false, eachMessage: async () => {} })
     const commit = (offset: number) => consumer.commitOffsets([{ topic, partition: 0, offset: `${offset}` }])
+    requests.length = 0
     await Promise.all(range(200).map(commit))
     assert.equal(requests.filter(({ apiName }) => apiName === 'OffsetCommit').length, 2)
     assert.deepEqual(await stage.committed(), ['199'])

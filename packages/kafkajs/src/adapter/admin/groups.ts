@@ -63,7 +63,9 @@ export async function fetchOffsets(client: Client, { groupId, topics, resolveOff
   const rows = await retryRequest(client, () => fetchAllOnce(coordinator, { partitions, identity: null }), {
     timeoutMs: TIMEOUT_MS,
   })
-  const found = byTopic(rows, (row) => ({ ...partitionOffset(row), metadata: row.metadata || null }))
+  // The metadata of a missing offset holds the group's start, and is not the application's.
+  const metadataOf = (row: (typeof rows)[number]) => (row.offset < 0 ? null : row.metadata || null)
+  const found = byTopic(rows, (row) => ({ ...partitionOffset(row), metadata: metadataOf(row) }))
   for (const { topic, partitions: entries } of resolveOffsets ? found : []) {
     const symbolic = entries.filter(({ offset }) => Number(offset) < 0)
     if (symbolic.length === 0) continue

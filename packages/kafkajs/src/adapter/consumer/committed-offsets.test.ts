@@ -307,3 +307,32 @@ scenario('a transaction of another group does not count as a commit of this one'
   await consumer.stop()
   assert.deepEqual(await stage.committed(), ['1'])
 })
+
+for (const kind of ['eachMessage', 'eachBatch']) {
+  scenario(`a rebalance loses no message of an ${kind} that only logs the errors of heartbeat`, async (stage) => {
+    await stage.filled(20, 2)
+    const handled: string[] = []
+    const handle = async (partition: number, offsets: string[], heartbeat: () => Promise<void>): Promise<void> => {
+      for (const offset of offsets) {
+        await stage.world.time.sleep(300)
+        await heartbeat()
+        handled.push(`${partition}:${offset}`)
+      }
+    }
+    const eachMessage: Api.EachMessageHandler = ({ partition, message, heartbeat }) =>
+      handle(partition, [message.offset], heartbeat).catch(() => {})
+    const eachBatch: Api.EachBatchHandler = ({ batch: { partition, messages }, heartbeat }) =>
+      handle(
+        partition,
+        messages.map(({ offset }) => offset),
+        heartbeat,
+      ).catch(() => {})
+    const config = kind === 'eachMessage' ? { eachMessage } : { eachBatch }
+    await (await stage.subscribed()).run({ ...config, partitionsConsumedConcurrently: 2 })
+    await stage.until(() => handled.length >= 6)
+    await (await stage.subscribed()).run(config)
+    await stage.until(async () => `${await stage.committed()}` === '20,20')
+    assert.equal(new Set(handled).size, 40)
+    if (kind === 'eachMessage') assert.equal(handled.length, 40)
+  })
+}

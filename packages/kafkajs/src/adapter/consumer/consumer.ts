@@ -18,6 +18,7 @@ import { clusterOf } from './cluster.ts'
 import { Controls, type Selection } from './controls.ts'
 import { Member } from './member.ts'
 import { type Run, runSettingsOf, type Settings, settingsOf } from './settings.ts'
+import { Starts } from './starts.ts'
 
 /** How many causes of an error are followed. A cause may refer to itself. */
 const CAUSES_MAX = 100
@@ -233,11 +234,21 @@ class Consumer {
       const topics = [...run.topics.keys()]
       await connection.retry.run(() => client.metadata.findAll(topics), { signal: ending.signal })
       ending.signal.throwIfAborted()
-      for (const topic of topics.filter((name) => !run.memories.has(name))) {
-        const { topicId = ZERO_UUID, partitions = [] } = client.metadata.topic(topic) ?? {}
-        run.memories.set(topic, { topicId, firstCount: partitions.length, startOffsets: new Map() })
-      }
-      const session = { ...run, client, controls, coordinator: new Coordinator(client, run.settings.groupId) }
+      const idOf = (topic: string): string => client.metadata.topic(topic)?.topicId ?? ZERO_UUID
+      for (const topic of topics.filter((name) => !run.memories.has(name)))
+        run.memories.set(topic, { topicId: idOf(topic), startOffsets: new Map() })
+      const coordinator = new Coordinator(client, run.settings.groupId)
+      const starts = new Starts(coordinator, {
+        isolation: run.settings.fetch.isolation,
+        isAutoCommitted: run.config.autoCommit,
+      })
+      // A topic that was created again since the run began is read from its beginning.
+      const fromEnd = topics.filter(
+        (topic) => !run.topics.get(topic) && run.memories.get(topic)!.topicId === idOf(topic),
+      )
+      await connection.retry.run(() => starts.add(fromEnd, ending.signal), { signal: ending.signal })
+      ending.signal.throwIfAborted()
+      const session = { ...run, client, controls, coordinator, starts }
       attempt.member = new Member(session, {
         assigners: this.#assigners,
         crash,

@@ -39,9 +39,11 @@ export async function callEachMessage(eachMessage: EachMessageHandler, { host, o
   const { offsets, share, lease } = host
   const { controls, config } = host.session
   let mayHaveLeft = false
-  const { heartbeat, pause } = handlerControls(host, owned, () => {
+  const onInterrupted = (): void => {
     mayHaveLeft = true
-  })
+  }
+  // A rebalance waits for the one running message.
+  const { heartbeat, pause } = handlerControls(host, owned, { endsAtRebalance: false, onInterrupted })
   for (const message of batch.messages) {
     const turn = share.next()
     if (turn !== null) await turn
@@ -61,8 +63,8 @@ export async function callEachMessage(eachMessage: EachMessageHandler, { host, o
 export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, batch }: Call): Promise<void> {
   const { controls, config } = host.session
   const ends = { lastMessageOffset: Number(batch.messages.at(-1)!.offset), nextOffset: Number(batch.lastOffset()) + 1 }
-  // A handler that has seen a stop, a seek or an expired session may have returned early, so only what it has resolved
-  // itself counts as processed.
+  // A handler that has seen a stop, a seek, a rebalance or an expired session may have returned early, so only what it
+  // has resolved itself counts as processed.
   let mayHaveLeft = false
   const noted = (isToLeave: boolean): boolean => {
     mayHaveLeft ||= isToLeave
@@ -70,7 +72,7 @@ export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, 
   }
   const isLost = (): boolean => owned.silentSeconds !== null && !host.isAssignmentCurrent
   await eachBatch({
-    ...handlerControls(host, owned, () => noted(true)),
+    ...handlerControls(host, owned, { endsAtRebalance: true, onInterrupted: () => noted(true) }),
     batch,
     resolveOffset: (offset) => host.newest.resolve(owned.key, offsetAfter(parseOffset(offset, { least: -1 }), ends)),
     uncommittedOffsets: () => ({ topics: byTopic(host.newest.offsets.uncommitted(), processedOffset) }),
@@ -87,18 +89,20 @@ export async function callEachBatch(eachBatch: EachBatchHandler, { host, owned, 
   if (config.eachBatchAutoResolve && !mayHaveLeft) owned.resolved = ends.nextOffset
 }
 
-/**
- * `onExpired` is called when `heartbeat` reports an expired session. The handler may catch that error, and return
- * early.
- */
-function handlerControls(host: HandlerHost, owned: OwnedPartition, onExpired: () => void) {
+/** `onInterrupted` is called when `heartbeat` throws. The handler may catch that error, and return early. */
+function handlerControls(
+  host: HandlerHost,
+  owned: OwnedPartition,
+  { endsAtRebalance, onInterrupted }: { readonly endsAtRebalance: boolean; readonly onInterrupted: () => void },
+) {
   return {
     /** Sends a heartbeat if one is due. Also ends a long handler that the group waits for or may have replaced. */
     async heartbeat(): Promise<void> {
       if (owned.silentSeconds !== null) owned.silentSeconds = 0
       await host.share.renew()
-      if (owned.silentSeconds === null || (host.ending !== 'rebalance' && host.isAssignmentCurrent)) return
-      if (!host.isAssignmentCurrent) onExpired()
+      const mustEnd = !host.isAssignmentCurrent || (endsAtRebalance && host.ending === 'rebalance')
+      if (owned.silentSeconds === null || !mustEnd) return
+      onInterrupted()
       host.giveUp()
       throw protocolError(new ProtocolError('REBALANCE_IN_PROGRESS'))
     },

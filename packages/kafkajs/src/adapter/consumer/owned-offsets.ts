@@ -66,12 +66,12 @@ export class OwnedOffsets {
   }
 
   /**
-   * Finds the first offset of each partition. A start at the end is remembered and, with `autoCommit`, committed.
-   * Otherwise a crash or a rebalance before the first commit would move the start to the new end, and skip records.
+   * Finds the first offset of each partition. Without `fromBeginning`, a start that the group has not stored yet is
+   * stored first. Otherwise a crash or a rebalance before the first commit could move the start, and skip records.
    */
   async load(partitions: readonly GroupPartition[], signal: AbortSignal): Promise<void> {
     if (partitions.length === 0) return
-    const { client, coordinator, settings, config } = this.#session
+    const { client, coordinator, settings, starts } = this.#session
     const limits = { timeoutMs: RETRY_MS_MAX, signal }
     const rows = await retryRequest(
       client,
@@ -79,14 +79,17 @@ export class OwnedOffsets {
       limits,
     )
     await retryRequest(client, () => this.#forgetRecreated(rows, signal), limits)
-    const starts = rows.map((row) => ({ ...row, at: this.#startOf(row) }))
-    const queries = starts.flatMap(({ at, ...row }) => (typeof at === 'number' ? [] : [{ ...row, at }]))
-    const found = await listOffsets(client, queries, { isolation: settings.fetch.isolation, ...limits })
-    for (const { at, ...row } of starts) if (typeof at === 'number') this.#add({ ...row, offset: at })
-    for (const start of found) this.#add(start)
-    const ends = found.filter((_, index) => queries[index]!.at === 'end')
-    for (const end of ends) this.#memoryOf(end).startOffsets.set(end.partition, end.offset)
-    if (config.autoCommit) await this.#tolerating(this.#send(ends, { isGiven: false, signal }))
+    const targets = rows.map((row) => ({ ...row, at: this.#startOf(row) }))
+    const queries = targets.flatMap(({ at, ...row }) => (at === 'beginning' ? [{ ...row, at }] : []))
+    const beginnings = await listOffsets(client, queries, { isolation: settings.fetch.isolation, ...limits })
+    const { found, unstored } = await starts.find(
+      targets.filter(({ at }) => at === null),
+      limits,
+    )
+    await this.#send(unstored, { isGiven: false, signal })
+    for (const { at, ...row } of targets) if (typeof at === 'number') this.#add({ ...row, offset: at })
+    for (const start of [...beginnings, ...found]) this.#add(start)
+    for (const start of found) this.#memoryOf(start).startOffsets.set(start.partition, start.offset)
   }
 
   uncommitted(): NewOffset[] {
@@ -167,27 +170,22 @@ export class OwnedOffsets {
     return this.#session.memories.get(topic)!
   }
 
-  /**
-   * The deletion of a topic also deletes its committed offsets. All partitions of its successor then count as added.
-   */
+  /** The deletion of a topic also deletes its committed offsets. */
   async #forgetRecreated(rows: readonly NewOffset[], signal: AbortSignal): Promise<void> {
     const { client, memories } = this.#session
     const topics = [...new Set(rows.filter(({ offset }) => offset < 0).map(({ topic }) => topic))]
     await client.metadata.lookUp(topics, { autoCreate: false, signal })
     for (const topic of topics) {
       const { topicId = ZERO_UUID } = client.metadata.topic(topic) ?? {}
-      if (isRecreated(memories.get(topic)!.topicId, topicId))
-        memories.set(topic, { topicId, firstCount: 0, startOffsets: new Map() })
+      if (isRecreated(memories.get(topic)!.topicId, topicId)) memories.set(topic, { topicId, startOffsets: new Map() })
     }
   }
 
   #startOf(row: NewOffset): ReturnType<typeof startOf> {
-    const { firstCount, startOffsets } = this.#memoryOf(row)
     return startOf({
       committed: row.offset,
-      remembered: startOffsets.get(row.partition),
+      remembered: this.#memoryOf(row).startOffsets.get(row.partition),
       fromBeginning: this.#session.topics.get(row.topic) ?? false,
-      isAdded: row.partition >= firstCount,
     })
   }
 

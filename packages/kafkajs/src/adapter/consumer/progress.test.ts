@@ -6,18 +6,17 @@ import { continuationOf, isRecreated, offsetAfter, offsetToCommit, startOf } fro
 
 test('where a partition starts', () => {
   const cases = [
-    // committed, remembered, fromBeginning, isAdded, start
-    [7, 3, true, true, 7],
-    [0, 3, false, false, 0],
-    [-2, 3, false, false, 'beginning'],
-    [-1, 3, false, false, 3],
-    [-1, 0, false, false, 0],
-    [-1, undefined, true, false, 'beginning'],
-    [-1, undefined, false, true, 'beginning'],
-    [-1, undefined, false, false, 'end'],
+    // committed, remembered, fromBeginning, start
+    [7, 3, true, 7],
+    [0, 3, false, 0],
+    [-2, 3, false, 'beginning'],
+    [-1, 3, false, 3],
+    [-1, 0, false, 0],
+    [-1, undefined, true, 'beginning'],
+    [-1, undefined, false, null],
   ] as const
-  for (const [committed, remembered, fromBeginning, isAdded, start] of cases) {
-    const facts = { committed, remembered, fromBeginning, isAdded }
+  for (const [committed, remembered, fromBeginning, start] of cases) {
+    const facts = { committed, remembered, fromBeginning }
     assert.equal(startOf(facts), start, JSON.stringify(facts))
   }
 })

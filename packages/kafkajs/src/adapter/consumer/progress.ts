@@ -6,20 +6,17 @@ import { ZERO_UUID } from '@ottla/protocol'
 import { BEGINNING } from '../constants.ts'
 
 /**
- * Returns where a partition starts. `committed` is −1 if the group has no offset, and −2 after a reset to the
- * beginning. `remembered` is where this run has been without a commit. A partition `isAdded` if it was created while
- * the run was in progress.
+ * Returns where a partition starts, or null if the group's start decides. `committed` is −1 if the group has no offset,
+ * and −2 after a reset to the beginning. `remembered` is where this run has been without a commit.
  */
 export function startOf(facts: {
   readonly committed: number
   readonly remembered: number | undefined
   readonly fromBeginning: boolean
-  readonly isAdded: boolean
-}): number | 'beginning' | 'end' {
-  const { committed, remembered, fromBeginning, isAdded } = facts
+}): number | 'beginning' | null {
+  const { committed, remembered, fromBeginning } = facts
   if (committed >= 0) return committed
-  if (committed === BEGINNING) return 'beginning'
-  return remembered ?? (fromBeginning || isAdded ? 'beginning' : 'end')
+  return committed === BEGINNING || fromBeginning ? 'beginning' : (remembered ?? null)
 }
 
 /** The zero id proves nothing: the topic is missing from the metadata, or the broker has no topic ids. */

@@ -7,6 +7,7 @@ import type { ConsumerConfig, ConsumerRunConfig } from '../../../types/index.js'
 import type { Connection } from '../connection.ts'
 import { check, checkName } from '../error-mapping.ts'
 import type { Controls } from './controls.ts'
+import type { Starts } from './starts.ts'
 
 /**
  * The longest wait of a fetch that any record ends, in ms. A seek or a resume takes effect only after the fetch in
@@ -46,9 +47,7 @@ export interface Run {
 /** What a run remembers of a topic. It does not apply to a later topic of the same name. */
 export interface TopicMemory {
   readonly topicId: string
-  /** The partition count at the first join. Partitions that are added later are read from their beginning. */
-  readonly firstCount: number
-  /** Where the partitions that were started at their end continue while the group has no offset, by partition. */
+  /** Where the partitions continue while the group has no offset, by partition. Unused with `fromBeginning`. */
   readonly startOffsets: Map<number, number>
 }
 
@@ -57,6 +56,7 @@ export interface Session extends Run {
   readonly client: Client
   readonly coordinator: Coordinator
   readonly controls: Controls
+  readonly starts: Starts
 }
 
 export function settingsOf(config: ConsumerConfig): Settings {

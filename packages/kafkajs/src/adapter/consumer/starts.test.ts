@@ -1,0 +1,104 @@
+/** Tests, through the public API, that a group without `fromBeginning` skips nothing that arrives after its first start. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type * as Api from '../../../types/index.js'
+import { range, type Stage, staged } from '../testing/stage.ts'
+
+function scenario(name: string, body: (stage: Stage) => Promise<void>): void {
+  test(name, () => staged(body, { settings: { 'offsets.topic.num.partitions': '1' } }))
+}
+
+/** Runs a new consumer for a while, and returns the partitions and offsets that it has received. */
+async function read(stage: Stage, config: Api.ConsumerRunConfig = {}): Promise<string[]> {
+  const consumer = stage.consumer()
+  await consumer.connect()
+  await consumer.subscribe({ topics: [stage.name] })
+  const received: string[] = []
+  const eachMessage: Api.EachMessageHandler = async ({ partition, message }) =>
+    void received.push(`${partition}:${message.offset}`)
+  await consumer.run({ ...config, eachMessage })
+  await stage.world.time.sleep(2000)
+  await consumer.disconnect()
+  return received.toSorted()
+}
+
+async function sendToEach(stage: Stage, partitions: number): Promise<void> {
+  const messages = range(partitions).map((partition) => ({ partition, value: 'v' }))
+  await (await stage.producer()).send({ topic: stage.name, messages })
+}
+
+for (const autoCommit of [true, false]) {
+  scenario(
+    `with autoCommit: ${autoCommit}, a later run reads what has arrived since, also in new partitions`,
+    async (stage) => {
+      await stage.filled(2, 2)
+      assert.deepEqual(await read(stage, { autoCommit }), [])
+      const [{ partitions } = { partitions: [] }] = await stage.admin.fetchOffsets({
+        groupId: stage.name,
+        topics: [stage.name],
+      })
+      const stored = partitions.map(({ offset, metadata }) => `${offset} ${metadata}`)
+      assert.deepEqual(stored, Array(2).fill(autoCommit ? '2 null' : '-1 null'))
+      await stage.admin.createPartitions({ topicPartitions: [{ topic: stage.name, count: 3 }] })
+      await sendToEach(stage, 3)
+      assert.deepEqual(await read(stage, { autoCommit }), ['0:2', '1:2', '2:0'])
+    },
+  )
+
+  scenario(`with autoCommit: ${autoCommit}, a partition that is reset to its end starts there once`, async (stage) => {
+    await stage.filled(2, 2)
+    const partitions = [
+      { partition: 0, offset: '1' },
+      { partition: 1, offset: '-1' },
+    ]
+    await stage.admin.setOffsets({ groupId: stage.name, topic: stage.name, partitions })
+    assert.deepEqual(await read(stage, { autoCommit }), ['0:1'])
+    await sendToEach(stage, 2)
+    assert.deepEqual(await read(stage, { autoCommit }), [...(autoCommit ? [] : ['0:1']), '0:2', '1:2'])
+  })
+}
+
+scenario('a group whose next messages were deleted continues with the oldest stored one', async (stage) => {
+  await stage.filled(1)
+  await read(stage)
+  for (const _ of range(4)) await sendToEach(stage, 1)
+  await stage.admin.deleteTopicRecords({ topic: stage.name, partitions: [{ partition: 0, offset: '3' }] })
+  assert.deepEqual(await read(stage), ['0:3', '0:4'])
+})
+
+scenario('a topic that is created again between a crash and the restart is read from its beginning', async (stage) => {
+  const producer = await stage.filled(1)
+  const restartOnFailure = async (): Promise<boolean> => {
+    await stage.admin.deleteTopics({ topics: [stage.name] })
+    await stage.topic()
+    await (await stage.producer()).send({ topic: stage.name, messages: [{ value: 'new' }] })
+    return true
+  }
+  const consumer = stage.consumer({ retry: { retries: 0, restartOnFailure } })
+  await consumer.subscribe({ topics: [stage.name] })
+  const received: string[] = []
+  await consumer.run({ eachMessage: async ({ message }) => assert.notEqual(received.push(`${message.value}`), 1) })
+  await producer.send({ topic: stage.name, messages: [{ value: 'old' }] })
+  await stage.world.time.sleep(20_000)
+  assert.deepEqual(received, ['old', 'new'])
+})
+
+scenario('resetOffsets moves a group that has started to the beginning, or to the end', async (stage) => {
+  await stage.filled(1, 2)
+  await read(stage)
+  await stage.admin.resetOffsets({ groupId: stage.name, topic: stage.name, earliest: true })
+  assert.deepEqual(await read(stage), ['0:0', '1:0'])
+  await sendToEach(stage, 2)
+  await stage.admin.resetOffsets({ groupId: stage.name, topic: stage.name, earliest: false })
+  assert.deepEqual(await read(stage), [])
+})
+
+scenario('a start that is stored as a time is the first message since then, or else the end', async (stage) => {
+  const producer = await stage.filled(1, 2)
+  await stage.world.time.sleep(1000)
+  const metadata = `ottla-start-time=${stage.world.time.wallMs()}`
+  const partitions = range(2).map((partition) => ({ partition, offset: '-1', metadata }))
+  await stage.admin.setOffsets({ groupId: stage.name, topic: stage.name, partitions })
+  await producer.send({ topic: stage.name, messages: [{ partition: 1, value: 'v' }] })
+  assert.deepEqual(await read(stage), ['1:1'])
+})
