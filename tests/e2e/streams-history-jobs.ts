@@ -25,8 +25,6 @@ const START_MS = Date.UTC(2013, 0, 1)
 const HOURS = 600
 const AIRPORTS = ['EWR', 'JFK', 'LGA']
 export const PARTITIONS = 2
-/** The result of a record that has found a later change of its row. Each must be counted as `replaced-row`. */
-export const NEWER = 'newer'
 
 interface Flight {
   readonly id: number
@@ -36,13 +34,13 @@ interface Flight {
   readonly delay: number | null
 }
 type Reading = Pick<Flight, 'id' | 'ms' | 'airport'>
-type Weather = Reading & { readonly isFirst: boolean }
+type Weather = Reading
 type Plane = { readonly plane: string; readonly seats: number; readonly airport: string }
 
 export interface Files {
   readonly flights: Flight[]
   /** The flights by airport, and then by time. */
-  readonly unsorted: (Flight & { readonly line: number })[]
+  readonly unsorted: Flight[]
   /** In the same order. */
   readonly weather: Weather[]
   readonly planes: Plane[]
@@ -69,12 +67,8 @@ export function filesOf(random: Random): Files {
   )
   return {
     flights,
-    unsorted: flights
-      .toSorted((a, b) => a.airport.localeCompare(b.airport))
-      .map((flight, line) => ({ ...flight, line })),
-    weather: readings
-      .filter(() => random.below(10) > 0)
-      .map((reading, id, all) => ({ ...reading, id, isFirst: all[id - 1]?.airport !== reading.airport })),
+    unsorted: flights.toSorted((a, b) => a.airport.localeCompare(b.airport)),
+    weather: readings.filter(() => random.below(10) > 0).map((reading, id) => ({ ...reading, id })),
     planes: Array.from({ length: 40 }, (_, n) => ({
       plane: `N${n}`,
       seats: 50 + random.below(200),
@@ -136,7 +130,7 @@ export function inputsOf(app: StreamsApp, prefix: string) {
     readings: (name = 'weather') => app.stream(topic<Weather>(name), { time }).keyBy(({ airport }) => airport),
     keyedWeather: () => app.table('weather', topic<Weather>('weather-by-airport'), { time, history: '30d' }),
     versions: (name: string, history: Duration) => app.table(name, topic<Weather>(name), { time, history }),
-    latestWeather: () => app.table('weather', topic<Weather>('weather-in-order'), { time }),
+    timedWeather: () => app.table('weather', topic<Weather>('weather-in-order'), { time }),
     planes: () =>
       app
         .stream(topic<Plane>('planes'))
@@ -154,10 +148,8 @@ export interface Job {
   readonly query: string
   /** For each type of `dropped`, the query that counts those records. */
   readonly dropped?: Readonly<Record<string, string>>
-  /** Whether rows may be missing, if they are counted as `unread-row`. */
-  readonly mayMiss?: true
-  /** Whether the table can trail the stream, so that rows may be outdated if changes are counted as `late-row`. */
-  readonly mayTrail?: true
+  /** Whether a live run would drop records as late. */
+  readonly isBatchOnly?: true
   /** Whether only the last result of each key counts. */
   readonly isTable?: true
 }
@@ -169,17 +161,10 @@ const onAirport = { ...ids, on: ({ airport }: Flight) => airport }
 const HISTORY = { history: '30d' } as const
 const WITHOUT_PLANE = { skipped: 'select count(*) from flights where plane is null' }
 const SEATS = 'select id, seats from flights left join planes using (plane)'
-const INNER_SEATS = { query: `${SEATS} where seats is not null`, dropped: WITHOUT_PLANE, mayMiss: true } as const
+const INNER_SEATS = { query: `${SEATS} where seats is not null`, dropped: WITHOUT_PLANE } as const
 const AS_OF = 'select f.id, w.id from flights f asof left join weather w on f.airport = w.airport and f.ms >= w.ms'
-const idsOrNewer = {
-  combine: (flight: Flight, weather: Weather) =>
-    weather.ms > flight.ms && !weather.isFirst ? [NEWER] : [flight.id, weather.id],
-}
-const AS_OF_OR_FIRST = `select f.id, w.id from flights f asof join (select *, if(isFirst, 0, ms) as since from weather) w
-  on f.airport = w.airport and f.ms >= w.since`
 const SESSIONS = `(select *, sum(is_new) over (partition by airport order by ms, id) as run from
   (select *, ifnull(ms - lag(ms) over (partition by airport order by ms, id) > ${HOUR_MS}, true)::int as is_new from flights))`
-const JUDGED = `(select *, ms // ${HOUR_MS} < max(ms) over (order by line) // ${HOUR_MS} as is_late from unsorted)`
 
 /** `rows` has each flight with the `start` of each of its windows. */
 function windowed(windows: Windows, rows: string, topic = 'flights'): Job {
@@ -215,11 +200,6 @@ export const JOBS: Readonly<Record<string, Job>> = {
     define: ({ flights, keyedPlanes }) => flights('flights-by-plane').join('seats', keyedPlanes(), seats),
     ...INNER_SEATS,
   },
-  'table by key loaded first': {
-    define: ({ flights, keyedPlanes }) =>
-      flights('flights-by-plane').leftJoin('seats', keyedPlanes(), { ...seats, loadTableFirst: true }),
-    query: SEATS,
-  },
   'table with on': {
     define: ({ flights, keyedPlanes }) => flights().leftJoin('seats', keyedPlanes(), onPlane),
     query: SEATS,
@@ -232,27 +212,20 @@ export const JOBS: Readonly<Record<string, Job>> = {
     define: ({ flights, planes }) => flights().join('seats', planes(), onPlane),
     ...INNER_SEATS,
   },
-  'keyless table loaded first': {
-    define: ({ flights, planes }) => flights().leftJoin('seats', planes(), { ...onPlane, loadTableFirst: true }),
-    query: SEATS,
-  },
   'changing table by key': {
-    define: ({ flights, latestWeather }) => flights('flights-by-airport').join('at', latestWeather(), idsOrNewer),
-    query: AS_OF_OR_FIRST,
-    mayMiss: true,
+    define: ({ flights, timedWeather }) => flights('flights-by-airport').leftJoin('at', timedWeather(), ids),
+    query: AS_OF,
   },
   'changing table with on': {
-    define: ({ flights, latestWeather }) => flights().join('at', latestWeather(), { ...onAirport, ...idsOrNewer }),
-    query: AS_OF_OR_FIRST,
+    define: ({ flights, timedWeather }) => flights('unsorted').leftJoin('at', timedWeather(), onAirport),
+    query: AS_OF,
   },
   'changing table after a repartition': {
     define: ({ flights, readings }) =>
       flights()
         .keyBy(({ airport }) => airport)
-        .join('at', readings('weather-in-order').toTable('weather'), idsOrNewer),
-    query: AS_OF_OR_FIRST,
-    mayMiss: true,
-    mayTrail: true,
+        .leftJoin('at', readings().toTable('weather'), ids),
+    query: AS_OF,
   },
   'global table': {
     define: ({ flights, globalPlanes }) => flights().leftJoin('seats', globalPlanes(), onPlane),
@@ -301,12 +274,8 @@ export const JOBS: Readonly<Record<string, Job>> = {
   },
   tumbling: windowed(tumbling('1h', { grace: 0 }), `select *, ms - ms % ${HOUR_MS} as start from flights`),
   'tumbling out of order': {
-    ...windowed(
-      tumbling('1h', { grace: 0 }),
-      `select *, ms - ms % ${HOUR_MS} as start from ${JUDGED} where not is_late`,
-      'unsorted',
-    ),
-    dropped: { late: `select count(*) from ${JUDGED} where is_late` },
+    ...windowed(tumbling('1h', { grace: 0 }), `select *, ms - ms % ${HOUR_MS} as start from flights`, 'unsorted'),
+    isBatchOnly: true,
   },
   hopping: windowed(
     hopping('3h', { advance: '1h', grace: 0 }),

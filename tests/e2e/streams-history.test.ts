@@ -1,6 +1,6 @@
 /**
  * Runs each kind of join and window over seeded files, live, as a backfill and interrupted. The results must equal
- * DuckDB's, except for what the job has counted as dropped. So must those of generated chains. To search further, set
+ * DuckDB's, and so must those of generated chains. To search further, set
  * STREAMS_SEEDS or STREAMS_CHAINS to a range such as 2-50.
  */
 import assert from 'node:assert/strict'
@@ -16,7 +16,7 @@ import { BrokerProcess } from '../support/broker-process.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { waitUntil } from '../support/wait-until.ts'
 import { chainOf } from './streams-history-chains.ts'
-import { type Files, filesOf, inputsOf, JOBS, type Job, NEWER, PARTITIONS, topicsOf } from './streams-history-jobs.ts'
+import { type Files, filesOf, inputsOf, JOBS, type Job, PARTITIONS, topicsOf } from './streams-history-jobs.ts'
 
 const [FROM_SEED = 0, TO_SEED = 1] = process.env.STREAMS_SEEDS?.split('-').map(Number) ?? []
 const [FROM_CHAIN = 0, TO_CHAIN = 12] = process.env.STREAMS_CHAINS?.split('-').map(Number) ?? []
@@ -181,23 +181,6 @@ class Trial {
   }
 }
 
-function compare(actual: Outcome, { expected, job, mode }: { expected: Outcome; job: Job; mode: Mode }): void {
-  const { 'unread-row': reported = 0, 'replaced-row': newer = 0, 'late-row': late = 0, ...dropped } = actual.dropped
-  assert.deepEqual(dropped, expected.dropped)
-  assert.equal(newer, actual.rows.filter((row) => row === NEWER).length, 'Each newer row must be reported')
-  if (!job.mayTrail) assert.equal(late, 0)
-  const [present, right] = [new Set(actual.rows), new Set([...expected.rows, NEWER])]
-  // A restart forgets the lookups by which late rows are counted.
-  const mayBeOutdated = job.mayTrail && (late > 0 || mode !== 'backfill')
-  const outdated = mayBeOutdated ? actual.rows.filter((row) => !right.has(row)).length : 0
-  const missing = expected.rows.filter((row) => !present.has(row)).length - newer - outdated
-  const text = `${missing} of ${expected.rows.length} rows are missing or wrong, and ${reported} are reported`
-  // A restart counts the misses that it can no longer check.
-  if (job.mayMiss) assert.ok(mode === 'backfill' ? reported === missing : reported >= missing, text)
-  else assert.equal(missing + reported, 0, text)
-  assert.equal(actual.rows.length + missing, expected.rows.length, 'There are additional rows')
-}
-
 // In a suite, each trial has its own timeout. A parent test's timeout would bound their sum.
 describe('jobs over history equal DuckDB', { concurrency: 6 }, () => {
   const stack = new AsyncDisposableStack()
@@ -223,11 +206,12 @@ describe('jobs over history equal DuckDB', { concurrency: 6 }, () => {
     let outcomes: Promise<Map<Job, Outcome>> | undefined
     for (const [name, job] of Object.entries(JOBS)) {
       for (const mode of ['live', 'backfill', 'interrupted'] as const) {
+        if (mode === 'live' && job.isBatchOnly) continue
         test(`${name}, ${mode} (seed ${seed})`, async () => {
           outcomes ??= expectedOutcomes(files, Object.values(JOBS))
           const expected = (await outcomes).get(job)!
           const id = `${name.replaceAll(' ', '-')}-${mode}-${seed}`
-          compare(await run(job, { id, files, mode }), { expected, job, mode })
+          assert.deepEqual(await run(job, { id, files, mode }), expected)
         })
       }
     }
@@ -241,7 +225,7 @@ describe('jobs over history equal DuckDB', { concurrency: 6 }, () => {
     test(`chain ${seed}, ${mode}: ${job.title}`, async () => {
       const files = filesOf(random)
       const expected = (await expectedOutcomes(files, [job])).get(job)!
-      compare(await run(job, { id: `chain-${seed}`, files, mode }), { expected, job, mode })
+      assert.deepEqual(await run(job, { id: `chain-${seed}`, files, mode }), expected)
     })
   }
 })

@@ -64,7 +64,11 @@ export interface StreamsAppOptions {
 }
 
 export interface InputOptions<K, V> {
-  /** Returns the event time of a record, as a Date or in ms since the Unix epoch. Default: the record's timestamp. */
+  /**
+   * Returns the event time of a record, as a Date or in ms since the Unix epoch. A number that looks like seconds is an
+   * error. A stream that joins a table with `time` finds the row of its record's event time. Default: the record's
+   * timestamp.
+   */
   readonly time?: (value: V, record: { readonly key: K | null; readonly timestampMs: number }) => number | Date
 }
 

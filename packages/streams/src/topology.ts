@@ -223,6 +223,8 @@ export interface TaskContext {
    * Finds where the task's partition of an input has all records, or their results, that the source topics have now.
    */
   backlogEndOf(topic: string): BacklogEnd
+  /** Has the offset 0 once a global table has applied the records that its topic has now. */
+  globalEndOf(table: string): BacklogEnd
   /** Returns the reason why the producer or the broker would reject a record, or null if none is known. */
   refusalOf?(topic: string, record: ProducerRecord): string | null
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
@@ -250,18 +252,16 @@ export interface InputPosition {
 }
 
 /**
- * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per
- * input, `stalled` repeatedly while an operator waits for a quiet input, and the other events every time.
+ * An event for metrics and logs. `source` is the name of an operator or a topic. `stalled` is reported repeatedly while
+ * an operator waits for a quiet input, and the other events every time.
  */
-export type TaskEvent =
-  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
-  | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
+export type TaskEvent = {
+  readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'
+  readonly source: string
+}
 
-/**
- * Why a join with a table may have missed a row: it was in the backlog, it had expired, it arrived after the record, or
- * it was replaced.
- */
-export type MissType = 'unread-row' | 'past-history' | 'late-row' | 'replaced-row'
+/** Why a join may have missed the row of a record's time: it had expired, or it was written after the record. */
+export type MissType = 'past-history' | 'late-row'
 
 /**
  * `no-later-records` is reported repeatedly while an operator waits for any record, and `awaits-table` once for a long

@@ -49,8 +49,7 @@ const OPERATORS: Readonly<Record<string, Define>> = {
       onTimer: ({ emit }) => emit(null as never),
     }),
   'grouped-table': (events) => events.keyBy(user).toTable('users').groupBy(place).count('it').updates(),
-  'table-join': (events, rows) =>
-    events.join('it', rows().keyBy(user).toTable('rows'), { on: user, loadTableFirst: true, combine }),
+  'table-join': (events, rows) => events.join('it', rows().keyBy(user).toTable('rows'), { on: user, combine }),
   [COUNTING_JOIN]: (events, rows) => events.leftJoin('it', rows().keyBy(place).toTable('rows'), { on: place, combine }),
   'history-join': (events, rows) =>
     events.join('it', rows().keyBy(place).toTable('rows', { history: '1d' }), { on: place, combine }),

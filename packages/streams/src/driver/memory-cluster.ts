@@ -102,7 +102,7 @@ export class MemoryCluster implements StateAccess {
   /** Runs all tasks until none makes progress. */
   async settle(): Promise<void> {
     for (let isActive = true; isActive; ) {
-      await this.#loadGlobalTables()
+      await this.loadGlobalTables()
       isActive = false
       for (const task of this.tasks) isActive = (await this.step(task)) || isActive
     }
@@ -184,7 +184,7 @@ export class MemoryCluster implements StateAccess {
     return this.#topology.stores.find(({ name }) => name === store)!.serve(owner.stores.get(store)!, request)
   }
 
-  async #loadGlobalTables(): Promise<void> {
+  async loadGlobalTables(): Promise<void> {
     for (const { name, topic, apply } of this.#topology.globalTables) {
       const store = this.#globalStores.get(name)!
       const records = this.records(topic).slice(this.#appliedCounts.get(name) ?? 0)
@@ -211,6 +211,8 @@ export class MemoryCluster implements StateAccess {
       stopsAtMs: this.stopsAtMs,
       partitionsConfirmedMs: () => Infinity,
       backlogEndOf: (topic) => this.#backlogEnd(topic, partition),
+      // `settle` loads the global tables before it runs the tasks.
+      globalEndOf: () => ({ offset: 0 }),
       wake: () => {
         one.wasWoken = true
         one.woken.resolve()

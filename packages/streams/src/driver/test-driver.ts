@@ -62,10 +62,7 @@ export class TestDriver {
     this.#cluster.nowMs = durationMs(nowMs, 'The "nowMs" option of test()')
   }
 
-  /**
-   * The records that were late, undecodable, skipped, failed or far in the future, and inputs that are partitioned
-   * incorrectly.
-   */
+  /** The records that were late, undecodable, skipped, failed or far in the future. */
   get events(): readonly TaskEvent[] {
     return this.#cluster.events
   }

@@ -5,6 +5,9 @@ import { synchronous } from '../operators/stateless.ts'
 import type { Fold } from '../operators/windowed.ts'
 import { checkedFunction } from './options.ts'
 
+/** A decimal number. An exponent needs a point or a sign, which no hexadecimal id has. */
+const NUMERAL = /^\s*[+-]?(?:\d+(?:e[+-]\d+)?|(?:\d+\.\d*|\.\d+)(?:e[+-]?\d+)?)\s*$/i
+
 /**
  * Folds values of type `V` into an accumulator `A`, which is stored, and from which the result `R` is computed. The
  * functions are synchronous. They may modify the accumulator and return it, but must not modify a value, even after it
@@ -107,7 +110,7 @@ export function average<V>(
   }
 }
 
-/** The lowest number, bigint or string. It has no `subtract`, so it cannot aggregate a grouped table. */
+/** The lowest number, bigint or string, compared as by `max`. It cannot aggregate a grouped table. */
 export function min<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N>
 /** The lowest of no values is null. */
 export function min<V, N extends number | bigint | string = number>(
@@ -118,7 +121,10 @@ export function min<V>(of: (value: V) => unknown, options?: NullOptions): Aggreg
   return extreme(of, { version: 'min', options })
 }
 
-/** The highest number, bigint or string. It has no `subtract`, so it cannot aggregate a grouped table. */
+/**
+ * The highest number, bigint or string. Fails for strings such as "95" and "450", which have another order as numbers. It
+ * has no `subtract`, so it cannot aggregate a grouped table.
+ */
 export function max<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N>
 /** The highest of no values is null. */
 export function max<V, N extends number | bigint | string = number>(
@@ -238,7 +244,9 @@ function extreme<V>(
   const what = `${version}()`
   checkedFunction(of, `The argument of ${what}`)
   const merge = (best: Ordered | null, other: Ordered | null): Ordered | null =>
-    best === null || (other !== null && (version === 'min' ? other < best : other > best)) ? other : best
+    best === null || (other !== null && (version === 'min' ? isBelow(other, best) : isBelow(best, other)))
+      ? other
+      : best
   const add = (best: Ordered | null, value: V): Ordered | null => {
     const other = of(value)
     if (typeof other === 'string' || typeof other === 'bigint' || Number.isFinite(other))
@@ -246,6 +254,18 @@ function extreme<V>(
     return merge(best, skipped(other, { what, options, expected: 'a finite number, a bigint or a string' }))
   }
   return { version, start: () => null, add, merge }
+}
+
+/** Throws for numbers in text, such as the cells of a CSV file, whose order as text differs from their order as numbers. */
+export function isBelow(left: Ordered, right: Ordered): boolean {
+  const isLower = left < right
+  if (typeof left !== 'string' || typeof right !== 'string' || !NUMERAL.test(left) || !NUMERAL.test(right))
+    return isLower
+  if (isLower ? Number(left) <= Number(right) : Number(left) >= Number(right)) return isLower
+  throw withRemedy(
+    new TypeError(`The strings "${left}" and "${right}" have one order as text, and another as numbers`),
+    'Convert them with Number() in the callback of the aggregator. To compare them as text, put a letter before each',
+  )
 }
 
 /** Throws unless the result of a callback is missing, and the options allow that. */

@@ -7,7 +7,9 @@ import { getOrInsert } from '@ottla/base'
 import { Stage } from '../operators/barriers.ts'
 import { guarding } from '../operators/guard.ts'
 import type { Receiver } from '../operators/item.ts'
+import { JoinKeys } from '../operators/join-keys.ts'
 import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
+import { Copartitioning } from '../task/copartitioning.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
 import type { TaskWaits } from '../task/table-waits.ts'
@@ -145,7 +147,7 @@ function effectsOf(operators: readonly OperatorNode[], nodes: readonly Node[]): 
 }
 
 function analyze(
-  { nodes, joinedTopics, assumedKeyFormats, collectors }: Graph,
+  { nodes, copartitioned, assumedKeyFormats, collectors }: Graph,
   groups: readonly Node[][],
 ): GraphAnalysis {
   const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
@@ -160,7 +162,7 @@ function analyze(
   }
   const groupWith = (has: (node: Node) => boolean): Node[] => groups.find((group) => group.some(has))!
   const writersOf = (topic: string): Node[] => groupWith((node) => 'parents' in node && node.writes === topic)
-  const joined = new Set(joinedTopics)
+  const joinKeys = new Map<string, JoinKeys>()
   const assumed = new Map(Array.from(assumedKeyFormats, ([topic, formats]) => [topic, [...formats]]))
   const consumed = new Set(nodes.flatMap(parentsOf))
   const diverting = new Set([...collectors].flatMap((node) => (consumed.has(node) ? parentsOf(node) : [])))
@@ -168,7 +170,8 @@ function analyze(
     divertsFailures: (topic) => diverting.has(readerOf.get(topic)!),
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
-    isJoined: (topic) => joined.has(topic),
+    copartitioning: new Copartitioning(copartitioned),
+    joinKeys: (name) => getOrInsert(joinKeys, name, () => new JoinKeys(name)),
     mayGainChannels: (topic) => operatorsOf(writersOf(topic)).every(({ store }) => store === undefined),
     assumedKeyFormats: (topic) => assumed.get(topic) ?? [],
     allowsPacks(topic) {

@@ -3,10 +3,10 @@ import { keyId } from '../encoding/keys.ts'
 import { ProcessingError } from '../operators/errors.ts'
 import { changed, relay } from '../operators/operator.ts'
 import { type AnyTopic, synchronous } from '../operators/stateless.ts'
-import { ROWS, type Row } from '../operators/tables.ts'
+import { KEYLESS_KEY, ROWS, type Row } from '../operators/tables.ts'
 import type { GlobalTableDefinition, Queryable, StateAccess } from '../topology.ts'
 import type { Flow, Graph } from './graph.ts'
-import { checkedFunction, checkOptions } from './options.ts'
+import { checkedFunction, checkOptions, loadsFirstOf } from './options.ts'
 import type { JoinPlan } from './plan-joins.ts'
 import { append } from './plan-streams.ts'
 import { serveRows, type TableReader, tableReader } from './queries.ts'
@@ -54,8 +54,10 @@ function applying(typed: AnyTopic, skipsUndecodable: boolean): GlobalTableDefini
         if (!skipsUndecodable)
           throw new ProcessingError({ origin, key: origin.key?.toString() ?? null }, decoded.error.message, advice)
         report({ type: 'undecodable', source: typed.name })
-      } else if (decoded.key === null) report({ type: 'skipped', source: typed.name })
-      else if (decoded.value === null) store.delete(ROWS + keyId(decoded.key))
+      } else if (decoded.key === null) {
+        store.put(KEYLESS_KEY, true)
+        report({ type: 'skipped', source: typed.name })
+      } else if (decoded.value === null) store.delete(ROWS + keyId(decoded.key))
       else store.put(ROWS + keyId(decoded.key), [decoded.value, decoded.timestampMs] satisfies Row)
     }
   }
@@ -63,19 +65,22 @@ function applying(typed: AnyTopic, skipsUndecodable: boolean): GlobalTableDefini
 
 export function joinGlobalTable(stream: Flow, table: GlobalTableDefinition, { name, kind, options }: JoinPlan): Flow {
   const of = `the join "${name}"`
-  checkOptions(`The join "${name}"`, options, ['on', 'combine'])
+  checkOptions(`The join "${name}"`, options, ['on', 'combine', 'loadTableFirst'])
   if (kind === 'outer') throw new TypeError(`The outer join "${name}" needs two streams or two tables`)
   if (!stream.graph.globalTables.includes(table))
     throw new Error(`The inputs of ${of} belong to different applications`)
   const combine = checkedFunction(options.combine, `"combine" of "${name}"`)
   const on = options.on === undefined ? null : checkedFunction(options.on, `"on" of "${name}"`)
-  return append(stream, {
+  const waits = loadsFirstOf(name, options) !== false
+  const joined = append(stream, {
     label: `${kind} join ${name} with ${table.name}`,
-    create(scope, next) {
+    create(scope, next, analysis) {
       const store = scope.context.globalStores.get(table.name)!
+      const [keys, rows] = [analysis.joinKeys(name), { name: table.name, store, hasRecordKeys: true }]
       return relay(next, (item) => {
         const key = on === null ? item.key : (synchronous(on(item.value, item), of) ?? null)
         if (key === null && kind === 'inner') return scope.skip(name)
+        keys.checkLookup(key, rows)
         const row = key === null ? undefined : (store.get(ROWS + keyId(key)) as Row | undefined)
         if (row === undefined && kind === 'inner') return
         const value = synchronous(combine(item.value, row?.[0] ?? null, { key: item.key }), of)
@@ -83,4 +88,6 @@ export function joinGlobalTable(stream: Flow, table: GlobalTableDefinition, { na
       })
     },
   })
+  if (waits) stream.graph.globalJoins.push({ node: joined.port.node, name: table.name, topic: table.topic })
+  return joined
 }

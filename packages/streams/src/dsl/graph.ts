@@ -5,7 +5,9 @@
 import { END, keyOf, TIME_LENGTH } from '../encoding/keys.ts'
 import { decodeValue, detachValue, encodeValue } from '../encoding/values.ts'
 import type { Receiver } from '../operators/item.ts'
+import type { JoinKeys } from '../operators/join-keys.ts'
 import type { Scope, TimeOptions } from '../operators/operator.ts'
+import type { Copartitioned, Copartitioning } from '../task/copartitioning.ts'
 import type { Input } from '../task/input.ts'
 import type { KeyFormat, TopicKeyFormat } from '../task/key-formats.ts'
 import type { GlobalTableDefinition, StateDescriptor, StoreDefinition } from '../topology.ts'
@@ -35,11 +37,8 @@ export interface OperatorNode extends Described {
   /** The topic that the node writes. */
   readonly writes?: string
   readonly usesTime?: boolean
-  /**
-   * For a node that can emit results later: how far their event time can be after that of its newest record. Null if
-   * it cannot. Default: any distance if it uses time.
-   */
-  readonly delayMsMax?: number | null
+  /** Whether the node can emit results later. Default: if it uses time. */
+  readonly isDelaying?: boolean
   readonly dropsLate?: boolean
   readonly isTable?: boolean
   /** Only for the writer of a repartition topic: adds a parent whose failures it passes to the reader. */
@@ -59,6 +58,8 @@ export interface InputNode extends Described {
   readonly extractsTime?: boolean
   /** The name of the operator that a repartition topic belongs to. */
   readonly owner?: string
+  /** Whether the records of a repartition topic stay in the partition from which they come. */
+  readonly keepsPartition?: boolean
   createInput(scope: Scope, outputs: readonly Receiver[], analysis: GraphAnalysis): Input
 }
 
@@ -77,14 +78,11 @@ export function reachable(from: readonly Node[], next: (node: Node) => readonly 
 
 /** A join of a stream with a table, and the nodes of its two sides. */
 export interface TableJoin {
-  readonly name: string
   readonly node: Node
   readonly stream: Node
   readonly table: Node
-  /** The store of the table, if it is versioned. */
-  readonly versions: string | undefined
-  /** The option `loadTableFirst`. */
-  readonly loadsFirst: boolean | undefined
+  /** Whether the stream waits for the table. */
+  readonly waits: boolean
 }
 
 /** The properties of the inputs that are known only when the graph is complete. */
@@ -92,7 +90,9 @@ export interface GraphAnalysis {
   /** Whether an operator downstream of a topic uses event time, in any sub-topology. */
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
-  isJoined(topic: string): boolean
+  readonly copartitioning: Copartitioning
+  /** What the tasks have seen of the keys of a join. */
+  joinKeys(name: string): JoinKeys
   /** Whether a repartition topic is written by a stateless sub-topology, whose inputs may gain partitions. */
   mayGainChannels(topic: string): boolean
   /** The key formats that stateful operators assume were used to partition a source topic. */
@@ -139,8 +139,10 @@ export class Graph {
   /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
   readonly globalTables: GlobalTableDefinition[] = []
-  readonly joinedTopics = new Set<string>()
+  readonly copartitioned: Copartitioned[] = []
   readonly tableJoins: TableJoin[] = []
+  /** The joins that wait for a global table, with its name and its topic. */
+  readonly globalJoins: { readonly node: Node; readonly name: string; readonly topic: string }[] = []
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
   /** The operators that have a guard. Its failures are the output after the operator's own outputs. */
   readonly guarded = new Set<Node>()

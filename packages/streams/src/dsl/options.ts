@@ -56,6 +56,14 @@ export function checkedPolicy({ timeout, retries = 0, backoff = BACKOFF_MS }: Fa
   return { timeoutMs, retries, backoffMs: Math.min(durationMs(backoff, 'backoff'), DELAY_MS_MAX) }
 }
 
+export function loadsFirstOf(
+  name: string,
+  { loadTableFirst }: { readonly loadTableFirst?: unknown },
+): boolean | undefined {
+  if (loadTableFirst === undefined || typeof loadTableFirst === 'boolean') return loadTableFirst
+  throw new TypeError(`"loadTableFirst" of "${name}" must be true or false`)
+}
+
 /** Returns Infinity if state does not expire. */
 export function ttlMsOf({ ttl }: { readonly ttl?: Duration }): number {
   return ttl === undefined ? Infinity : positiveMs(ttl, 'ttl')

@@ -3,10 +3,14 @@
  * other side.
  */
 import { type Duration, durationMs } from '../duration.ts'
-import { mergeInputs, NOWHERE } from '../operators/operator.ts'
+import type { Item, Receiver } from '../operators/item.ts'
+import type { JoinedTable, JoinSide } from '../operators/join-keys.ts'
+import { countingLateRows } from '../operators/late-rows.ts'
+import { mergeInputs, NOWHERE, type Scope } from '../operators/operator.ts'
 import { synchronous } from '../operators/stateless.ts'
 import { type JoinWindow, StreamJoin } from '../operators/stream-join.ts'
 import {
+  checkingKeys,
   type JoinKind,
   type JoinOptions,
   resolving,
@@ -17,12 +21,12 @@ import {
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow } from './graph.ts'
-import { checkedFunction, checkOptions } from './options.ts'
-import { missCounter } from './plan-misses.ts'
+import { expiredBeforeMs, versionAt } from '../operators/versions.ts'
+import type { Flow, GraphAnalysis } from './graph.ts'
+import { checkedFunction, checkOptions, loadsFirstOf } from './options.ts'
 import {
   append,
-  hasPassedRepartition,
+  checkCopartitioned,
   type Partitioned,
   partitionedLike,
   placed,
@@ -30,7 +34,7 @@ import {
   repartitioned,
 } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
-import { delaysBefore, triggersOf } from './plan-waits.ts'
+import { canWait, extractsTime, inputsBefore, isDelayedAt, triggersOf } from './plan-waits.ts'
 import { serveRows } from './queries.ts'
 
 export interface JoinPlan {
@@ -47,38 +51,110 @@ export interface JoinPlan {
 
 export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPlan): Flow {
   const { name, kind, options } = plan
+  const { graph } = stream
   const combine = combineOf(plan, ['on', 'combine', 'loadTableFirst'])
-  const { loadTableFirst: loadsFirst } = options
-  if (loadsFirst !== undefined && typeof loadsFirst !== 'boolean')
-    throw new TypeError(`"loadTableFirst" of "${name}" must be true or false`)
   if (kind === 'outer') throw new TypeError(`The outer join "${name}" needs two streams or two tables`)
-  const store = stream.graph.store(name, { kind: 'stream-table join' })
+  const store = graph.store(name, { kind: 'stream-table join' })
   const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
   const aligned = alignedWith(keyed, { name, store: name, target: table })
-  const isRepartitioned = hasPassedRepartition(aligned)
-  const streamTopics = triggersOf(stream.graph, aligned.port.node).map(({ reads }) => reads)
-  const isDelayed = delaysBefore(stream.graph, aligned.port.node).length > 0
-  const versions = table.isVersioned ? table.store : undefined
-  const sides = { name, stream: aligned.port.node, table: table.port.node, versions, loadsFirst }
-  const port = stream.graph.add({
+  const { waits, readsVersions } = rowChoiceOf(aligned, table, plan)
+  const isBuffered = waits && !canWait(graph, { stream: aligned.port.node, table: table.port.node })
+  const { port: input } = isBuffered ? repartitioned(aligned, { name, keyFormat: null, keepsPartition: true }) : aligned
+  const isRepartitioned = inputsBefore(input.node).some(({ isInternal }) => isInternal)
+  const streamTopics = triggersOf(graph, input.node).map(({ reads }) => reads)
+  const isDelayed = isDelayedAt(graph, input.node)
+  // The versions of such a table begin when it was written, which can be long after the events.
+  const lacksTime = extractsTime(graph, input.node) && !extractsTime(graph, table.port.node)
+  const port = graph.add({
     label: `${kind} join ${name}`,
-    parents: [aligned.port, table.port],
+    // The last parent keeps both ends of the buffering topic in one task, and so gives them the same partition count.
+    parents: [input, table.port, ...(isBuffered ? [aligned.port] : [])],
     // The store is needed only if the stream is repartitioned.
-    ...(aligned.port === keyed.port ? {} : { store }),
-    usesTime: table.isVersioned && isRepartitioned,
-    create(scope, [next]) {
-      const skip = (): void => scope.skip(name)
-      const count = missCounter(scope, { sides, table })
-      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip, count })
+    ...(input === keyed.port ? {} : { store }),
+    usesTime: readsVersions && isRepartitioned && (table.versions === 'history' || table.ttlMs !== Infinity),
+    isDelaying: false,
+    create(scope, [next], analysis) {
+      const [keys, rows, lookup] = [analysis.joinKeys(name), joinedTable(scope, table), new TableLookup(scope, table)]
+      // A key of another type can hash to another task, so each task shows its keys even if it looks up none.
+      scope.stage.flushes.push(() => keys.sample(1, rows))
+      const valueAt = readsVersions ? versionReader(scope, { name, table, lacksTime }) : null
+      const valueFor = (item: Item): unknown => {
+        keys.checkLookup(item.key, rows)
+        return valueAt === null ? lookup.valueFor(item, lookup.storedRow(item.key)) : valueAt(item)
+      }
+      const join = streamTableJoin(valueFor, { kind, combine, next: next!, skip: () => scope.skip(name) })
       // The last windows and timers of a batch job need their versions after the stream's backlog has ended.
       const alwaysLags = isRepartitioned || (isDelayed && scope.context.isBounded)
       const mayLag = (): boolean =>
         alwaysLags || scope.busy.size > 0 || (isDelayed && scope.coalescingCount > 0) || scope.hasBacklog(streamTopics)
-      return [versions === undefined ? join : retainingVersions(scope, { store: versions, join, mayLag }), NOWHERE]
+      return [readsVersions ? retainingVersions(scope, { store: table.store, join, mayLag }) : join, NOWHERE, NOWHERE]
     },
   })
-  stream.graph.tableJoins.push({ ...sides, node: port.node })
+  graph.tableJoins.push({ node: port.node, stream: input.node, table: table.port.node, waits })
   return { ...joined(aligned, table), port }
+}
+
+/** Decides which row a record finds. Throws if the definition has two readings, and the options choose neither. */
+function rowChoiceOf(stream: Flow, table: TableFlow, plan: JoinPlan): { waits: boolean; readsVersions: boolean } {
+  const { name, options } = plan
+  const loadsFirst = loadsFirstOf(name, options)
+  const readsVersions = table.versions === 'history' || (table.versions === 'time' && loadsFirst !== true)
+  if (loadsFirst !== undefined || readsVersions) return { waits: loadsFirst !== false, readsVersions }
+  const { graph, port } = stream
+  if (table.versions === 'lost' && extractsTime(graph, port.node))
+    throw new TypeError(
+      `The join "${name}" cannot find the row of a record's event time, because "${table.store}" is a join of tables, which keeps no versions. ` +
+        'Join the stream with each of those tables in turn, or set loadTableFirst: true to join the latest row',
+    )
+  if (triggersOf(graph, port.node).some((input) => triggersOf(graph, table.port.node).includes(input)))
+    throw new TypeError(
+      `The table of the join "${name}" is made from the records of its stream. To join each record with the row as it is at that record, such as ` +
+        'a running total, set loadTableFirst: false. To join the latest row, set loadTableFirst: true, which adds a repartition topic',
+    )
+  return { waits: true, readsVersions }
+}
+
+/** Returns the lookup of the value at a record's event time, which counts the rows that it may have missed. */
+function versionReader(
+  scope: Scope,
+  { name, table, lacksTime }: { name: string; table: TableFlow; lacksTime: boolean },
+): (item: Item) => unknown {
+  const [store, lookup] = [scope.store(table.store), new TableLookup(scope, table)]
+  const noteJoined = countingLateRows(scope, { name, store: table.store })
+  const isNewest = table.versions === 'history'
+  return (item) => {
+    noteJoined(item)
+    const version = versionAt(store, { item, isNewest })
+    const mayHaveExpired = version === undefined && (lacksTime || item.timestampMs < expiredBeforeMs(store))
+    if (mayHaveExpired && (!isNewest || lookup.storedRow(item.key) !== undefined))
+      scope.context.report({ type: 'past-history', source: name, count: 1 })
+    return lookup.valueFor(item, version)
+  }
+}
+
+function joinedTable(scope: Scope, { store, hasRecordKeys }: TableFlow): JoinedTable {
+  return { name: store, store: scope.store(store), hasRecordKeys }
+}
+
+/** Puts the check of the keys before the two inputs of a join. `tables` has the sides that are tables. */
+function withKeyChecks(
+  receivers: readonly Receiver[],
+  options: { scope: Scope; analysis: GraphAnalysis; name: string; tables: readonly (TableFlow | null)[] },
+): Receiver[] {
+  const { scope, analysis, name, tables } = options
+  return receivers.map((receiver, side) => {
+    const flow = tables[side]
+    const table = flow && {
+      ...joinedTable(scope, flow),
+      topics: inputsBefore(flow.port.node).map(({ reads }) => reads),
+    }
+    return checkingKeys(receiver, {
+      scope,
+      keys: analysis.joinKeys(name),
+      side: side as JoinSide,
+      ...(table && { table }),
+    })
+  })
 }
 
 /** Adds a stream-stream join, whose second output emits the late records. */
@@ -100,20 +176,25 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
     parents: [first.port, second.port],
     store: placed(store, first, second),
     usesTime: true,
-    delayMsMax: kind === 'inner' ? null : 0,
+    isDelaying: kind !== 'inner',
     dropsLate: true,
-    create(scope, [next, late]) {
+    create(scope, [next, late], analysis) {
       const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })
-      return mergeInputs([(item) => join.push(item, 'l'), (item) => join.push(item, 'r')], { scope, next: join })
+      const sides = mergeInputs([(item) => join.push(item, 'l'), (item) => join.push(item, 'r')], { scope, next: join })
+      return withKeyChecks(sides, { scope, analysis, name, tables: [] })
     },
   })
   return { ...joined(first, second), port }
 }
 
 export function joinTables(left: TableFlow, right: TableFlow, plan: JoinPlan): TableFlow {
-  const { name, kind, options } = plan
-  const combine = combineOf(plan, kind === 'outer' ? ['combine'] : ['on', 'combine'])
-  if (options.on !== undefined) return joinByForeignKey(left, right, { ...plan, combine })
+  const combine = combineOf(plan, plan.kind === 'outer' ? ['combine'] : ['on', 'combine'])
+  const table = (plan.options.on === undefined ? joinByKey : joinByForeignKey)(left, right, { ...plan, combine })
+  return { ...table, versions: [left, right].every(({ versions }) => versions === 'none') ? 'none' : 'lost' }
+}
+
+function joinByKey(left: TableFlow, right: TableFlow, plan: JoinPlan & Pick<JoinOptions, 'combine'>): TableFlow {
+  const { name, kind, combine } = plan
   const isAligned = partitionedLike(right, left) !== null
   // A copy that is added later lacks the existing rows, and one that is removed may have unprocessed changes.
   const description = `${kind} table-table join${isAligned ? '' : ' with a copy of the right table'}`
@@ -122,8 +203,11 @@ export function joinTables(left: TableFlow, right: TableFlow, plan: JoinPlan): T
   const port = left.graph.add({
     label: `${kind} join ${name}`,
     parents: [left.port, other.port],
-    create: (scope, [next]) =>
-      tableJoin([new TableLookup(scope, left), new TableLookup(scope, other)], { scope, kind, combine, next: next! }),
+    create(scope, [next], analysis) {
+      const lookups = [new TableLookup(scope, left), new TableLookup(scope, other)] as const
+      const sides = tableJoin(lookups, { scope, kind, combine, next: next! })
+      return withKeyChecks(sides, { scope, analysis, name, tables: [left, other] })
+    },
   })
   return materialized({ ...joined(left, other), port }, store)
 }
@@ -144,8 +228,14 @@ function joinByForeignKey(left: TableFlow, right: TableFlow, plan: JoinPlan & Pi
     label: `respond ${name}`,
     parents: [subscriptions.port, right.port],
     store: placed(subscribers, right),
-    create: (scope, [next]) =>
-      responding(scope.store(subscribers.name), { scope, right: new TableLookup(scope, right), next: next! }),
+    create(scope, [next], analysis) {
+      const sides = responding(scope.store(subscribers.name), {
+        scope,
+        right: new TableLookup(scope, right),
+        next: next!,
+      })
+      return withKeyChecks(sides, { scope, analysis, name, tables: [null, right] })
+    },
   })
   const responses = repartitioned(
     { ...joined(subscriptions, right), port: responder },
@@ -194,7 +284,6 @@ function alignedCopy(table: TableFlow, name: string, target: TableFlow): TableFl
  */
 function joined(first: Partitioned, second: Partitioned): Omit<Partitioned, 'port'> {
   const { graph } = first
-  const sources = Array.from(new Set([...first.partitioning.sources, ...second.partitioning.sources]))
-  for (const topic of sources) graph.joinedTopics.add(topic)
+  const sources = checkCopartitioned([first, second])
   return { graph, partitioning: { keyFormat: first.partitioning.keyFormat, sources } }
 }

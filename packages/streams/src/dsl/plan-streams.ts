@@ -49,11 +49,17 @@ import { type QueriedState, serveRows } from './queries.ts'
 
 export type Partitioned = Flow & { readonly partitioning: Partitioning }
 
-type Single = Omit<OperatorNode, 'parents' | 'create'> & { create(scope: Scope, next: Receiver): Receiver }
+type Single = Omit<OperatorNode, 'parents' | 'create'> & {
+  create(scope: Scope, next: Receiver, analysis: GraphAnalysis): Receiver
+}
 
 /** Appends an operator with one input and one output, which keeps the key. */
 export function append<F extends Flow>(flow: F, { create, ...node }: Single): F {
-  const port = flow.graph.add({ ...node, parents: [flow.port], create: (scope, [next]) => [create(scope, next!)] })
+  const port = flow.graph.add({
+    ...node,
+    parents: [flow.port],
+    create: (scope, [next], analysis) => [create(scope, next!, analysis)],
+  })
   return { ...flow, port }
 }
 
@@ -82,7 +88,7 @@ export function source(
         ...input,
         ...options,
         typed,
-        isJoined: analysis.isJoined(topic),
+        copartitioning: analysis.copartitioning,
         keyFormats: analysis.assumedKeyFormats(topic),
         undecodable: undecodable!,
       })
@@ -272,8 +278,16 @@ function assumingKeyFormat(flow: Flow, keyFormat: KeyFormat): Partitioned {
   return { ...flow, partitioning: { keyFormat, sources } }
 }
 
+/** Whether a repartition topic has chosen the partitions of the flow's keys. */
 export function hasPassedRepartition(flow: Flow): boolean {
-  return upstreamOf(flow).some((node) => 'reads' in node && node.isInternal)
+  return upstreamOf(flow).some((node) => 'reads' in node && node.isInternal && node.keepsPartition !== true)
+}
+
+/** Makes the source topics of flows that meet in an operator check that equal keys are in the same partition. */
+export function checkCopartitioned(flows: readonly [Flow, ...Flow[]]): readonly string[] {
+  const topics = Array.from(new Set(flows.flatMap(({ partitioning }) => partitioning!.sources)))
+  flows[0].graph.copartitioned.push({ topics, hasRepartition: flows.some(hasPassedRepartition) })
+  return topics
 }
 
 /** The node of a flow, and the nodes before it in its sub-topology. */
@@ -284,8 +298,9 @@ function upstreamOf({ port }: Flow): Node[] {
 /** Sends a flow through the repartition topic of `name`. `store` must be a store of the reading sub-topology. */
 export function repartitioned(
   { graph, port: parent }: Flow,
-  { name, store = name, keyFormat }: { name: string; store?: string; keyFormat: KeyFormat },
+  options: { name: string; store?: string; keyFormat: KeyFormat; keepsPartition?: boolean },
 ): Partitioned {
+  const { name, store = name, keyFormat, keepsPartition = false } = options
   const topic = graph.internalTopic(name, 'repartition')
   const parents: Port[] = [parent]
   graph.add({
@@ -297,6 +312,7 @@ export function repartitioned(
       const [records, failures] = repartitionWriter(scope, {
         topic,
         keyFormat,
+        keepsPartition,
         sendsTime: analysis.usesTime(topic),
         packsEvents: analysis.allowsPacks(topic),
         divertsFailures: analysis.divertsFailures(topic),
@@ -311,6 +327,7 @@ export function repartitioned(
     reads: topic,
     isInternal: true,
     owner: store,
+    keepsPartition,
     createInput(scope, [next, failed], facts) {
       const channelCount = Math.max(
         ...facts.inputsBefore(topic).map((input) => scope.context.partitionCounts.get(input)!),
@@ -319,6 +336,7 @@ export function repartitioned(
         ...inputOptions({ topic, next: next!, facts }),
         store,
         channelCount,
+        keepsPartition,
         failed: failed!,
         mayGainChannels: facts.usesTime(topic) && facts.mayGainChannels(topic),
       })
@@ -330,9 +348,7 @@ export function repartitioned(
 /** Ensures that all records with the same key reach the same task of the operator `name`. */
 export function byKey(flow: Flow, name: string): Partitioned {
   if (flow.partitioning === null) return repartitioned(flow, { name, keyFormat: null })
-  const { sources } = flow.partitioning
-  const hasSeveralWriters = sources.length > 1 || hasPassedRepartition(flow)
-  if (hasSeveralWriters) for (const topic of sources) flow.graph.joinedTopics.add(topic)
+  checkCopartitioned([flow])
   return assumingKeyFormat(flow, flow.partitioning.keyFormat)
 }
 
@@ -379,7 +395,7 @@ export function processed(
     parents: [keyed.port],
     store: placed(store, keyed),
     usesTime: true,
-    delayMsMax: handlers.onTimer === undefined ? null : Infinity,
+    isDelaying: handlers.onTimer !== undefined,
     needsSingleEvents: true,
     drainsAtBarrier: true,
     create: (scope, [next, failed]) => [

@@ -8,22 +8,32 @@ import { changed, relay } from '../operators/operator.ts'
 import { SessionWindows } from '../operators/session-windows.ts'
 import { SlidingWindows } from '../operators/sliding-windows.ts'
 import { coalescing, synchronous } from '../operators/stateless.ts'
-import { aggregating, materializing, regrouping, VersionedTable, type View } from '../operators/tables.ts'
+import { aggregating, materializing, regrouping, type View } from '../operators/tables.ts'
+import { JoinedVersions, VersionedTable } from '../operators/versions.ts'
 import type { Windowed, WindowShape } from '../operators/windowed.ts'
 import type { StoreDefinition } from '../topology.ts'
 import { foldOf } from './aggregators.ts'
-import type { Flow } from './graph.ts'
+import type { Flow, Node } from './graph.ts'
 import { checkedFunction, checkOptions, isSet } from './options.ts'
 import { append, byKey, type Partitioned, placed, repartitioned } from './plan-streams.ts'
+import { extractsTime } from './plan-waits.ts'
 import { type QueriedState, serveRows, serveWindows } from './queries.ts'
 import { describeWindows } from './windows.ts'
 
 export interface TableFlow extends Partitioned {
   readonly store: string
   readonly view: View
-  readonly isVersioned: boolean
-  /** Whether it aggregates another table. */
-  readonly isRegrouped: boolean
+  /**
+   * What the table can know of the rows of earlier times:
+   *
+   * - `history`: it has that option, and keeps their versions.
+   * - `time`: a `time` function dates its rows, and it keeps their versions if a stream joins it.
+   * - `lost`: it joins such a table with another, and has only the latest results.
+   * - `none`: nothing.
+   */
+  readonly versions: 'history' | 'time' | 'lost' | 'none'
+  /** See `JoinedTable`. */
+  readonly hasRecordKeys: boolean
   /** Infinity if rows do not expire. */
   readonly ttlMs: number
 }
@@ -43,16 +53,24 @@ export function tabled(
 ): TableFlow {
   const store = flow.graph.store(name, { kind: historyMs === null ? 'table' : 'versioned table' }, serveRows)
   const keyed = byKey(flow, name)
-  if (historyMs === null) return materialized(keyed, store, ttlMs)
+  const hasRecordKeys = keyed.partitioning.sources.length > 0
+  if (historyMs === null) {
+    const isTimed = extractsTime(flow.graph, flow.port.node, (node) => !isAggregation(node))
+    return { ...materialized(keyed, store, ttlMs), versions: isTimed ? 'time' : 'none', hasRecordKeys }
+  }
   const changes = append(keyed, {
     label: `versioned table ${name}`,
     store: placed(store, keyed),
     isTable: true,
     usesTime: true,
-    dropsLate: true,
     create: (scope, next) => watched(scope, name, new VersionedTable(scope, { name, historyMs, next })),
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: true, isRegrouped: false, ttlMs }
+  return { ...changes, store: name, view: (stored) => stored, versions: 'history', hasRecordKeys, ttlMs }
+}
+
+/** The time of an aggregate does not say from when it is valid. */
+function isAggregation(node: Node): boolean {
+  return 'parents' in node && node.store?.descriptor.kind.endsWith('aggregation') === true
 }
 
 export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = Infinity): TableFlow {
@@ -62,15 +80,13 @@ export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = 
     store: placed(store, flow),
     isTable: true,
     usesTime: ttlMs !== Infinity,
-    create: (scope, next) =>
-      expiring(scope, {
-        name,
-        ttlMs,
-        writer: watched(scope, name, materializing(scope, { name, next })),
-        tombstones: next,
-      }),
+    create(scope, next) {
+      const writer = watched(scope, name, materializing(scope, { name, next }))
+      const versions = scope.joinedTimes.has(name) ? new JoinedVersions(scope, { name, ttlMs, writer }) : undefined
+      return expiring(scope, { name, ttlMs, writer: versions ?? writer, versions, tombstones: next })
+    },
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: false, isRegrouped: false, ttlMs }
+  return { ...changes, store: name, view: (stored) => stored, versions: 'none', hasRecordKeys: false, ttlMs }
 }
 
 /** With `by`, the record's own key travels in the value, and is restored afterwards. */
@@ -90,7 +106,7 @@ export function deduplicated(flow: Flow, { name, by, ttlMs }: { name: string; by
     label: `distinct ${name}`,
     store: placed(store, keyed),
     usesTime: ttlMs !== Infinity,
-    delayMsMax: null,
+    isDelaying: false,
     create: (scope, next) => deduplicating(scope, { name, ttlMs, next }),
   })
   if (idOf === null) return firsts
@@ -141,7 +157,7 @@ export function aggregated(
       expiring(scope, {
         name,
         ttlMs,
-        writer: watched(scope, name, aggregating(scope, { name, fold, isOfTable, next })),
+        writer: aggregating(scope, { name, fold, isOfTable, next }),
         tombstones: next,
       }),
   })
@@ -149,8 +165,8 @@ export function aggregated(
     ...changes,
     store: name,
     view: (stored) => (stored === null ? null : fold.result(stored)),
-    isVersioned: false,
-    isRegrouped: isOfTable,
+    versions: 'none',
+    hasRecordKeys: false,
     ttlMs,
   }
 }
@@ -188,8 +204,6 @@ export function windowed(
     parents: [parent],
     store: placed(store, keyed),
     usesTime: true,
-    // A sliding window can start just after a record.
-    delayMsMax: shape.sizeMs + 1,
     dropsLate: true,
     create: (scope, [updates, final, late]) => [
       new Operator(scope, { name, shape, fold, updates: updates!, final: final!, late: late! }),
@@ -203,7 +217,11 @@ export function updatesOf(flow: Flow, options: { coalesce?: boolean }, of: 'rows
   checkOptions('updates()', options, ['coalesce'])
   if (!isSet(flow.graph, { of: 'updates()', name: 'coalesce', value: options.coalesce })) return flow
   const idOf = of === 'rows' ? ({ key }: Item) => keyId(key) : windowId
-  return append(flow, { label: 'coalesce', delayMsMax: 0, create: (scope, next) => coalescing(scope, { idOf, next }) })
+  return append(flow, {
+    label: 'coalesce',
+    isDelaying: true,
+    create: (scope, next) => coalescing(scope, { idOf, next }),
+  })
 }
 
 function windowId({ key, value }: Item): string {

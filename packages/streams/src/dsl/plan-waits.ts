@@ -1,110 +1,65 @@
 /**
- * Decides which inputs wait for the table of a join (task/table-waits.ts). A stream and a table are merged by event
- * time, and only for a versioned table does a backlog wait for the next record of a repartition. The table is read
- * ahead instead if:
- *
- * - the join has `loadTableFirst`;
- * - it is versioned, and no other operator depends on the order of its input;
- * - at the start, it comes from a source topic and the stream from a repartition.
+ * Decides which inputs wait for the table of a join (task/table-waits.ts): each input that triggers the join waits for
+ * each input of the table, unless the join has `loadTableFirst: false`.
  *
  * Invariant: the waits and the flow of records form no cycle between inputs, and a waiting task still processes the
- * inputs on which its waits depend. So some task can always continue.
+ * inputs on which its waits depend. So some task can always continue. A join whose wait would close a cycle first sends
+ * its stream through a topic of its own, on which no table depends.
  */
-import type { TaskWaits, WaitPlan } from '../task/table-waits.ts'
+import type { TaskWaits } from '../task/table-waits.ts'
 import { type Graph, type InputNode, type Node, parentsOf, reachable, type TableJoin } from './graph.ts'
-
-interface Wait extends Omit<WaitPlan, 'stream' | 'table'> {
-  readonly stream: InputNode
-  readonly table: InputNode
-}
 
 /** Returns the waits of each sub-topology. */
 export function planWaits(graph: Graph, groups: readonly Node[][]): TaskWaits[] {
   const groupOf = (node: Node): Node[] => groups.find((group) => group.includes(node))!
-  const waits: Wait[] = []
-  const awaitedBy = (nodes: readonly Node[]): Node[] =>
-    waits.flatMap(({ stream, table, needs }) => {
-      if (!nodes.includes(stream) || needs === 'nothing') return []
-      return needs === 'all' ? table : feedersOf(graph, table)
-    })
-  for (const join of graph.tableJoins) {
-    for (const wait of waitsOf(graph, { join, group: groupOf(join.node) })) {
-      const needed = reachable([wait.table], (node) => [...feedersOf(graph, node), ...awaitedBy([node])])
-      const isPossible = !needed.includes(wait.stream)
-      if (isPossible) waits.push(wait)
-      const option = join.loadsFirst === true ? 'loadTableFirst' : join.versions && 'history'
-      if (option === undefined || !wait.table.isInternal || (isPossible && wait.needs !== 'nothing')) continue
-      graph.ignoredOptions.add(
-        `The join "${join.name}" can miss rows despite "${option}", because its own task feeds the table's repartition. Call repartition() on its stream`,
-      )
-    }
-  }
   return groups.map((group) => {
-    const needed = reachable(awaitedBy(group), (node) => [...feedersOf(graph, node), ...awaitedBy(groupOf(node))])
-    const own = waits.filter(({ stream }) => group.includes(stream))
-    return {
-      plans: own.map((wait) => ({ ...wait, stream: wait.stream.reads, table: wait.table.reads })),
-      overtaking: new Set(needed.filter(isInput).map(({ reads }) => reads)),
-    }
+    const plans = graph.tableJoins
+      .filter(({ node, waits }) => waits && group.includes(node))
+      .flatMap(({ stream, table }) => {
+        const isDelayed = isDelayedAt(graph, stream)
+        const isCoalesced = stepsUpTo(graph, table).some(({ label }) => label === 'coalesce')
+        return triggersOf(graph, stream).flatMap((waiting) =>
+          inputsBefore(table).map(({ reads }) => ({ stream: waiting.reads, table: reads, isDelayed, isCoalesced })),
+        )
+      })
+    const globalPlans = graph.globalJoins
+      .filter(({ node }) => group.includes(node))
+      .flatMap(({ node, name, topic }) => {
+        const plan = { table: topic, global: name, isDelayed: isDelayedAt(graph, node), isCoalesced: false }
+        return triggersOf(graph, node).map(({ reads }) => ({ ...plan, stream: reads }))
+      })
+    const needed = neededFor(graph, { nodes: awaitedBy(graph, group), heldWith: groupOf })
+    return { plans: [...plans, ...globalPlans], overtaking: new Set(needed.filter(isInput).map(({ reads }) => reads)) }
   })
 }
 
-function waitsOf(graph: Graph, { join, group }: { join: TableJoin; group: readonly Node[] }): Wait[] {
-  const { loadsFirst, versions } = join
-  if (loadsFirst === false) return []
-  const streams = triggersOf(graph, join.stream)
-  const tables = inputsBefore(join.table)
-  const delayMsMax = delaysBefore(graph, join.stream).reduce((sum, ms) => sum + ms, 0)
-  const inputs = group.filter(isInput)
-  const feeding = (node: Node): Node[] => upstreamOf(graph, node).filter((one) => isInput(one) && inputs.includes(one))
-  return tables.flatMap((table) => {
-    const waits = (how: Pick<Wait, 'records' | 'needs'>, waiting = streams): Wait[] =>
-      waiting.map((stream) => ({ stream, table, versions, delayMsMax, ...how }))
-    if (loadsFirst === true) return waits({ records: 'all', needs: 'all' })
-    if (versions !== undefined && !isOrderUsed(graph, feeding(join.table)))
-      return waits({ records: 'backlog', needs: 'all' })
-    if (!table.isInternal) {
-      const isLoaded = versions === undefined && inputsBefore(join.stream).some(({ isInternal }) => isInternal)
-      return isLoaded
-        ? waits(
-            { records: 'first', needs: 'all' },
-            inputs.filter((input) => !tables.includes(input)),
-          )
-        : []
-    }
-    // If the task itself feeds the repartition, those inputs would have to overtake a waiting stream.
-    return waits({
-      records: 'backlog',
-      needs: versions === undefined || feeding(table).length > 1 ? 'nothing' : 'next',
-    })
-  })
+/** Whether the table can reach the end of its backlog while the inputs of the stream stand still. */
+export function canWait(graph: Graph, { stream, table }: Pick<TableJoin, 'stream' | 'table'>): boolean {
+  const needed = neededFor(graph, { nodes: [table], heldWith: (node) => [node] })
+  return !triggersOf(graph, stream).some((input) => needed.includes(input))
 }
 
-/**
- * Whether an operator relies on the order by event time between one of these inputs and an input that is not among
- * them.
- */
-function isOrderUsed(graph: Graph, ahead: readonly Node[]): boolean {
-  const tableJoins = graph.tableJoins.filter(
-    ({ versions, loadsFirst }) => versions !== undefined || loadsFirst === true,
-  )
-  return graph.nodes.some((node) => {
-    const inputs = triggersOf({ tableJoins }, node)
-    return inputs.some((one) => ahead.includes(one)) && inputs.some((one) => !ahead.includes(one))
-  })
+/** All that must make progress for these nodes to do so. `heldWith` gives the inputs whose waits hold a node. */
+function neededFor(graph: Graph, { nodes, heldWith }: { nodes: Node[]; heldWith(node: Node): Node[] }): Node[] {
+  // The inputs of a merge advance together, which keeps their records in the order of event time.
+  const merges = graph.nodes.filter(({ label }) => label === 'merge').map((node): Node[] => triggersOf(graph, node))
+  return reachable(nodes, (node) => [
+    ...feedersOf(graph, node),
+    ...awaitedBy(graph, heldWith(node)),
+    ...merges.filter((inputs) => inputs.includes(node)).flat(),
+  ])
 }
 
-/** Whether the table is computed from the stream's own records, so that its later rows are no missed rows. */
-export function sharesSource(graph: Graph, { stream, table }: Pick<TableJoin, 'stream' | 'table'>): boolean {
-  const sources = upstreamOf(graph, table).filter(isInput)
-  const streamOf = (node: Node) => graph.tableJoins.find((join) => join.node === node)?.stream
-  const upstream = reachable([stream], (node) => [streamOf(node) ?? feedersOf(graph, node)].flat())
-  return sources.some((source) => upstream.includes(source))
+function awaitedBy(graph: Graph, nodes: readonly Node[]): Node[] {
+  return graph.tableJoins
+    .filter(({ waits, stream }) => waits && triggersOf(graph, stream).some((input) => nodes.includes(input)))
+    .map(({ table }) => table)
 }
 
-/** Whether a `time` function gives event times to a node. */
-export function extractsTime(graph: Graph, node: Node): boolean {
-  return upstreamOf(graph, node).some((one) => isInput(one) && one.extractsTime === true)
+/** Whether a `time` function gives event times to the records that trigger a node, and `passes` each step between. */
+export function extractsTime(graph: Graph, last: Node, passes: (node: Node) => boolean = () => true): boolean {
+  const before = (node: Node): Node[] => (passes(node) ? [streamOf(graph, node) ?? feedersOf(graph, node)].flat() : [])
+  return reachable([last], before).some((one) => isInput(one) && one.extractsTime === true)
 }
 
 /** The inputs of a node's sub-topology that lead to it. */
@@ -112,29 +67,22 @@ export function inputsBefore(node: Node): InputNode[] {
   return reachable([node], parentsOf).filter(isInput)
 }
 
-/** The same, without the tables that these joins only look up. */
-export function triggersOf(graph: Pick<Graph, 'tableJoins'>, last: Node): InputNode[] {
+/** The same, without the tables that joins only look up. */
+export function triggersOf(graph: Graph, last: Node): InputNode[] {
   return stepsUpTo(graph, last).filter(isInput)
 }
 
-/** The `delayMsMax` of each step up to a node that can emit results later, such as a window or a timer. */
-export function delaysBefore(graph: Graph, last: Node): number[] {
-  const steps = stepsUpTo(graph, last).filter((step) => !graph.tableJoins.some(({ node }) => node === step))
-  return steps.flatMap((step) => {
-    if (isInput(step) || step.delayMsMax === null) return []
-    return step.delayMsMax ?? (step.usesTime === true ? Infinity : [])
-  })
+/** Whether a step up to a node can emit results later, such as a window or a timer. */
+export function isDelayedAt(graph: Graph, last: Node): boolean {
+  return stepsUpTo(graph, last).some((step) => !isInput(step) && (step.isDelaying ?? step.usesTime) === true)
 }
 
-function stepsUpTo({ tableJoins }: Pick<Graph, 'tableJoins'>, last: Node): Node[] {
-  const before = (node: Node): Node[] =>
-    [tableJoins.find((join) => join.node === node)?.stream ?? parentsOf(node)].flat()
-  return reachable([last], before)
+function stepsUpTo(graph: Graph, last: Node): Node[] {
+  return reachable([last], (node) => [streamOf(graph, node) ?? parentsOf(node)].flat())
 }
 
-/** A node, and all that lead to it, through any repartitions. */
-function upstreamOf(graph: Graph, last: Node): Node[] {
-  return reachable([last], (node) => feedersOf(graph, node))
+function streamOf({ tableJoins }: Graph, node: Node): Node | undefined {
+  return tableJoins.find((join) => join.node === node)?.stream
 }
 
 /** The parents of an operator, or the writer of a repartition topic. */

@@ -2,7 +2,7 @@
 import { firstIndex } from '@ottla/base'
 import { keyId, keyOf } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
-import type { Aggregator } from './aggregators.ts'
+import { type Aggregator, isBelow } from './aggregators.ts'
 import { checkedFunction, checkOptions } from './options.ts'
 
 type Rank = number | bigint | string
@@ -52,7 +52,13 @@ export function topN<V>(count: number, by: (value: V) => number | bigint | strin
     throw new TypeError(`The callback of topN() must return a finite number, a bigint or a string, not ${String(rank)}`)
   }
   const limit = checkedCount(count, 'The count of topN()')
-  return ranking<V, V>({ version: 'topN', of: undefined, limit, rankOf, precedes: (left, right) => left > right })
+  return ranking<V, V>({
+    version: 'topN',
+    of: undefined,
+    limit,
+    rankOf,
+    precedes: (left, right) => isBelow(right, left),
+  })
 }
 
 /**

@@ -80,9 +80,9 @@ export type HeaderChanges = Readonly<Record<string, string | Uint8Array | null |
 
 export interface TableOptions extends ExpiryOptions {
   /**
-   * Makes the table versioned: a stream joins the value that was valid at the record's event time, within this history.
-   * An update that is older than the history is dropped as late. Default: the table has only the value with the highest
-   * offset.
+   * Orders the rows of each key by event time instead of by offset, and keeps replaced rows for this long, so that a
+   * stream joins the row of its record's event time. Default: a table with `time` keeps all replaced rows while a stream
+   * joins it, and other tables keep none.
    */
   readonly history?: Duration
 }
@@ -108,9 +108,9 @@ export interface JoinOptions<K, Left, Right, Result> {
 /** The options of a join of a stream with a table. */
 export interface TableJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
   /**
-   * With true, each record waits until the table has read all that was written before, so it also finds rows with a
-   * later event time. By default, a record that misses the row of its time is counted in `dropped`. False turns off
-   * that count, and all waits for the table. A table with `history` always gives the row of the record's time.
+   * By default, each record waits until the table has read all that was written before. False trades that for latency:
+   * a record finds the row that the table has when the record's turn comes. True waits, and joins the latest row even if
+   * the table has `time`, unless it has `history`.
    */
   readonly loadTableFirst?: boolean
 }
@@ -266,7 +266,7 @@ export class Stream<K, V> {
   join<Key, Right, R>(
     name: string,
     table: GlobalTable<Key, Right>,
-    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & JoinOptions<K, V, Right, R>,
+    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & TableJoinOptions<K, V, Right, R>,
   ): Stream<K, R>
   join<Right, R>(
     name: string,
@@ -294,7 +294,7 @@ export class Stream<K, V> {
   leftJoin<Key, Right, R>(
     name: string,
     table: GlobalTable<Key, Right>,
-    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & JoinOptions<K, V, Right | null, R>,
+    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & TableJoinOptions<K, V, Right | null, R>,
   ): Stream<K, R>
   leftJoin<Right, R>(
     name: string,

@@ -24,6 +24,8 @@ interface ExpiryOptions {
   readonly ttlMs: number
   /** The operator that writes the rows. */
   readonly writer: Receiver
+  /** Keeps each expired row for the joins that are behind the table. */
+  readonly versions?: { keep(id: string, row: Row): void } | undefined
   /** Receives a tombstone for each expired row. */
   readonly tombstones: Receiver
 }
@@ -103,12 +105,11 @@ class ExpiringRows extends TimedOperator implements Receiver {
     else this.#delete(id, row)
   }
 
-  #delete(id: string, [, timestampMs]: Row): void {
-    const { tombstones, ttlMs } = this.#options
+  #delete(id: string, row: Row): void {
+    const { tombstones, versions, ttlMs } = this.#options
+    versions?.keep(id, row)
     this.store.delete(ROWS + id)
-    const key = keyOf(id)
-    this.scope.replacedRows.get(this.name)?.noteDeleted({ key, timestampMs: timestampMs + ttlMs })
-    tombstones.push(this.scope.result(key, null, Math.max(timestampMs + ttlMs, this.#forwardedMs)))
+    tombstones.push(this.scope.result(keyOf(id), null, Math.max(row[1] + ttlMs, this.#forwardedMs)))
   }
 
   protected forward(_timeMs: number, idleAsOfMs: number | null): void {

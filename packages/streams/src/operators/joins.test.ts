@@ -40,7 +40,9 @@ test('a versioned table retains the version in effect at the start of its histor
     app.stream(LEFT).leftJoin('join', app.table('rows', RIGHT, { history: 100 }), { combine: pair }),
   )
   await fixture.send('r:a:1:10 r:a:2:20 r:a:3:150 r:b:1:200 r:a:late:99')
-  assert.equal(await fixture.send('l:a:A:100 l:a:B:15'), 'a=A+2@100 a=B+null@15')
+  assert.equal(await fixture.send('l:a:A:100 l:a:B:15'), 'a=A+late@100 a=B+null@15')
+  // A version that was replaced before the history begins must not stand in for an expired one.
+  assert.equal(await fixture.send('r:a:obsolete:5 l:a:C:15'), 'a=C+null@15')
 })
 
 test('a stream-table join repartitions the stream with the table’s key format', async () => {
@@ -160,17 +162,8 @@ test('regrouping subtracts the old value of an accumulator that is modified in p
   assert.equal(await fixture.output(), 'all=1@0 all=2@0 all=3@0')
 })
 
-test('rejects joining topics with different partition counts, and reports a mispartitioned key once', async () => {
+test('rejects joining topics with different partition counts', () => {
   const app = new StreamsApp({ id: 'test' })
   app.stream(LEFT).join('join', app.table('rows', RIGHT), { combine: pair })
   assert.throws(() => app.test({ partitions: { l: 2, r: 3 } }), /same number of partitions, but "l" has 2, "r" has 3/)
-  const driver = app.test({ partitions: 2 })
-  await driver.send(
-    LEFT,
-    [0, 1, 0, 1].map((partition) => ({ key: 'a', value: 'x', partition })),
-  )
-  assert.deepEqual(
-    driver.events.map(({ type, source }) => [type, source]),
-    [['mispartitioned', 'l']],
-  )
 })

@@ -27,7 +27,7 @@ export function countingLateRows(
 }
 
 /** Calls `onChange` after the table in `store` has applied a change. */
-export function watch(scope: Scope, store: string, onChange: (change: Item) => void): void {
+function watch(scope: Scope, store: string, onChange: (change: Item) => void): void {
   getOrInsert(scope.tableWatchers, store, () => []).push(relay(NOWHERE, onChange))
 }
 

@@ -193,17 +193,11 @@ test('topics that share a format whose bytes depend on the topic are not assumed
   for (const { key } of ROWS) assert.equal(await driver.query(counts).get(key), 2)
 })
 
-test('a topic that is merged with a repartitioned stream reports keys in the wrong partition', async () => {
+test('a topic that is merged with a repartitioned stream stops at keys in the wrong partition', async () => {
   const app = new StreamsApp({ id: 'app' })
   const others = app.stream(topicOf('others', key)).repartition('moved')
   app.stream(LINES).merge(others).groupByKey().count('counts')
   const driver = app.test({ partitions: 5 })
-  await driver.send(
-    LINES,
-    ROWS.map((row) => ({ ...row, partition: 0 })),
-  )
-  assert.deepEqual(
-    driver.events.map(({ type }) => type),
-    ['mispartitioned'],
-  )
+  const rows = ROWS.map((row) => ({ ...row, partition: 0 }))
+  await assert.rejects(driver.send(LINES, rows), /murmur2, which repartitions the other input.* Call repartition\(\)/)
 })

@@ -7,7 +7,6 @@ import { Epoch, type Stage } from './barriers.ts'
 import type { CombinedTime, InputTime } from './combined-time.ts'
 import { type Origin, ProcessingError } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
-import type { ReplacedRows } from './replaced-rows.ts'
 import { StoredTimes } from './stored-times.ts'
 
 export const NO_HEADERS: readonly RecordHeader[] = []
@@ -76,14 +75,6 @@ export interface TimeOptions {
   readonly futureMsMax: number
 }
 
-/** What the joins need to know of a versioned table. */
-export interface Versions {
-  /** A further version before this time would be late. */
-  readonly finalBeforeMs: number
-  /** The versions that were valid before this time may have been deleted. */
-  readonly expiredBeforeMs: number
-}
-
 /** The services that a task provides to its operators. */
 export class Scope {
   readonly context: TaskContext
@@ -116,20 +107,14 @@ export class Scope {
   lateCount = 0
   /** The controllers of the handler calls that have a timeout. */
   readonly timedCalls = new Set<AbortController>()
-  /** The event times of the streams that join a versioned table, keyed by the table's store. */
+  /** The event times of the streams that join the versions of a table, keyed by the table's store. */
   readonly joinedTimes = new Map<string, InputTime[]>()
   /** See late-rows.ts. By store. */
   readonly tableWatchers = new Map<string, Receiver[]>()
-  /** The tables whose joins count replaced rows, by store. The joins are created first, and add them. */
-  readonly replacedRows = new Map<string, ReplacedRows>()
-  /** The versioned tables, by store. */
-  readonly versions = new Map<string, Versions>()
   /** Whether one of these inputs has unprocessed records, or may have some. The task sets it. */
   hasBacklog: (topics: readonly string[]) => boolean = () => true
   /** The wall-clock time of the last call of `process`. */
   nowMs = 0
-  /** The same for the first call. */
-  startedMs = Infinity
   /**
    * If the clock advances event time, an estimate of when the newest processed record was written. It also advances
    * with the wall clock while an input is idle.
@@ -151,6 +136,11 @@ export class Scope {
   /** Returns the history of the operator that is being created. */
   combinedTime(): CombinedTime {
     return this.storedTimes.open(this.operatorId)
+  }
+
+  /** Whether the run closes all windows when its input ends. */
+  get closesAtEnd(): boolean {
+    return this.context.isBounded && this.context.stopsAtMs === null
   }
 
   /** A wall-clock time by which the records that have been read so far were written. */

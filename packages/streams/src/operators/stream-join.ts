@@ -51,6 +51,7 @@ export class StreamJoin extends TimedOperator {
   constructor(scope: Scope, options: StreamJoinOptions) {
     super(scope, options.name, options.graceMs)
     this.#options = options
+    this.waitsForEnd = scope.closesAtEnd
     this.#bucketMs = options.beforeMs + options.afterMs + 1
   }
 
@@ -163,7 +164,7 @@ export class StreamJoin extends TimedOperator {
   protected forward(timeMs: number, idleAsOfMs: number | null): void {
     const { kind, beforeMs, afterMs, graceMs, next, late } = this.#options
     const heldMs = kind === 'inner' ? 0 : Math.max(afterMs, kind === 'outer' ? beforeMs : 0)
-    next.advance(timeMs - graceMs - heldMs, idleAsOfMs)
+    next.advance(this.passingMs(timeMs) - graceMs - heldMs, idleAsOfMs)
     late.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 

@@ -21,8 +21,9 @@ import { END, keyId, prefixRange, scan } from '../encoding/keys.ts'
 import type { Store } from '../topology.ts'
 import type { InputTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
+import type { JoinedTable, JoinKeys, JoinSide } from './join-keys.ts'
 import { changed, mergeInputs, relay, type Scope } from './operator.ts'
-import { derived, type Row, type TableLookup } from './tables.ts'
+import { derived, type TableLookup } from './tables.ts'
 
 export type JoinKind = 'inner' | 'left' | 'outer'
 
@@ -32,9 +33,6 @@ export interface JoinOptions {
   readonly next: Receiver
 }
 
-/** Receives each record with a key, whether it has found a row, and the latest stored row of that key. */
-export type MissCounter = (item: Item, hasRow: boolean, stored: Row | undefined) => void
-
 type Subscription = [leftKey: unknown, isActive: boolean]
 type Response = [foreignKey: unknown, rightValue: unknown]
 
@@ -42,23 +40,37 @@ const FOREIGN_KEYS = 'f'
 const SUBSCRIPTIONS = 'v'
 
 /** Joins a stream with a table. Only stream records trigger results, and only the stream's event time is forwarded. */
-export function streamTableJoin(
-  table: TableLookup,
-  options: JoinOptions & { skip(): void; count: MissCounter },
-): Receiver {
+export function streamTableJoin(valueFor: (item: Item) => unknown, options: JoinOptions & { skip(): void }): Receiver {
   const { kind, combine, next } = options
   return relay(next, (item) => {
     if (item.key === null && kind === 'inner') return options.skip()
-    const stored = item.key === null ? undefined : table.storedRow(item.key)
-    const row = table.valueFor(item, stored)
-    if (item.key !== null) options.count(item, row !== null, stored)
+    const row = item.key === null ? null : valueFor(item)
     if (row !== null || kind === 'left') next.push(changed(item, item.key, combine(item.value, row, item.key)))
   })
 }
 
+/** Checks the keys of one side of a join, of which both sides trigger results. `topics` are the inputs of its table. */
+export function checkingKeys(
+  next: Receiver,
+  options: { scope: Scope; keys: JoinKeys; side: JoinSide; table?: JoinedTable & { topics: readonly string[] } },
+): Receiver {
+  const { scope, keys, side, table } = options
+  if (table !== undefined) keys.sample(side, table)
+  return {
+    push(item) {
+      keys.check(side, item.key)
+      next.push(item)
+    },
+    advance(watermarkMs, idleAsOfMs) {
+      if (table !== undefined && keys.lacksKeys(side) && !scope.hasBacklog(table.topics)) keys.checkHasKeys(side, table)
+      next.advance(watermarkMs, idleAsOfMs)
+    },
+  }
+}
+
 /**
- * Makes the versioned table in `store` retain the versions that a joined stream still needs, as long as that stream may
- * be lagging.
+ * Makes the table in `store` retain the versions that a joined stream still needs, as long as that stream may be lagging.
+ * In a run that closes all windows, its next record may have any event time.
  */
 export function retainingVersions(
   scope: Scope,
@@ -75,7 +87,7 @@ export function retainingVersions(
   return {
     push: (item) => join.push(item),
     advance(watermarkMs, idleAsOfMs) {
-      reachedMs = watermarkMs
+      if (watermarkMs === Infinity || !scope.closesAtEnd) reachedMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
       join.advance(watermarkMs, idleAsOfMs)
     },

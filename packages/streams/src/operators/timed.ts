@@ -37,6 +37,11 @@ export abstract class TimedOperator {
   protected watermarkMs: number
   /** The section of the store that may have spilled entries. An operator sets it when it spills one. */
   protected spilledSection: string | null
+  /**
+   * Whether the watermark stands still until the input ends, so that no record of the run is late. Only operators that
+   * drop late records set it: timers and expiries must keep their place among the records.
+   */
+  protected waitsForEnd = false
   readonly #graceMs: number
   readonly #rejectResult: Scope['rejectResult']
   #storedMs: number
@@ -73,10 +78,10 @@ export abstract class TimedOperator {
     this.#isEnding = watermarkMs === Infinity
     this.#idleAsOfMs = idleAsOfMs
     if (!this.#isEnding) {
-      this.#watchForStall(watermarkMs)
+      if (!this.waitsForEnd) this.#watchForStall(watermarkMs)
       this.#inputMs = Math.max(this.#inputMs, watermarkMs)
-      this.reach(watermarkMs)
     }
+    if (this.#isEnding || !this.waitsForEnd) this.reach(this.#inputMs)
     this.resume()
   }
 
@@ -108,6 +113,11 @@ export abstract class TimedOperator {
    */
   protected get inputWatermarkMs(): number {
     return this.#isEnding ? Infinity : this.#inputMs
+  }
+
+  /** The time to forward for results that records trigger, which do not wait for the end of the input. */
+  protected passingMs(timeMs: number): number {
+    return Math.max(timeMs, this.inputWatermarkMs)
   }
 
   /** Does one slice of the work that is due at `timeMs`. Returns whether none remains. */
@@ -143,7 +153,7 @@ export abstract class TimedOperator {
    */
   protected timeFor(item: Item): number {
     this.observe(item)
-    return Math.max(item.watermarkMs, this.watermarkMs)
+    return this.waitsForEnd ? this.watermarkMs : Math.max(item.watermarkMs, this.watermarkMs)
   }
 
   protected observe({ watermarkMs }: Item): void {

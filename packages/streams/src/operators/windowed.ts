@@ -71,6 +71,7 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
     this.shape = options.shape
     this.fold = options.fold
     this.#options = options
+    this.waitsForEnd = scope.closesAtEnd
   }
 
   abstract push(item: Item): void
@@ -97,6 +98,8 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
   /** A final result has the last instant of its window as its timestamp. */
   protected emitFinal(key: unknown, { start, end, value: accumulator }: Windowed<unknown>, lastMs: number): void {
     const compute = (): Windowed<unknown> => ({ start, end, value: this.fold.result(accumulator) })
+    // The results leave in the order of time, and timers downstream must fire between them.
+    if (this.waitsForEnd) this.#options.final.advance(Math.min(lastMs, this.watermarkMs - this.shape.graceMs), null)
     this.emitDue(this.#options.final, { key, timestampMs: lastMs, compute })
   }
 
@@ -108,7 +111,7 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
   protected override forward(timeMs: number, idleAsOfMs: number | null): void {
     const { kind, sizeMs, graceMs } = this.shape
     const { updates, final, late } = this.#options
-    updates.advance(timeMs - graceMs - sizeMs, idleAsOfMs)
+    updates.advance(this.passingMs(timeMs) - graceMs - sizeMs, idleAsOfMs)
     final.advance(timeMs - graceMs - (kind === 'session' ? sizeMs : 0), idleAsOfMs)
     late.advance(this.inputWatermarkMs, idleAsOfMs)
   }

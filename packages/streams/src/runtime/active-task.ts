@@ -190,6 +190,7 @@ export class ActiveTask {
       partitionsConfirmedMs,
       globalStores: globals.stores,
       backlogEndOf: (topic) => this.#options.backlogEnds.request(topic, partition),
+      globalEndOf: (table) => globals.request(table),
       report: (event, behindMs) => context.report(event, behindMs),
       refusalOf: this.#options.refusalOf,
       trace: tracing && ((record, step) => tracing.step(context.topology.applicationId, record, step)),

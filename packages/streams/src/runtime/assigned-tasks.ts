@@ -42,7 +42,7 @@ export class AssignedTasks {
   constructor(host: TaskHost, options: AssignedTasksOptions) {
     this.host = host
     this.#options = options
-    this.globals = new GlobalTables(host, options.fail)
+    this.globals = new GlobalTables(host, options)
     const { subtopologies } = host.context.topology
     this.#structure = subtopologies.map(({ id, inputs, outputs, stores }) => ({
       id,

@@ -47,7 +47,6 @@ export class InstanceContext {
 
   report(event: TaskReport, behindMs = 0): void {
     const { type, source } = event
-    if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
     if (type === 'stalled') return this.#reportStall(source)
     if (type === 'no-later-records') return this.#reportOpen(source)
     if (type === 'awaits-table') return this.#reportWait(source)

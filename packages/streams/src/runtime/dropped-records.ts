@@ -1,7 +1,7 @@
 /** Words the warnings about records that are missing from the results, with their remedies. Pure. */
 import type { MissType, TaskEvent } from '../topology.ts'
 
-export type DroppedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | MissType | 'past-retention'
+export type DroppedType = Exclude<TaskEvent['type'], 'stalled'> | MissType | 'past-retention'
 
 export interface Dropped {
   readonly type: DroppedType
@@ -14,7 +14,7 @@ export interface Dropped {
 }
 
 export function isMiss(type: string): type is MissType {
-  return type === 'unread-row' || type === 'past-history' || type === 'late-row' || type === 'replaced-row'
+  return type === 'past-history' || type === 'late-row'
 }
 
 const UNITS = [
@@ -32,27 +32,17 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
     case 'late':
       return (
         `${records} ${were} late at "${source}", up to ${roundedUp(behindMsMax)} behind the watermark. If the input is out of order, ` +
-        "sort it by event time, or raise grace (a table's history) to that. If a window closed while a partition was empty or idle, " +
+        "raise grace to that, or process it with until: 'end'. If a window closed while a partition was empty or idle, " +
         "set partitionWait: 'forever'. If an earlier run with until: 'end' closed it, use until: 'caught-up'. " +
         'To receive late records, consume late()'
-      )
-    case 'unread-row':
-      return (
-        `${records} found no row at "${source}", because the table had not read it yet. ` +
-        'To join such rows, set loadTableFirst: true on the join. If the row at the event time matters, give the table a history instead'
       )
     case 'late-row':
       return (
         `${counted('change')} reached the table of "${source}" after a later record of the same key was joined, perhaps with an outdated row or none. ` +
-        'To wait for all changes that were written before a record, give the table a history, and set loadTableFirst: true on the join'
-      )
-    case 'replaced-row':
-      return (
-        `${records} may have found the wrong row or none at "${source}", because the table had replaced or deleted the row of that event time. ` +
-        'To join that row, give the table a history. If you want the row that has arrived last, set loadTableFirst: true on the join'
+        'Write each row before the records that need it, and remove loadTableFirst: false if the join has it'
       )
     case 'past-history':
-      return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history, or give it a time function if its rows were written after they became valid`
+      return `${records} found no row at "${source}", and ${were} older than the history of the table. Raise its option history or ttl, or give it a time function if its rows were written after they became valid`
     case 'skipped':
       return (
         `${records} ${were} skipped at "${source}" for lack of a key or a value. ` +

@@ -3,14 +3,15 @@
  * cached in memory, and overflow into the state directory. They are loaded again at each start, so no local copy can be
  * outdated.
  */
-import { deferred } from '@ottla/base'
+import { deferred, Notifier } from '@ottla/base'
 import { nextTurn } from '@ottla/base/time'
 import { listOffsets } from '@ottla/client'
-import type { ConsumerRecord } from '@ottla/client/consumer'
-import type { GlobalTableDefinition } from '../topology.ts'
+import { type ConsumerRecord, partitionKey } from '@ottla/client/consumer'
+import type { BacklogEnd, GlobalTableDefinition } from '../topology.ts'
 import type { TaskHost } from './changelog-replay.ts'
 import { type PartitionReader, PartitionReaders } from './partition-readers.ts'
 import { CachedStore } from './state/cached-store.ts'
+import { listTopicOffsets } from './topic-offsets.ts'
 
 /** The global tables together may cache this fraction of `cacheBytesMax`, in addition to the tasks. */
 const CACHE_SHARE = 0.5
@@ -26,6 +27,11 @@ interface Followed {
   left: ConsumerRecord[]
 }
 
+interface WaitingTasks {
+  wake(): void
+  fail(error: unknown): void
+}
+
 export class GlobalTables {
   readonly stores = new Map<string, CachedStore>()
   /** Resolves when the tables have the records that were committed at the start. Rejects if they are closed before. */
@@ -33,23 +39,58 @@ export class GlobalTables {
   readonly #host: TaskHost
   readonly #closing = new AbortController()
   readonly #readers: PartitionReaders | null
+  readonly #tasks: WaitingTasks
+  /** The offset of the next record to apply in each partition, by table. */
+  readonly #applied = new Map<string, number[]>()
+  readonly #progress = new Notifier()
+  /** The tables that have a request in progress, with the request that came too late for it. */
+  readonly #requests = new Map<string, { offset: number } | null>()
 
-  constructor(host: TaskHost, fail: (error: unknown) => void) {
+  constructor(host: TaskHost, tasks: WaitingTasks) {
     const { client, topology } = host.context
     const { signal } = this.#closing
     this.#host = host
+    this.#tasks = tasks
     this.#readers =
       topology.globalTables.length === 0 ? null : new PartitionReaders(client, { onOutOfRange: 'beginning' })
     const loads = topology.globalTables.map((table) => {
       const loaded = deferred<void>()
       this.#follow(table, loaded.resolve).catch((error: unknown) => {
         loaded.reject(error)
-        if (!signal.aborted) fail(error)
+        if (!signal.aborted) tasks.fail(error)
       })
       return loaded.promise
     })
     this.loaded = Promise.all(loads)
     this.loaded.catch(() => {})
+  }
+
+  /** See `TaskContext.globalEndOf`. The input of a bounded run is older than the first load. */
+  request(name: string): BacklogEnd {
+    if (this.#host.context.settings.until !== undefined) return { offset: 0 }
+    const isServing = this.#requests.has(name)
+    const request = this.#requests.get(name) ?? { offset: Infinity }
+    this.#requests.set(name, request)
+    if (!isServing) this.#serve(name).catch((error: unknown) => this.#closing.signal.aborted || this.#tasks.fail(error))
+    return request
+  }
+
+  async #serve(name: string): Promise<void> {
+    const { context } = this.#host
+    const { signal } = this.#closing
+    const { topic } = context.topology.globalTables.find((table) => table.name === name)!
+    for (let request = this.#requests.get(name); request; request = this.#requests.get(name)) {
+      this.#requests.set(name, null)
+      const partitions = this.#applied.get(name)!.map((_, partition) => ({ topic, partition }))
+      const ends = await listTopicOffsets(context, { partitions, at: 'stable-end', signal })
+      while (partitions.some((one) => this.#applied.get(name)![one.partition]! < ends.get(partitionKey(one))!)) {
+        await this.#progress.wait({ signal })
+        signal.throwIfAborted()
+      }
+      request.offset = 0
+      this.#tasks.wake()
+    }
+    this.#requests.delete(name)
   }
 
   /** Idempotent. */
@@ -76,6 +117,11 @@ export class GlobalTables {
       if (records.length > 0) await table.apply(records, target)
       signal.throwIfAborted()
       await this.#save(store)
+      this.#applied.set(
+        table.name,
+        partitions.map(({ reader, left }) => left.at(-1)?.offset ?? reader.nextOffset),
+      )
+      this.#progress.notifyAll()
       if (partitions.every((one) => one.left.length === 0 && !isAwaited(one))) onLoaded()
       const isStuck = partitions.some((one) => isAwaited(one) && one.reader.held === null)
       const isWaiting = isStuck || partitions.every(({ reader, left }) => reader.held === null && left.length === 0)

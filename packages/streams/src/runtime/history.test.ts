@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TypedTopic } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { average, collect, count, min, StreamsApp, sum, tumbling } from '../index.ts'
@@ -20,7 +21,7 @@ test('a quiet table does not delay a live stream, and a change on another instan
     const joined: { text: string; delayMs: number }[] = []
     app
       .stream(WORDS)
-      .leftJoin('rated', rates, { combine: pair, loadTableFirst: true })
+      .leftJoin('rated', rates, { combine: pair })
       .forEach((text, { timestampMs }) => void joined.push({ text, delayMs: time.wallMs() - timestampMs }))
     await using other = await openClientOn(fixture.broker, 'other')
     await using first = await app.start(fixture.options())
@@ -43,7 +44,7 @@ test('a quiet table does not delay a live stream, and a change on another instan
     }
   }))
 
-test('a slow source of a history delays only the records that are not live, and a long wait is reported', () =>
+test('a slow source of a table delays its stream, and a long wait is reported', () =>
   RuntimeFixture.run(async (fixture) => {
     const { time } = fixture.broker
     await createTopics(fixture.client, [{ name: RATES.name, partitions: 1 }])
@@ -66,7 +67,7 @@ test('a slow source of a history delays only the records that are not live, and 
     await producer.send(WORDS.name, { key: 'a', value: 'live' })
     await producer.send(WORDS.name, { key: 'a', value: 'old', timestampMs: 1 })
     await fixture.until(() => joined.length === 3)
-    assert.deepEqual(joined, ['a+null', 'live+null', 'old+rate'])
+    assert.deepEqual(joined, ['a+null', 'live+rate', 'old+rate'])
     assert.deepEqual(
       fixture.warnings.map(({ code }) => code),
       ['OTTLA_WAITING_FOR_TABLE', 'OTTLA_MISSED_ROW'],
@@ -127,27 +128,40 @@ for (const [rule, { rateCount, options, ...expected }] of Object.entries(SLOW_SO
       assert.equal(running.metrics().dropped.length, waits ? 0 : rateCount)
     }))
 
-for (const [rule, options] of Object.entries({
-  'has a time function': { time: () => 1 },
-  'was loaded after the event': {},
-}))
-  test(`a record gets a row that is deleted later, or is counted, if the table ${rule}`, (t) =>
-    RuntimeFixture.run(async (fixture) => {
-      await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
-      await using producer = new Producer(fixture.client)
-      await producer.send(WORDS.name, { key: 'a', value: 'word' })
-      for (const value of ['rate', null]) await producer.send(RATES.name, { key: 'a', value })
-      const app = new StreamsApp({ id: 'app' })
-      const joined: string[] = []
+test('a live record waits for a global table, unless its join has loadTableFirst: false', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
+    const decode = async (bytes: Buffer) => time.sleep(300).then(() => String(bytes))
+    const slowRates = new TypedTopic(RATES.name, {
+      value: { isAsync: true, encode: async (rate: string) => rate, decode },
+    })
+    await using producer = new Producer(fixture.client)
+    for (const [id, options, rows] of [
+      ['waits', {}, '1 2 3'],
+      ['hurries', { loadTableFirst: false }, '3 1 2'],
+    ] as const) {
+      const app = new StreamsApp({ id })
+      const joined: unknown[] = []
       app
-        .stream(WORDS, { time: () => 2 })
-        .leftJoin('rated', app.table('rates', RATES, options), { combine: pair })
-        .forEach((text) => void joined.push(text))
-      const { dropped } = await app.run({ ...fixture.options(), until: 'end' })
-      assert.equal(joined.length, 1)
-      if ('time' in options) t.todo('A join can miss a row of its table without counting it')
-      assert.equal(dropped.length, joined[0] === 'word+rate' ? 0 : 1)
-    }))
+        .stream(WORDS)
+        .filter((word) => word === id)
+        .leftJoin('rated', app.globalTable('rates', slowRates), {
+          ...options,
+          on: () => 'a',
+          combine: (_, rate) => rate,
+        })
+        .forEach((rate) => void joined.push(rate))
+      await using _running = await app.start(fixture.options(id))
+      for (const rate of [1, 2, 3]) {
+        await time.sleep(2000)
+        await producer.send(RATES.name, { key: 'a', value: `${rate}` })
+        await fixture.send([id])
+        await fixture.until(() => joined.length === rate)
+      }
+      assert.equal(joined.join(' '), rows)
+    }
+  }))
 
 for (const restarts of [false, true])
   test(`a row that arrives after its record is counted ${restarts ? 'after' : 'without'} a restart`, (t) =>
@@ -171,35 +185,28 @@ for (const restarts of [false, true])
       await fixture.send(['a'])
       await fixture.until(() => joined.length === 2)
       assert.deepEqual(joined, ['a+null', 'a+rate'])
-      if (restarts) t.todo('A join can miss a row of its table without counting it')
+      if (restarts) t.todo('A join does not count a late row after a restart')
       assert.deepEqual((second ?? first).metrics().dropped, [{ type: 'late-row', source: 'rated', count: 1 }])
     }))
 
 test('a batch job ends with the totals of what it has dropped, and its remedies keep all records', () =>
   RuntimeFixture.run(async (fixture) => {
-    await createTopics(fixture.client, [{ name: RATES.name, partitions: 2 }])
     await using producer = new Producer(fixture.client)
-    await producer.send(RATES.name, { key: 'a', value: 'rate' })
     await producer.sendBatch(
       WORDS.name,
       ['10', '7', '1', '8'].map((value) => ({ key: 'a', value })),
     )
-    const run = async (id: string, { grace, ...join }: { grace: 0 | '9h'; loadTableFirst?: true }) => {
+    const run = async (id: string, { grace, until }: { grace: 0 | '9h'; until: 'end' | 'caught-up' }) => {
       const app = new StreamsApp({ id })
       const words = app.stream(WORDS, { time: (hour) => Number(hour) * 3_600_000 })
       words.groupByKey().window(tumbling('1h', { grace })).count('hours')
-      words.join('rated', app.table('rates', RATES), { ...join, combine: pair })
-      await app.run({ ...fixture.options(id), until: 'end' })
-      return fixture.warnings.splice(0)
+      await app.run({ ...fixture.options(id), until })
+      return fixture.warnings.splice(0).filter(({ code }) => code === 'OTTLA_DROPPED_RECORDS')
     }
-    const warnings = await run('first', { grace: 0 })
-    assert.deepEqual(
-      warnings.map(({ code }) => code),
-      ['OTTLA_MISSED_ROW', 'OTTLA_DROPPED_RECORDS'],
-    )
-    assert.match(warnings[1]!.message, /3 records were late at "hours", up to 9h behind.* raise grace/)
-    assert.match(warnings[1]!.message, /4 records found no row at "rated".* loadTableFirst: true/)
-    assert.deepEqual(await run('second', { grace: '9h', loadTableFirst: true }), [])
+    const [warning] = await run('first', { grace: 0, until: 'caught-up' })
+    assert.match(warning!.message, /3 records were late at "hours", up to 9h behind.* raise grace.* until: 'end'/)
+    assert.deepEqual(await run('second', { grace: '9h', until: 'caught-up' }), [])
+    assert.deepEqual(await run('third', { grace: 0, until: 'end' }), [])
   }))
 
 test('a batch job keeps a calm partition from running ahead of a busy one', () =>

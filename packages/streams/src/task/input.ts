@@ -5,7 +5,7 @@
  *     "ottla-time:" ms    the watermark, which the console reads. Always the first field
  *     "quiet:" ms         the wall-clock time from which a source partition's wait counts
  *     "reached:"…         operators/stored-times.ts
- *     "missed:"…          operators/missed-rows.ts
+ *     "keys:"…            copartitioning.ts
  *     "late:" count       the task's late records, which the console reads. Always the last field
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'

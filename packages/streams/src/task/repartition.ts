@@ -55,6 +55,8 @@ type StoredChannels = Omit<Channels, 'trustsIdleFromMs'> & { trustsIdleFromMs?: 
 export interface WriterOptions {
   readonly topic: string
   readonly keyFormat: KeyFormat
+  /** Whether each record goes to the task's own partition, whatever its key. */
+  readonly keepsPartition: boolean
   /**
    * Whether watermarks are sent. If no downstream operator uses event time, only the start and the end of a channel are
    * reported.
@@ -71,7 +73,7 @@ export function repartitionWriter(scope: Scope, options: WriterOptions): [record
   const { partition, partitionCounts } = scope.context
   const target = { keyFormat: options.keyFormat, count: partitionCounts.get(options.topic)! }
   const own = partition % target.count
-  const partitionOf = ({ key }: Item) => (key === null ? own : partitionOfKey(key, target))
+  const partitionOf = ({ key }: Item) => (key === null || options.keepsPartition ? own : partitionOfKey(key, target))
   const calls = { concurrency: ENCODINGS_IN_FLIGHT_MAX, idOf: () => null, next: writer }
   if (!options.divertsFailures)
     return [
@@ -186,6 +188,8 @@ class PackWriter {
 interface ReaderOptions extends InputOptions {
   readonly store: string
   readonly channelCount: number
+  /** See `WriterOptions`. The partition then has only the channel of its own task. */
+  readonly keepsPartition: boolean
   readonly mayGainChannels: boolean
   readonly failed: Receiver
 }
@@ -195,6 +199,8 @@ export class RepartitionInput extends Input {
   /** Whether the writers read source topics that may gain partitions. */
   readonly #mayGainChannels: boolean
   readonly #failed: Receiver
+  /** The number of the first channel. */
+  readonly #firstChannel: number
   readonly #key: string
   readonly #state: Channels
   readonly #combinedTime: CombinedTime
@@ -207,11 +213,12 @@ export class RepartitionInput extends Input {
     scope.readsRepartition = true
     this.#store = options.store
     this.#failed = options.failed
+    this.#firstChannel = options.keepsPartition ? scope.context.partition : 0
     this.#mayGainChannels = options.mayGainChannels
     this.#key = `i${options.topic}`
     const stored = scope.store(options.store).get(this.#key) as StoredChannels | undefined
     this.#combinedTime = new CombinedTime(stored?.history)
-    const channels = Array.from({ length: options.channelCount }, (_, index) => {
+    const channels = Array.from({ length: options.keepsPartition ? 1 : options.channelCount }, (_, index) => {
       return { watermarkMs: -Infinity, status: 'active' as ChannelStatus, ...stored?.channels[index] }
     })
     this.watermarkMs = stored?.watermarkMs ?? -Infinity
@@ -246,7 +253,7 @@ export class RepartitionInput extends Input {
     this.#pack = null
     this.#state.sentMs = Math.max(this.#state.sentMs, this.head!.timestampMs)
     // A channel is unknown if its source topic has gained partitions since this task was created.
-    const channel = this.#state.channels[index]
+    const channel = this.#state.channels[index - this.#firstChannel]
     if (channel !== undefined && beforeMs !== null && beforeMs > channel.watermarkMs) {
       channel.watermarkMs = beforeMs
       this.#advance()
@@ -282,9 +289,9 @@ export class RepartitionInput extends Input {
 
   #update([index, watermarkMs, status]: ChannelReport): void {
     const { channels } = this.#state
-    const channel = channels[index]
-    if (status !== 'ended') this.#state.isFinished = false
+    const channel = channels[index - this.#firstChannel]
     if (channel === undefined) return
+    if (status !== 'ended') this.#state.isFinished = false
     if (status === 'active' && channels.every((one) => typeof one.status === 'number'))
       this.#state.trustsIdleFromMs = this.#nowMs + this.idleMs
     channel.watermarkMs = Math.max(channel.watermarkMs, watermarkMs ?? -Infinity)

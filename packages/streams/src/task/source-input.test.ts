@@ -10,6 +10,7 @@ import type { Item, Receiver } from '../operators/item.ts'
 import { NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 import type { InputProgress, TaskContext } from '../topology.ts'
+import { Copartitioning } from './copartitioning.ts'
 import { SourceInput, type SourceOptions } from './source-input.ts'
 
 /** The wall clock when a test begins. Event times are far below it, unless they are in the future. */
@@ -48,7 +49,7 @@ class Source {
     this.scope = new Scope(context as unknown as TaskContext, { ...TIME, ...time })
     this.scope.nowMs = NOW_MS
     const reading = { topic: 't', typed: topicOf({}), timeOf: undefined, keyFormats: [], usesTime: true }
-    const flags = { feedsTable: false, keepsTombstones: false, isJoined: false }
+    const flags = { feedsTable: false, keepsTombstones: false, copartitioning: new Copartitioning([]) }
     const receivers = {
       next: this.#receiver(''),
       undecodable: diverts === true ? this.#receiver('diverted ') : NOWHERE,
@@ -549,22 +550,3 @@ test('an unavailable schema registry fails the task instead of diverting the rec
   assert.throws(() => source.scope.check(), error)
   assert.deepEqual(source.items, [])
 })
-
-/** With two partitions, murmur2 puts these keys into partitions 0 and 1. */
-const [OWN, FOREIGN] = [{ key: Buffer.from('a') }, { key: Buffer.from('d') }]
-
-for (const [rule, isJoined, before, reports] of [
-  ['once', true, 0, 1],
-  ['only for a join', false, 0, 0],
-  ['among the first 1,000 records', true, 998, 1],
-  ['only by sampling after that', true, 1_001, 0],
-  ['at each 1,000th record', true, 1_999, 1],
-] as const) {
-  test(`a key in the wrong partition is reported ${rule}`, () => {
-    const earlier = Array.from({ length: before }, (_, i) => (i % 2 === 0 ? OWN : {}))
-    const source = new Source({ isJoined }).process(...earlier)
-    source.log.length = 0
-    const { log } = source.process(FOREIGN, FOREIGN)
-    assert.equal(log.filter((line) => line === 'mispartitioned t').length, reports)
-  })
-}

@@ -11,12 +11,12 @@ import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { partitionForKey } from '@ottla/protocol/records'
 import { TIME_MS_MAX } from '../encoding/keys.ts'
 import { reasonOf, remedyOf, withRemedy } from '../operators/errors.ts'
 import type { Receiver } from '../operators/item.ts'
 import { NOWHERE, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
+import type { Copartitioning, PartitionCheck } from './copartitioning.ts'
 import { Input, type InputOptions } from './input.ts'
 import { checkKeyBytes, isAsyncKeyFormat, shown, type TopicKeyFormat } from './key-formats.ts'
 
@@ -29,9 +29,9 @@ const QUIET_SINCE = /(?:^| )quiet:(\d+)(?: |$)/
 const CLOCK_STEP_MS = 1000
 const DECODINGS_IN_FLIGHT_MAX = 256
 /**
- * The partitioning of join keys is verified for this many initial records, and then sampled once per this many records.
+ * As seconds, these numbers are the years 1979 to 2128. As milliseconds, they are in January and February of 1970.
  */
-const CHECKED_RECORDS = 1000
+const SECONDS = { min: 3e8, max: 5e9 }
 
 /** An input record whose key, value or event time could not be read. */
 export interface Undecodable {
@@ -47,8 +47,7 @@ export interface SourceOptions extends InputOptions {
   readonly typed: AnyTopic
   readonly timeOf: ((value: unknown, record: { key: unknown; timestampMs: number }) => number | Date) | undefined
   readonly keepsTombstones: boolean
-  /** Whether a join requires this input to be partitioned by key. */
-  readonly isJoined: boolean
+  readonly copartitioning: Copartitioning
   /** The formats that must re-encode each key to its original bytes. */
   readonly keyFormats: readonly TopicKeyFormat[]
   readonly undecodable: Receiver
@@ -78,16 +77,17 @@ export class SourceInput extends Input {
   #clockFromMs = Infinity
   /** Whether the decoded record is far in the future. */
   #isFuture = false
-  #checksPartition: boolean
-  #processedCount = 0
+  readonly #partitionCheck: PartitionCheck | null
 
   constructor(scope: Scope, options: SourceOptions) {
     super(scope, options)
     this.#options = options
     this.#formats = options.typed.formats
     this.#isAsync = this.#formats.isAsync || options.keyFormats.some(isAsyncKeyFormat)
-    this.#checksPartition = options.isJoined
     const metadata = scope.context.positions.get(this.topic)?.metadata ?? ''
+    const { partition, partitionCounts } = scope.context
+    const count = partitionCounts.get(this.topic)!
+    this.#partitionCheck = options.copartitioning.open(this.topic, { partition, count, metadata })
     const [[, timeMs], [, quietSinceMs]] = [METADATA.exec(metadata) ?? [], QUIET_SINCE.exec(metadata) ?? []]
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
     if (quietSinceMs === undefined) return
@@ -97,8 +97,9 @@ export class SourceInput extends Input {
 
   /** The start of the wait is stored instead of its end, so that a deployment can change the wait. */
   protected override fields(): string[] {
-    if (this.#hadData || this.idleMs === Infinity) return super.fields()
-    return [...super.fields(), `quiet:${Math.ceil(this.#clockFromMs - this.#waitMs)}`]
+    const fields = [...super.fields(), ...(this.#partitionCheck?.fields() ?? [])]
+    if (this.#hadData || this.idleMs === Infinity) return fields
+    return [...fields, `quiet:${Math.ceil(this.#clockFromMs - this.#waitMs)}`]
   }
 
   get hasEnded(): boolean {
@@ -165,7 +166,7 @@ export class SourceInput extends Input {
     const { signal } = scope.context
     const item = { key, value, timestampMs, watermarkMs, headers: record.headers, signal, origin: record }
     scope.current = item
-    if (this.#checksPartition) this.#checkPartition(record)
+    this.#partitionCheck?.check(record)
     if (this.#isFuture) scope.context.report({ type: 'future', source: this.topic })
     else {
       const hasTime = value !== null || this.#options.timeOf === undefined
@@ -300,12 +301,34 @@ export class SourceInput extends Input {
     if (timeOf !== undefined && value === null) return Math.max(this.watermarkMs, 0)
     const time = timeOf === undefined ? timestampMs : timeOf(value, { key, timestampMs })
     const timeMs = typeof time === 'number' ? time : msOfDate(time)
+    if (timeOf !== undefined && typeof time === 'number') this.#checkUnit(time)
     if (timeMs !== null && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
     if (timeOf !== undefined && timeMs !== null && timeMs < 0 && timeMs >= -TIME_MS_MAX) {
       const text = `${formatIsoTime(timeMs)} is before 1970, where Kafka's timestamps begin`
       throw withRemedy(new RangeError(text), 'Add a constant to all event times in the time function')
     }
     throw new RangeError(`${String(time)} is not a Date or a number of ms since the Unix epoch`)
+  }
+
+  /** Event times that count from 0 pass through the range of seconds, and their watermark shows that. */
+  #checkUnit(time: number): void {
+    const { watermarkMs } = this
+    if (time > TIME_MS_MAX && time !== Infinity)
+      throw withRemedy(
+        new RangeError(`${time} ms since the Unix epoch is after the year 9999`),
+        'If the unit is microseconds or nanoseconds, convert it to milliseconds in the time function',
+      )
+    if (
+      !(time >= SECONDS.min && time < SECONDS.max) ||
+      (watermarkMs >= SECONDS.min / 2 && watermarkMs < 2 * SECONDS.max)
+    )
+      return
+    throw withRemedy(
+      new RangeError(
+        `${time} is ${formatIsoTime(time * 1000)} in seconds, but ${formatIsoTime(Math.floor(time))} in milliseconds`,
+      ),
+      'If the unit is seconds, multiply by 1000 in the time function. If the time is in 1970, return a Date',
+    )
   }
 
   #divert(record: ConsumerRecord, error: Error): void {
@@ -325,19 +348,6 @@ export class SourceInput extends Input {
     const item = { key: detached(record.key), value, timestampMs, watermarkMs, headers, signal, origin: record }
     scope.current = item
     receiver.push(item)
-  }
-
-  #checkPartition({ key, topic, partition, offset }: ConsumerRecord): void {
-    const count = this.#processedCount++
-    if (key === null || (count > CHECKED_RECORDS && count % CHECKED_RECORDS !== 0)) return
-    const { context } = this.scope
-    const expected = partitionForKey(key, context.partitionCounts.get(topic)!)
-    if (expected === partition) return
-    this.#checksPartition = false
-    const message =
-      `The key at offset ${offset} of "${topic}-${partition}" hashes to partition ${expected} with murmur2, so joins may miss it. ` +
-      'Produce with the murmur2 partitioner, or call repartition() before the join'
-    context.report({ type: 'mispartitioned', source: topic, message })
   }
 }
 

@@ -25,7 +25,7 @@ test('merges inputs by event time regardless of fetch order, even with slow hand
     app
       .stream(LEFT)
       .map(async (value) => value, { concurrency: 8 })
-      .join('join', app.table('rows', RIGHT), { combine: pair }),
+      .join('join', app.table('rows', RIGHT), { combine: pair, loadTableFirst: false }),
   )
   for (const timestampMs of [10, 11, 12, 13, 20, 30])
     cluster.append('l', { key: 'a', value: `${timestampMs}`, timestampMs })

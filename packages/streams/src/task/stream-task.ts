@@ -48,12 +48,13 @@ export class StreamTask implements Task {
     this.#checkpoints = new Checkpoints(scope, stages)
     this.#earlierLateCount = inputs.reduce((count, input) => count + lateCountIn(positions.get(input.topic)), 0)
     this.#inputs = inputs.toSorted((left, right) => Number(right.feedsTable) - Number(left.feedsTable))
-    this.#waits = waits.plans.map((plan) => new TableWait(scope, { plan, table: this.#input(plan.table) }))
+    this.#waits = waits.plans.map(
+      (plan) => new TableWait(scope, { plan, table: plan.global === undefined ? this.#input(plan.table) : null }),
+    )
     this.#overtaking = this.#inputs.filter((input) => waits.overtaking.has(input.topic))
     scope.hasBacklog = (topics) =>
       topics.some((topic) => this.#input(topic).hasBacklog) ||
-      (scope.busy.size > 0 && topics.some((topic) => topic === this.#lastInput?.topic)) ||
-      this.#waits.some(({ table, isPending }) => isPending && topics.includes(table.topic))
+      (scope.busy.size > 0 && topics.some((topic) => topic === this.#lastInput?.topic))
   }
 
   add(topic: string, records: readonly ConsumerRecord[], progress: InputProgress): void {
@@ -77,7 +78,6 @@ export class StreamTask implements Task {
   #process({ nowMs, recordsMax, admitsRecord }: Parameters<Task['process']>[0]): number {
     const { deferred } = this.#scope
     this.#scope.nowMs = nowMs
-    this.#scope.startedMs = Math.min(this.#scope.startedMs, nowMs)
     if (this.#lastInput === null) this.#tick(nowMs)
     let count = 0
     while (count < recordsMax && !this.#scope.isSaturated) {
@@ -136,8 +136,7 @@ export class StreamTask implements Task {
 
   get #hasFinished(): boolean {
     const { deferred, busy } = this.#scope
-    const isIdle = !this.#hasWorked && deferred.size === 0 && busy.size === 0
-    return this.#hasEnded && isIdle && !this.#waits.some(({ isPending }) => isPending)
+    return this.#hasEnded && !this.#hasWorked && deferred.size === 0 && busy.size === 0
   }
 
   #beginCheckpoint(): void {
@@ -154,6 +153,7 @@ export class StreamTask implements Task {
       positions.set(topic, { ...position, metadata: [position.metadata, ...fields].join(' ').trim() })
     }
     this.#checkpoints.begin(positions)
+    for (const wait of this.#waits) wait.onBarrier()
   }
 
   /** The metadata that belongs to the whole task. */
@@ -188,8 +188,14 @@ export class StreamTask implements Task {
 
   #tick(nowMs: number): void {
     this.#tickSkippedMs = null
-    for (const input of this.#inputs) input.tick(nowMs)
-    const hasEnded = this.#inputs.every((input) => input.hasEnded)
+    let hasEnded = true
+    for (const input of this.#inputs) {
+      const isHeld = this.#isTimeHeld(input)
+      hasEnded &&= !isHeld && input.hasEnded
+      if (isHeld) continue
+      input.tick(nowMs)
+      for (const wait of this.#waits) wait.onTick(input)
+    }
     this.#hasWorked ||= hasEnded !== this.#hasEnded
     this.#hasEnded = hasEnded
   }
@@ -215,6 +221,13 @@ export class StreamTask implements Task {
   #isHeld(input: Input): boolean {
     for (const wait of this.#waits) if (wait.holds(input)) return true
     return false
+  }
+
+  /** The table may also have work left from its last record, or from the end of its input. */
+  #isTimeHeld(input: Input): boolean {
+    const { deferred, busy } = this.#scope
+    const isTableBusy = deferred.size > 0 || (busy.size > 0 && this.#lastInput?.feedsTable === true)
+    return this.#waits.some((wait) => wait.holdsTime(input, isTableBusy && input !== this.#lastInput))
   }
 
   #step(input: Input): number {

@@ -14,6 +14,8 @@ const byKey = { combine: pair }
 const withOn = { combine: pair, on: (value: string) => value[0] }
 const moved = (stream: Stream<unknown, string>) => stream.keyBy((value) => value[0]!)
 const HISTORY = { history: 100 }
+const TIME = { time: (value: string) => Number(value.slice(1)) }
+const X = textTopic('x')
 
 interface Case {
   define(app: StreamsApp): Stream<string | null, string>[] | Stream<string | null, string>
@@ -21,6 +23,8 @@ interface Case {
   readonly input: Record<string, string>
   readonly output: string
   readonly missedCount?: number
+  /** Whether only a batch job has this output. */
+  readonly isBounded?: true
 }
 
 const REPLAY = { l: 'a10 b15 a30 b35 c40 a500', r: 'b5 a20 b25 a300 b900' }
@@ -28,59 +32,70 @@ const AS_OF = 'a10+null a30+a20 a500+a300 b15+b5 b35+b25 c40+null'
 const LATEST = 'a10+a300 a30+a300 a500+a300 b15+b900 b35+b900 c40+null'
 
 const CASES: Record<string, Case> = {
-  'a replay by key keeps the order of event time, and counts the rows that came later': {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), byKey),
-    input: REPLAY,
-    output: AS_OF,
-    missedCount: 1,
-  },
   'a history without the stream’s time function counts the records before its rows': {
     define: (app) => app.stream(LEFT, { time: () => 1 }).leftJoin('j', app.table('t', RIGHT, HISTORY), byKey),
     input: { l: 'a900 b900 c900 d900', r: 'a500 b600 d700' },
     output: 'a900+null b900+null c900+null d900+null',
     missedCount: 3,
   },
-  'loadTableFirst: false counts nothing': {
+  'loadTableFirst: false keeps the order of event time': {
     define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), { ...byKey, loadTableFirst: false }),
     input: REPLAY,
     output: AS_OF,
   },
-  'a repartitioned stream waits for its table at the start, and counts the newer rows': {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), withOn),
-    input: REPLAY,
-    output: LATEST,
-    missedCount: 4,
-  },
-  'the first row of a key also applies to earlier records': {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), withOn),
-    input: { l: 'a1 d2', r: 'a5 d6' },
-    output: 'a1+a5 d2+d6',
-  },
-  'a record that is out of order counts its newer row by key too': {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), byKey),
-    input: { l: 'a30 a20 a10', r: 'a5 a20' },
-    output: 'a10+a20 a20+a20 a30+a20',
-    missedCount: 1,
-  },
-  'an aggregate that includes a later record is counted': {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.stream(RIGHT).groupByKey().count('t').map(String), withOn),
+  'an aggregate has only its latest row, also with time': {
+    define: (app) =>
+      app.stream(LEFT).leftJoin('j', app.stream(RIGHT, TIME).groupByKey().count('t').map(String), withOn),
     input: { l: 'd1 a10 a30', r: 'a5 a20 d40' },
     output: 'a10+2 a30+2 d1+1',
-    missedCount: 1,
   },
-  'a row that has expired after the time of its record is counted': {
+  'a table of the results of windows is complete in a batch job': {
+    define(app) {
+      const counts = app
+        .stream(RIGHT, TIME)
+        .groupByKey()
+        .window(tumbling(1000, { grace: 0 }))
+        .count('n')
+        .final()
+      return app.stream(LEFT).leftJoin('j', counts.map(({ value }) => value).toTable('t'), byKey)
+    },
+    input: { l: 'd1 a10', r: 'a5 a20 d40' },
+    output: 'a10+2 d1+1',
+    isBounded: true,
+  },
+  'a stream waits for coalesced updates': {
+    define: (app) =>
+      app
+        .stream(LEFT)
+        .leftJoin('j', app.stream(RIGHT).groupByKey().count('n').updates({ coalesce: true }).toTable('t'), byKey),
+    input: { l: 'd1 a10', r: 'a5 a20 d40' },
+    output: 'a10+2 d1+1',
+  },
+  'a row that has expired is absent from the latest rows': {
     define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, { ttl: 100 }), withOn),
     input: { l: 'a10 a105', r: 'a5 b500 c500 d500' },
     output: 'a10+null a105+null',
-    missedCount: 1,
   },
-  'a stream that joins its own aggregate counts nothing': {
+  'with time, a row is found until its time to live ends': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, { ...TIME, ttl: 100 }), withOn),
+    input: { l: 'a4 a10 a104 a105 a310', r: 'a5 a300 b500 c500 d500' },
+    output: 'a10+a5 a104+a5 a105+null a310+a300 a4+null',
+  },
+  'a stream joins its running total with loadTableFirst: false': {
     define(app) {
       const stream = app.stream(LEFT)
-      return stream.join('j', stream.groupByKey().count('t').map(String), byKey)
+      return stream.join('j', stream.groupByKey().count('t').map(String), { ...byKey, loadTableFirst: false })
     },
     input: { l: 'a30 a10' },
     output: 'a10+2 a30+1',
+  },
+  'a stream joins its own total with loadTableFirst: true': {
+    define(app) {
+      const stream = app.stream(LEFT)
+      return stream.join('j', stream.groupByKey().count('t').map(String), { ...byKey, loadTableFirst: true })
+    },
+    input: { l: 'a30 d5 a10' },
+    output: 'a10+2 a30+2 d5+1',
   },
   'a backlog waits for a history behind two repartitions': {
     define: (app) =>
@@ -91,21 +106,20 @@ const CASES: Record<string, Case> = {
   'a stream waits for a table that its own task helps to compute': {
     define(app) {
       const both = app.table('t', RIGHT).join('both', app.table('u', textTopic('x')), { on: () => 'd', combine: pair })
-      return app.stream(LEFT).leftJoin('j', both, { ...withOn, loadTableFirst: true })
+      return app.stream(LEFT).leftJoin('j', both, withOn)
     },
     input: { l: 'a1 d2', r: 'a5 d6', x: 'd9' },
     output: 'a1+a5+d9 d2+d6+d9',
   },
-  'the rows that a stream has missed in such a table are counted': {
+  'a stream waits for such a table by key too': {
     define(app) {
       const both = app.table('t', RIGHT).join('both', app.table('u', textTopic('x')), { on: () => 'd', combine: pair })
       return app.stream(LEFT).leftJoin('j', both, byKey)
     },
     input: { l: 'a1 b1 d2', r: 'a5 d6', x: 'd9' },
-    output: 'a1+null b1+null d2+null',
-    missedCount: 2,
+    output: 'a1+a5+d9 b1+null d2+d6+d9',
   },
-  'a history is not read ahead of another stream that joins the same topic': {
+  'two streams join the versions and the latest rows of one topic': {
     define(app) {
       const rows = app.stream(RIGHT)
       return [
@@ -114,43 +128,55 @@ const CASES: Record<string, Case> = {
       ]
     },
     input: { l: 'a10', r: 'a5 a20 a40', x: 'a30' },
-    output: 'a10+a5 a30+a20',
+    output: 'a10+a5 a30+a40',
   },
-  'a stream does not wait for a table that is computed from it': {
+  'a stream finds the rows that it sends to its table through a repartition': {
     define(app) {
       const stream = app.stream(LEFT)
-      return stream.leftJoin('j', stream.keyBy(() => 'z').toTable('t', HISTORY), { combine: String })
+      return stream.leftJoin('j', stream.keyBy((value) => (value[0] === 'a' ? 'd' : 'a')).toTable('t'), byKey)
     },
     input: { l: 'a1 d2' },
-    output: 'a1 d2',
+    output: 'a1+d2 d2+a1',
   },
-  'two streams that feed each other’s tables both finish': {
+  'two streams find the rows of each other’s tables': {
     define(app) {
       const [left, right] = [app.stream(LEFT), app.stream(RIGHT)]
-      return [
-        left.leftJoin('j', right.keyBy(() => 'z').toTable('t', HISTORY), { combine: String }),
-        right.leftJoin('k', left.keyBy(() => 'z').toTable('u', HISTORY), { combine: String }),
-      ]
+      return [left.leftJoin('j', moved(right).toTable('t'), byKey), right.leftJoin('k', left.toTable('u'), byKey)]
     },
-    input: { l: 'a1 d2', r: 'a3 d4' },
-    output: 'a1 a3 d2 d4',
+    input: { l: 'a1 d9', r: 'a3 d4' },
+    output: 'a1+a3 a3+a1 d4+d9 d9+d4',
   },
-  'a wait for one table does not let another table overtake the stream': {
+  'a stream waits for two tables in turn': {
     define: (app) =>
       app
         .stream(LEFT)
         .join('k', app.table('t', RIGHT), byKey)
-        .join('j', moved(app.stream(textTopic('x'))).toTable('u', HISTORY), byKey),
+        .join('j', moved(app.stream(X)).toTable('u', HISTORY), byKey),
     input: { l: 'a10 a30', r: 'a5 a20 a40', x: 'a1 a25' },
-    output: 'a10+a5+a1 a30+a20+a25',
+    output: 'a10+a40+a1 a30+a40+a25',
   },
-  'a source that also feeds a table without history stays in the order of event time': {
+  'a merge keeps the order of event time, although one of its inputs feeds a table': {
     define(app) {
-      const rows = app.stream(RIGHT)
-      return app.stream(LEFT).join('j', rows.toTable('u', HISTORY), byKey).join('k', rows.toTable('t'), byKey)
+      const [left, right] = [app.stream(LEFT), app.stream(RIGHT)]
+      const order = left
+        .merge(right)
+        .groupByKey()
+        .reduce('order', (earlier, later) => earlier + later)
+      return [order.updates().filter((all) => all.length === 8), left.join('j', right.toTable('t'), byKey)]
     },
-    input: { l: 'a10 a30', r: 'a5 a20 a40' },
-    output: 'a10+a5+a5 a30+a20+a20',
+    input: { l: 'a1 a3', r: 'a2 a4' },
+    output: 'a1+a4 a1a2a3a4 a3+a4',
+  },
+  'a history keeps the newest row of a key, however far another key is ahead': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), byKey),
+    input: { l: 'a9000 b9000 c9000 d9000', r: 'a8000 d8000 b5 c5 b7' },
+    output: 'a9000+a8000 b9000+b7 c9000+c5 d9000+d8000',
+  },
+  'a batch job keeps all versions for a stream that is not sorted': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), withOn),
+    input: { l: 'a3500 a3600 a3700 a2500 a900', r: 'a3000 a2000 a1000 a0 a3400' },
+    output: 'a2500+a2000 a3500+a3400 a3600+a3400 a3700+a3400 a900+a0',
+    isBounded: true,
   },
   'a table that is read ahead keeps the version that a delayed record needs': {
     define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), byKey),
@@ -160,10 +186,26 @@ const CASES: Record<string, Case> = {
 }
 
 for (const [form, options] of Object.entries({ 'by key': byKey, 'with on': withOn })) {
-  CASES[`loadTableFirst gives the latest rows ${form}`] = {
-    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT), { ...options, loadTableFirst: true }),
-    input: REPLAY,
-    output: LATEST,
+  const tables = {
+    'a table': (app: StreamsApp, time = {}) => app.table('t', RIGHT, time),
+    'a repartitioned table': (app: StreamsApp, time = {}) => moved(app.stream(RIGHT, time)).toTable('t'),
+  }
+  for (const [table, tableOf] of Object.entries(tables)) {
+    CASES[`${table} gives the latest rows ${form}`] = {
+      define: (app) => app.stream(LEFT).leftJoin('j', tableOf(app), options),
+      input: REPLAY,
+      output: LATEST,
+    }
+    CASES[`${table} with time gives the row of the record's time ${form}`] = {
+      define: (app) => app.stream(LEFT).leftJoin('j', tableOf(app, TIME), options),
+      input: { l: 'a500 a10 b35 a20 c40 b15', r: 'b900 a300 b5 a20 b25' },
+      output: 'a10+null a20+a20 a500+a300 b15+b5 b35+b25 c40+null',
+    }
+    CASES[`${table} with time gives the latest rows ${form} with loadTableFirst: true`] = {
+      define: (app) => app.stream(LEFT).leftJoin('j', tableOf(app, TIME), { ...options, loadTableFirst: true }),
+      input: REPLAY,
+      output: LATEST,
+    }
   }
   CASES[`a repartitioned history gives the row of the record's time ${form}`] = {
     define: (app) => app.stream(LEFT).leftJoin('j', moved(app.stream(RIGHT)).toTable('t', HISTORY), options),
@@ -188,12 +230,12 @@ function clusterOf({ define, input }: Pick<Case, 'define' | 'input'>): MemoryClu
   return cluster
 }
 
-for (const [rule, { output, missedCount = 0, ...one }] of Object.entries(CASES)) {
+for (const [rule, { output, missedCount = 0, isBounded, ...one }] of Object.entries(CASES)) {
   test(rule, async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = seededRandom(`waits ${seed}`)
       const cluster = clusterOf(one)
-      cluster.isBounded = seed % 2 === 0
+      cluster.isBounded = isBounded ?? seed % 2 === 0
       const restarts = seed % 3 === 0
       for (let step = 0; step < 40; step++) {
         const task = cluster.tasks[random.below(cluster.tasks.length)]!
@@ -260,16 +302,6 @@ for (const [name, [delay, row]] of Object.entries(DELAYED)) {
   })
 }
 
-test('a record that is joined at once does not wait for the versions beyond its history', async () => {
-  const cluster = clusterOf({
-    define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT, HISTORY), byKey),
-    input: { l: 'a10', r: 'a0 a200 a300 a400 a500 a600 a900' },
-  })
-  cluster.isBounded = true
-  for (let step = 0; step < 5; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
-  assert.equal(String(cluster.records(OUT.name)[0]?.value), 'a10+a0')
-})
-
 test('a continuous run keeps the versions for coalesced updates until it has joined them', async () => {
   const cluster = clusterOf({
     define: (app) =>
@@ -292,26 +324,27 @@ test('a continuous run keeps the versions for coalesced updates until it has joi
   assert.deepEqual(rows().slice(2), ['null'])
 })
 
-test('a join after steps without timers does not load the whole table first', async () => {
-  const steps: (typeof DELAYED)[string][0][] = [
-    (stream) =>
-      stream
-        .groupByKey()
-        .window(tumbling(20, { grace: 0 }))
-        .count('n')
-        .final(),
-    (stream) => stream.groupByKey().count('n').updates({ coalesce: true }),
-    (stream) => stream.distinct('d', { ttl: 1000 }),
-    (stream) => stream.process<never, string>('p', { onRecord: (value, { emit }) => emit(value) }),
-  ]
-  for (const before of steps) {
+test('the windows that an earlier run has left open wait for the new rows of the table', async () => {
+  for (const before of [(stream: Stream<string | null, string>) => stream, moved]) {
     const cluster = clusterOf({
-      define: (app) => before(app.stream(LEFT)).join('j', app.table('t', RIGHT, HISTORY), { combine: (_, row) => row }),
-      input: { l: 'a10 a50', r: Array.from({ length: 30 }, (_, at) => `a${at * 100}`).join(' ') },
+      define: (app) =>
+        DELAYED['window']![0](before(app.stream(LEFT))).leftJoin('j', moved(app.stream(RIGHT)).toTable('t'), {
+          combine: (_, row) => String(row),
+        }),
+      input: { l: 'a10' },
     })
+    await cluster.settle()
+    for (const task of cluster.tasks) cluster.close(task)
+    for (const value of ['a1', 'a2', 'a3']) cluster.append('r', { partition: 0, value })
     cluster.isBounded = true
-    for (let step = 0; step < 12; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
-    assert.equal(String(cluster.records(OUT.name)[0]?.value), 'a0')
+    for (let step = 0; step < 9; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
+    assert.equal(
+      cluster
+        .records(OUT.name)
+        .map(({ value }) => value)
+        .join(),
+      'a3',
+    )
   }
 })
 
@@ -327,19 +360,6 @@ const afterTimers = (stream: Stream<string | null, string>, table: Table<string,
     })
     .map((_, { timestampMs }) => timestampMs)
     .leftJoin('j', table, { combine: (timeMs, row) => `${timeMs}+${row}` })
-
-test('with repartition() after its timers, a join does not load the whole table first', async () => {
-  const cluster = clusterOf({
-    define: (app) =>
-      DELAYED['timer']![0](app.stream(LEFT))
-        .repartition('due')
-        .join('j', app.table('t', RIGHT, HISTORY), { combine: (_, row) => row }),
-    input: { l: 'a10 a2900', r: Array.from({ length: 30 }, (_, at) => `a${at * 100}`).join(' ') },
-  })
-  cluster.isBounded = true
-  for (let step = 0; step < 15; step++) for (const task of cluster.tasks) await cluster.step(task, 1)
-  assert.equal(String(cluster.records(OUT.name)[0]?.value), 'a700')
-})
 
 test('each timer finds the row of its time, whatever advances event time', async () => {
   for (let seed = 0; seed < (IS_NIGHTLY ? 1000 : 40); seed++) {
@@ -492,32 +512,57 @@ test('the expiry of a backlog of versions does not scan those that it has alread
   assert.deepEqual(kept.sort(), ['a2700', 'a2800', 'b2700', 'b2800', 'd2700', 'd2800'])
 })
 
-test('a join with a history warns if it cannot wait, and its remedy ends the warning', () => {
-  for (const isRepartitioned of [false, true]) {
-    const app = new StreamsApp({ id: 'app' })
-    const all = app.stream(LEFT)
-    const stream = isRepartitioned ? all.repartition('moved') : all
-    stream.join('j', moved(all).toTable('t', HISTORY), byKey)
-    assert.match(app.compile().ignoredOptions.join(), isRepartitioned ? /^$/ : /"j" can miss rows despite "history"/)
-  }
+test('a join that has two readings is rejected, and names the options that choose', () => {
+  const app = new StreamsApp({ id: 'app' })
+  const stream = app.stream(LEFT, TIME)
+  assert.throws(
+    () => stream.join('j', stream.groupByKey().count('n'), byKey),
+    /running total, set loadTableFirst: false/,
+  )
+  const both = app.table('t', RIGHT, TIME).join('both', app.table('u', X), byKey)
+  assert.throws(() => stream.join('k', both, byKey), /"both" is a join of tables.* loadTableFirst: true/)
+  stream.join('latest', both, { ...byKey, loadTableFirst: true })
+  app.stream(textTopic('live')).join('live', both, byKey)
 })
 
-for (const isRepartitioned of [false, true])
-  test(`a stream finds the rows that it has sent to its table, ${isRepartitioned ? 'with' : 'without'} repartition()`, async (t) => {
+test('a table with time keeps versions only for a join, and only for their time to live', async () => {
+  const versionsOf = async (options: { ttl?: number }, isJoined = true) => {
     const cluster = clusterOf({
       define(app) {
-        const all = app.stream(LEFT)
-        const stream = isRepartitioned ? all.repartition('moved') : all
-        return stream.leftJoin('j', moved(all).toTable('t', HISTORY), byKey)
+        const table = app.table('t', RIGHT, { ...TIME, ...options })
+        return isJoined ? app.stream(LEFT).leftJoin('j', table, byKey) : app.stream(LEFT)
       },
-      input: { l: 'a10 d20 a30' },
+      input: { l: 'a10', r: 'a0 a50 a200 a250 a300' },
     })
     await cluster.settle()
-    const rows = cluster.records(OUT.name).map(({ value }) => String(value))
-    assert.equal(rows.length, 3)
-    if (!isRepartitioned) t.todo('A join misses the rows that its own stream sends through a repartition')
-    assert.deepEqual(rows.sort(), ['a10+a10', 'a30+a30', 'd20+d20'])
-  })
+    cluster.append('l', { key: 'a', value: 'a60', timestampMs: 60 })
+    await cluster.settle()
+    const kept = cluster.tasks.flatMap(({ stores }) => stores.get('t')?.range({ from: 'h', to: 'i', limit: 9 }) ?? [])
+    return `${kept.map(([, value]) => value)} ${cluster.missedCount}`
+  }
+  assert.equal(await versionsOf({}), 'a0,a50,a200,a250 0')
+  assert.equal(await versionsOf({}, false), ' 0')
+  assert.equal(await versionsOf({ ttl: 100 }), 'a250 1')
+})
+
+test('the stored rows of a table become its first versions when it gets a time function', async () => {
+  const clusterWith = (time: Partial<typeof TIME>, input: Case['input']) =>
+    clusterOf({ define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, time), byKey), input })
+  const before = clusterWith({}, { r: 'a5 a10 d10' })
+  await before.settle()
+  const after = clusterWith(TIME, { r: 'a30', l: 'a20 d20 a40' })
+  for (const [at, { stores }] of before.tasks.entries())
+    for (const [key, row] of stores.get('t')!.range({ from: '', to: '~', limit: 9 }))
+      after.tasks[at]!.stores.get('t')!.put(key, row)
+  await after.settle()
+  assert.deepEqual(
+    after
+      .records(OUT.name)
+      .map(({ value }) => String(value))
+      .sort(),
+    ['a20+a10', 'a40+a30', 'd20+d10'],
+  )
+})
 
 test('a periodic job counts the records whose versions its last run has expired, and a longer history keeps them', async () => {
   const secondRun = async (history: number) => {
@@ -538,55 +583,6 @@ test('a periodic job counts the records whose versions its last run has expired,
   assert.deepEqual(await secondRun(3000), { rows: ['a210+a200', 'd210+d200'], missedCount: 0 })
 })
 
-test('a live record does not wait for a repartition, and the change that it has missed is counted', async () => {
-  for (const options of [{}, HISTORY]) {
-    const define = (app: StreamsApp) =>
-      app.stream(LEFT).join('j', moved(app.stream(RIGHT)).toTable('t', options), byKey)
-    const cluster = clusterOf({ define, input: { r: 'a1' } })
-    await cluster.settle()
-    for (const value of ['a2', 'b2', 'c2', 'd2']) cluster.append('r', { value })
-    cluster.append('l', { key: 'a', value: 'live' })
-    await cluster.settle()
-    assert.deepEqual([String(cluster.records(OUT.name)[0]!.value), cluster.missedCount], ['live+a1', 1])
-  }
-})
-
-test('a missed row is counted if it is deleted later, or comes from the topic of the stream', async () => {
-  const deleted = clusterOf({
-    define: (app) =>
-      app.stream(LEFT).join(
-        'j',
-        moved(app.stream(RIGHT))
-          .toTable('t')
-          .filter((row) => row !== 'a9'),
-        byKey,
-      ),
-    input: { l: 'a2', r: 'a1 a9' },
-  })
-  const shared = clusterOf({
-    define(app) {
-      const all = app.stream(LEFT)
-      return all.join('j', moved(all).toTable('t'), byKey)
-    },
-    input: { l: 'a1 a2' },
-  })
-  for (const cluster of [deleted, shared]) {
-    await cluster.settle()
-    assert.equal(cluster.records(OUT.name).length, 0)
-  }
-  // The first counts both the record and the late change.
-  assert.deepEqual([deleted.missedCount, shared.missedCount], [2, 1])
-})
-
-test('a change that is out of order in the backlog of a table is counted', async () => {
-  const cluster = clusterOf({
-    define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT), byKey),
-    input: { l: 'a30', r: 'a1 a90 a20' },
-  })
-  await cluster.settle()
-  assert.deepEqual([String(cluster.records(OUT.name)[0]!.value), cluster.missedCount], ['a30+a1', 1])
-})
-
 test('a record whose version has expired is counted, also after a restart', async () => {
   const cluster = clusterOf({
     define: (app) => app.stream(LEFT).join('j', app.table('t', RIGHT, HISTORY), byKey),
@@ -599,7 +595,7 @@ test('a record whose version has expired is counted, also after a restart', asyn
   assert.deepEqual([cluster.missedCount, cluster.records(OUT.name).length], [1, 1])
 })
 
-test('an old record waits while the source of its table is stalled, and then finds its row', async () => {
+test('a record waits while the source of its table is stalled, and then finds its row', async () => {
   const cluster = clusterOf({
     define: (app) => app.stream(LEFT).join('j', moved(app.stream(RIGHT)).toTable('t', HISTORY), byKey),
     input: { r: 'a1' },
@@ -612,13 +608,13 @@ test('an old record waits while the source of its table is stalled, and then fin
     for (const task of cluster.tasks) if (task.subtopology.inputs.includes('l')) await cluster.step(task)
     cluster.nowMs += 60_000
   }
-  assert.equal(cluster.records(OUT.name).length, 1)
+  assert.equal(cluster.records(OUT.name).length, 0)
   await cluster.settle()
   assert.equal(
     cluster
       .records(OUT.name)
       .map(({ value }) => value)
       .join(),
-    'a+a1,a+a2,a+a2',
+    'a+a2,a+a2,a+a2',
   )
 })

@@ -2,37 +2,28 @@
  * Makes the stream of a join wait for the backlog of its table. The waiting records stay in their topic, so a wait has
  * no stored state.
  *
- * Invariant: a record that waits is joined only after the table has applied what it needs of the records that the
- * table's source topics had when it was fetched. The wait is for offsets and not for event time, so a table without a
- * backlog does not block its stream.
+ * Invariant: a record is joined only after the table has applied the records that its source topics had when the record
+ * was fetched. The wait is for offsets and not for event time, so a table without a backlog does not block its stream.
  */
+import type { Epoch } from '../operators/barriers.ts'
 import type { Scope } from '../operators/operator.ts'
 import type { BacklogEnd } from '../topology.ts'
 import type { Input } from './input.ts'
 
-/** In a continuous run, a record is live if its event time is within this age, and not before the start of the task. */
-const LIVE_AGE_MS_MAX = 3_600_000
 /** A wait is reported after this time. */
 const REPORTED_WAIT_MS = 30_000
 
 export interface WaitPlan {
   /** The input topic that waits. */
   readonly stream: string
-  /** The input topic that it waits for. */
+  /** The topic that it waits for. */
   readonly table: string
-  /** Which records wait: the first ones for the backlog at the start, those that are not live, or all. */
-  readonly records: 'first' | 'backlog' | 'all'
-  /**
-   * What they need of the backlog: all of it, or its next record, to be merged with it by event time. With `nothing`,
-   * its end is found only to count the missed rows.
-   */
-  readonly needs: 'all' | 'next' | 'nothing'
-  /**
-   * The store of a versioned table, whose backlog is needed only as far as it can have versions of the result's time.
-   */
-  readonly versions: string | undefined
-  /** How far that time can be after the record's. It is infinite after a timer. */
-  readonly delayMsMax: number
+  /** The name of the global table that reads this topic. Absent if the topic is an input of the task. */
+  readonly global?: string
+  /** Whether event time alone can send records to the join, so that the stream's watermarks wait too. */
+  readonly isDelayed: boolean
+  /** Whether changes reach the table only with the next barrier. */
+  readonly isCoalesced: boolean
 }
 
 export interface TaskWaits {
@@ -42,58 +33,81 @@ export interface TaskWaits {
 }
 
 export class TableWait {
-  readonly table: Input
+  /** Null for a global table. */
+  readonly #table: Input | null
   readonly #scope: Scope
   readonly #plan: WaitPlan
+  /** Null while no wait is in progress. */
   #end: BacklogEnd | null = null
-  /** The stream's records below this offset existed before `#end` was requested. */
+  /** The stream's records below this offset existed before the last end was requested. */
   #coveredOffset = 0
+  /** Whether the operators have received the end of the table's input. */
+  #hasTableEnded = false
+  /** The epoch in which the table has reached `#end`. */
+  #reachedIn: Epoch | null = null
   /** The wall-clock time at which the current wait is reported, or null if no record waits. */
   #reportsAtMs: number | null = null
 
-  constructor(scope: Scope, { plan, table }: { plan: WaitPlan; table: Input }) {
-    this.table = table
+  constructor(scope: Scope, { plan, table }: { plan: WaitPlan; table: Input | null }) {
+    this.#table = table
     this.#scope = scope
     this.#plan = plan
-    if (plan.records === 'first') this.#end = scope.context.backlogEndOf(table.topic)
+    if (plan.isDelayed) this.#begin()
   }
 
   /** Whether the table has not reached the end of its backlog, which may still be on its way through a repartition. */
-  get isPending(): boolean {
+  get #isPending(): boolean {
     if (this.#end === null) return false
+    const scope = this.#scope
     // A run that closes all windows emits their results after that offset.
-    const { isBounded, stopsAtMs } = this.#scope.context
-    return this.table.offset < this.#end.offset || (isBounded && stopsAtMs === null && !this.table.hasEnded)
+    if (this.#table !== null && scope.closesAtEnd && !this.#hasTableEnded) return true
+    if ((this.#table?.offset ?? 0) < this.#end.offset) return true
+    this.#reachedIn ??= scope.epoch
+    if (this.#plan.isCoalesced && scope.coalescingCount > 0 && this.#reachedIn === scope.epoch) return true
+    this.#end = null
+    return false
   }
 
   /** Whether the next record of an input must wait. It has been decoded. */
   holds(input: Input): boolean {
-    if (input.topic !== this.#plan.stream) return false
-    const isHeld = input.hasEvent && this.#mustWait(input)
+    if (input.topic !== this.#plan.stream || !(input.hasEvent || this.#plan.isDelayed)) return false
+    if (input.offset >= this.#coveredOffset) {
+      this.#coveredOffset = input.endOffset
+      this.#begin()
+    }
+    const isHeld = this.#isPending
     const { nowMs, context } = this.#scope
     this.#reportsAtMs = isHeld ? (this.#reportsAtMs ?? nowMs + REPORTED_WAIT_MS) : null
     if (isHeld && nowMs >= this.#reportsAtMs!) {
       this.#reportsAtMs = Infinity
-      context.report({ type: 'awaits-table', source: this.table.topic })
+      context.report({ type: 'awaits-table', source: this.#plan.table })
     }
     return isHeld
   }
 
-  #mustWait(input: Input): boolean {
-    const { needs, versions, delayMsMax } = this.#plan
-    const neededMs = input.peek()! + delayMsMax
-    if (versions !== undefined && neededMs < this.#scope.versions.get(versions)!.finalBeforeMs) return false
-    if (this.#needsNewEnd(input)) {
-      this.#coveredOffset = input.endOffset
-      this.#end = this.#scope.context.backlogEndOf(this.table.topic)
-    }
-    return this.isPending && (needs === 'all' || (needs === 'next' && this.table.queuedCount === 0))
+  /** Whether an input must not advance event time by being idle, or by ending. */
+  holdsTime(input: Input, isTableBusy: boolean): boolean {
+    return (
+      this.#plan.isDelayed && input.topic === this.#plan.stream && (this.#isPending || (isTableBusy && input.hasEnded))
+    )
   }
 
-  #needsNewEnd(input: Input): boolean {
-    const { records } = this.#plan
-    const { context, startedMs, nowMs } = this.#scope
-    if (records === 'first' || input.offset < this.#coveredOffset) return false
-    return records === 'all' || context.isBounded || input.peek()! < Math.max(startedMs, nowMs - LIVE_AGE_MS_MAX)
+  /** Called after an input has passed its event time to the operators. */
+  onTick(input: Input): void {
+    if (input !== this.#table || this.#hasTableEnded === input.hasEnded) return
+    this.#hasTableEnded = input.hasEnded
+    this.#scope.context.wake()
+  }
+
+  /** Called after a barrier has started. */
+  onBarrier(): void {
+    if (this.#end !== null && this.#reachedIn?.next === this.#scope.epoch) this.#scope.context.wake()
+  }
+
+  #begin(): void {
+    const { context } = this.#scope
+    const { table, global } = this.#plan
+    this.#end = global === undefined ? context.backlogEndOf(table) : context.globalEndOf(global)
+    this.#reachedIn = null
   }
 }

@@ -1,0 +1,139 @@
+/**
+ * Stops an operator whose inputs put equal keys into different partitions. A repartition uses murmur2, so a source topic
+ * beside one must do so too. Source topics alone may use any partitioner, if it is the same. They fail the check if:
+ *
+ * - a key is in different partitions of two topics, which only an instance with both tasks can see; or
+ * - one topic has too many keys in their murmur2 partitions for chance, and no others, while another topic has many
+ *   that are not. Each task can see that alone, and commits its counts in the metadata of its offset (input.ts).
+ *
+ * The tasks of an instance share one `Copartitioning`.
+ */
+import { getOrInsert } from '@ottla/base'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { partitionForKey } from '@ottla/protocol/records'
+import { withRemedy } from '../operators/errors.ts'
+import { shown } from './key-formats.ts'
+
+/** The number of distinct keys that are remembered for each topic. */
+const SAMPLED_KEYS_MAX = 10_000
+/** The counts of a partition stop here, so that they seldom change its metadata. */
+const COUNTED_KEYS_MAX = 100
+/** A topic uses murmur2 if the chance that another partitioner has placed its keys is below 2 to the minus this. */
+const CERTAIN_BITS = 30
+/** Another hash misplaces half of the keys or more. A partitioner that only pins a few keys stays below these bounds. */
+const FOREIGN_KEYS_MIN = 8
+const FOREIGN_SHARE_MIN = 0.25
+const HASH_COUNT = 2 ** 31
+const FIELD = /(?:^| )keys:(\d+),(\d+)(?= |$)/
+
+/** The source topics whose records meet in an operator. */
+export interface Copartitioned {
+  readonly topics: readonly string[]
+  /** Whether records of a repartition topic meet them there. */
+  readonly hasRepartition: boolean
+}
+
+/** The distinct keys of a partition that murmur2 would put there, and the others. */
+type Counts = [own: number, foreign: number]
+
+interface TopicKeys {
+  /** By their hash. */
+  readonly keys: Map<number, { readonly bytes: Buffer; readonly partition: number }>
+  /** By partition. A restart sees the same keys again, so the committed counts are only replaced by higher ones. */
+  readonly counts: Map<number, { seen: Counts; highest: Counts }>
+}
+
+/** The check of one input partition. */
+export interface PartitionCheck {
+  check(record: Pick<ConsumerRecord, 'key'>): void
+  fields(): string[]
+}
+
+export class Copartitioning {
+  readonly #groups: readonly Copartitioned[]
+  readonly #topics = new Map<string, TopicKeys>()
+  /** Until a key is outside its murmur2 partition, all topics agree. */
+  #hasForeignKey = false
+
+  constructor(groups: readonly Copartitioned[]) {
+    this.#groups = [...groups]
+  }
+
+  /** Returns null if the topic needs no check. `count` is its number of partitions. */
+  open(topic: string, at: { partition: number; count: number; metadata: string }): PartitionCheck | null {
+    const { partition, count } = at
+    const groups = this.#groups.filter(({ topics }) => topics.includes(topic))
+    const others = Array.from(new Set(groups.flatMap(({ topics }) => topics))).filter((other) => other !== topic)
+    const needsMurmur = groups.some(({ hasRepartition }) => hasRepartition)
+    if (count === 1 || (!needsMurmur && others.length === 0)) return null
+    const { keys, counts } = this.#keysOf(topic)
+    const [, own = 0, foreign = 0] = FIELD.exec(at.metadata) ?? []
+    const mine = getOrInsert(counts, partition, () => ({
+      seen: [0, 0] as Counts,
+      highest: [Number(own), Number(foreign)] as Counts,
+    }))
+    this.#hasForeignKey ||= mine.highest[1] > 0
+    const check = ({ key }: Pick<ConsumerRecord, 'key'>): void => {
+      if (key === null) return
+      const hash = partitionForKey(key, HASH_COUNT)
+      const isForeign = hash % count !== partition
+      if (isForeign && needsMurmur)
+        throw mismatch(
+          `murmur2, which repartitions the other input, puts this key into partition ${hash % count}`,
+          topic,
+        )
+      this.#hasForeignKey ||= isForeign
+      const isCounted = mine.seen[0] + mine.seen[1] < COUNTED_KEYS_MAX
+      if ((isCounted || keys.size < SAMPLED_KEYS_MAX) && !keys.has(hash)) {
+        keys.set(hash, { bytes: Buffer.from(key), partition })
+        if (isCounted) mine.seen[isForeign ? 1 : 0]++
+        if (mine.seen[0] + mine.seen[1] > mine.highest[0] + mine.highest[1]) mine.highest = [...mine.seen]
+      }
+      if (!this.#hasForeignKey) return
+      for (const other of others) {
+        const known = this.#keysOf(other).keys.get(hash)
+        if (known !== undefined && known.partition !== partition && known.bytes.equals(key))
+          throw mismatch(
+            `"${other}" has the key ${shown(key)} in partition ${known.partition}`,
+            isForeign ? topic : other,
+          )
+        if (isForeign) this.#compare({ murmur: other, foreign: topic, count })
+        else this.#compare({ murmur: topic, foreign: other, count })
+      }
+    }
+    return { check, fields: () => [`keys:${mine.highest}`] }
+  }
+
+  #compare({ murmur, foreign, count }: { murmur: string; foreign: string; count: number }): void {
+    const [placed, misplaced] = this.#totalsOf(murmur)
+    if (misplaced > 0 || placed * Math.log2(count) < CERTAIN_BITS) return
+    const [own, others] = this.#totalsOf(foreign)
+    if (others >= Math.max(FOREIGN_KEYS_MIN, (own + others) * FOREIGN_SHARE_MIN))
+      throw mismatch(`"${murmur}" is partitioned by murmur2, and "${foreign}" is not`, foreign)
+  }
+
+  #totalsOf(topic: string): Counts {
+    const totals: Counts = [0, 0]
+    for (const { highest } of this.#keysOf(topic).counts.values()) {
+      totals[0] += highest[0]
+      totals[1] += highest[1]
+    }
+    return totals
+  }
+
+  #keysOf(topic: string): TopicKeys {
+    return getOrInsert(this.#topics, topic, newTopicKeys)
+  }
+}
+
+function newTopicKeys(): TopicKeys {
+  return { keys: new Map(), counts: new Map() }
+}
+
+function mismatch(evidence: string, topic: string): Error {
+  return withRemedy(
+    new Error(`Equal keys of the inputs are in different partitions, so they cannot meet: ${evidence}`),
+    `The producers of "${topic}" use another partitioner, as librdkafka does without partitioner=murmur2_random, or the topic has gained partitions. ` +
+      'Call repartition() on its stream, and reset the application. For a table, use stream(topic, { tombstones: true }).repartition().toTable()',
+  )
+}
