@@ -63,8 +63,7 @@ async function versionIn(root: string, { brokers, stateDirectory }: { brokers: s
 
 test('open windows, stored records and offsets pass between 0.3.0 and this version in both directions', async () => {
   using directory = new TempDirectory('streams-state')
-  // The results have timestamps of 1970, so the first retention check would delete them.
-  const args = ['--set', 'group.initial.rebalance.delay.ms=0', '--set', 'log.retention.ms=-1']
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
   const release = await releaseRoot()
   const brokers = broker.bootstrap

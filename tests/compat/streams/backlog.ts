@@ -18,8 +18,6 @@ const PLACES = 100
 const STEP_MS = 10_000
 const JOB_MS_MAX = 900_000
 const BATCH_RECORDS = 10_000
-/** This join misses rows, so that the cost of counting them is measured. */
-const COUNTING_JOIN = 'changing-table-join'
 
 /** Each `user` has ten events, so the users grow with the backlog. */
 type Event = { readonly ms: number; readonly place: string; readonly user: number }
@@ -49,8 +47,10 @@ const OPERATORS: Readonly<Record<string, Define>> = {
       onTimer: ({ emit }) => emit(null as never),
     }),
   'grouped-table': (events) => events.keyBy(user).toTable('users').groupBy(place).count('it').updates(),
-  'table-join': (events, rows) => events.join('it', rows().keyBy(user).toTable('rows'), { on: user, combine }),
-  [COUNTING_JOIN]: (events, rows) => events.leftJoin('it', rows().keyBy(place).toTable('rows'), { on: place, combine }),
+  'table-join': (events, rows) =>
+    events.join('it', rows().keyBy(user).toTable('rows'), { on: user, loadTableFirst: true, combine }),
+  'changing-table-join': (events, rows) =>
+    events.leftJoin('it', rows().keyBy(place).toTable('rows'), { on: place, combine }),
   'history-join': (events, rows) =>
     events.join('it', rows().keyBy(place).toTable('rows', { history: '1d' }), { on: place, combine }),
   'stream-join': (events, rows) =>
@@ -102,8 +102,7 @@ async function runJob(operator: string, { brokers, count }: { brokers: string; c
     until: 'end',
     transactionTimeoutMs: 60_000,
   })
-  if ((dropped.length > 0 && operator !== COUNTING_JOIN) || results === 0)
-    throw new Error(`${results} results, and dropped ${JSON.stringify(dropped)}`)
+  if (dropped.length > 0 || results === 0) throw new Error(`${results} results, and dropped ${JSON.stringify(dropped)}`)
   const used = process.cpuUsage(before)
   console.log(
     JSON.stringify({ seconds: (used.user + used.system) / 1e6, mebibytes: process.resourceUsage().maxRSS >> 10 }),

@@ -1,7 +1,7 @@
 /** Words the warnings about records that are missing from the results, with their remedies. Pure. */
 import type { MissType, TaskEvent } from '../topology.ts'
 
-export type DroppedType = Exclude<TaskEvent['type'], 'stalled'> | MissType | 'past-retention'
+export type DroppedType = Exclude<TaskEvent['type'], 'stalled'> | MissType
 
 export interface Dropped {
   readonly type: DroppedType
@@ -9,8 +9,6 @@ export interface Dropped {
   count: number
   /** How far the records were behind the watermark, at most. Only for late records. */
   behindMsMax: number
-  /** Replaces the usual remedy. */
-  readonly advice?: string | undefined
 }
 
 export function isMiss(type: string): type is MissType {
@@ -23,7 +21,7 @@ const UNITS = [
   ['m', 60_000],
 ] as const
 
-export function describeDropped({ type, source, count, behindMsMax, advice }: Dropped): string {
+export function describeDropped({ type, source, count, behindMsMax }: Dropped): string {
   const isOne = count === 1
   const counted = (noun: string): string => (isOne ? `A ${noun}` : `${count.toLocaleString('en-US')} ${noun}s`)
   const records = counted('record')
@@ -57,8 +55,6 @@ export function describeDropped({ type, source, count, behindMsMax, advice }: Dr
         `${records} of "${source}" ${have} an event time far in the future, and ${were} processed without advancing event time. ` +
         'To divert such records, consume failed() or undecodable() of the input. To accept them, raise futureTolerance'
       )
-    case 'past-retention':
-      return `${counted('result')} for "${source}" ${have} an event time that is older than the topic's retention, so the broker may delete ${isOne ? 'it' : 'them'} at once. ${advice}`
   }
 }
 

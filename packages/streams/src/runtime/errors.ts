@@ -5,7 +5,7 @@ import { isError, recognizeAcrossCopies } from '@ottla/base'
 
 /**
  * - `missing-topic`: a source or sink topic does not exist.
- * - `invalid-topic`: an internal topic has the wrong partition count or cleanup policy, or a stateful input has gained partitions.
+ * - `invalid-topic`: an internal topic has the wrong partition count or cleanup policy, a stateful input has gained partitions, or a sink would delete results at once.
  * - `incompatible-state`: the topology would lose or misread stored state.
  * - `lost-state`: a changelog or the group's offsets were deleted.
  * - `stale-state`: a state store has missed the records that were processed while the topology did not use it.

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listOffsets } from '@ottla/client'
-import { createPartitions } from '@ottla/client/admin'
+import { createPartitions, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { StreamsApp, type StreamsAppOptions, tumbling } from '../index.ts'
 import { CombinedTime } from '../operators/combined-time.ts'
-import { LEFT, OUT, RIGHT } from '../testing/app-fixture.ts'
+import { LEFT, OUT, RIGHT, textTopic } from '../testing/app-fixture.ts'
 import { COUNTS, openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 
 const YEAR_MS = 365 * 86_400_000
@@ -245,19 +245,31 @@ test('an instance sends the watermarks of all its tasks in one record a second f
     assert.ok(end!.offset > 10 && end!.offset <= 2 * 11, `${end!.offset} offsets`)
   }))
 
-test('warns about results that are past the retention of their topic, and counts them', () =>
-  RuntimeFixture.run(async (fixture) => {
-    const app = new StreamsApp({ id: 'app' })
-    app.stream(WORDS, { time: (days) => fixture.broker.time.wallMs() - Number(days) * 86_400_000 }).to(COUNTS)
-    await fixture.send(['1', '30', '31'])
-    const { dropped } = await app.run({ ...fixture.options(), until: 'end' })
-    assert.deepEqual(dropped, [{ type: 'past-retention', source: 'counts', count: 2 }])
-    const warnings = fixture.events.filter(({ level }) => level === 'warn')
-    assert.deepEqual(
-      warnings.map(({ message }) => /or raise retention.ms/.test(message)),
-      [true],
-    )
-  }))
+for (const [rule, basis, until, ages, isRefused] of [
+  ['writes old results if retention counts from the append', 'append', 'end', '30 31', false],
+  ['writes results that are within the retention', 'timestamp', 'end', '0 6', false],
+  ['stops at an old result that its topic would delete', 'timestamp', 'end', '1 30', true],
+  ['stops at a backlog that its topic would delete', 'timestamp', undefined, '30 31', true],
+  ['writes an old result among live ones', 'timestamp', undefined, '0 30', false],
+] as const)
+  test(`a ${until === undefined ? 'continuous run' : 'batch job'} ${rule}`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const sink = textTopic('sink')
+      await createTopics(fixture.client, [{ name: sink.name, configs: { 'retention.time.basis': basis } }])
+      const app = new StreamsApp({ id: 'app' })
+      app.stream(WORDS, { time: (days) => fixture.broker.time.wallMs() - Number(days) * 86_400_000 }).to(sink)
+      if (until !== undefined) await fixture.send(ages.split(' '))
+      await using running = await app.start({ ...fixture.options(), ...(until && { until }) })
+      const outcome = running.closed.then(() => 'closed', String)
+      for (const age of ages.split(' ')) {
+        if (until === undefined) await fixture.send([age])
+        await fixture.broker.time.sleep(1000)
+      }
+      await running.close()
+      assert.match(await outcome, isRefused ? /"sink" would delete a result.* raise retention.ms/ : /^closed$/)
+      const [end] = await listOffsets(fixture.client, [{ topic: sink.name, partition: 0, at: 'end' }])
+      assert.equal(end!.offset === 0, isRefused)
+    }))
 
 test('a join with "on" sees the rows that existed when the application started', () =>
   RuntimeFixture.run(async (fixture) => {

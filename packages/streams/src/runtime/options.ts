@@ -134,7 +134,7 @@ export type StreamsEventData =
   | { readonly type: 'stalled'; readonly source: string }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | {
-      readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'past-retention'
+      readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed'
       readonly source: string
     }
 
@@ -164,7 +164,7 @@ export interface StreamsMetrics {
   readonly cacheBytes: number
   /**
    * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`,
-   * `future` (the event time was ignored), `past-retention` (a result that its topic may delete at once), `past-history`
+   * `future` (the event time was ignored), `past-history`
    * (a join's table no longer had the row of a record's time) and `late-row` (that row was written after the record). The
    * counts include work that was rolled back.
    */

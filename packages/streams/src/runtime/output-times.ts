@@ -2,10 +2,11 @@
  * Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones,
  * and has limits.
  */
-import { DAY_MS } from '@ottla/base/time'
+import { formatIsoTime } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { InstanceContext } from './context.ts'
+import { StreamsError } from './errors.ts'
 import { type Retention, retentionOf } from './retention.ts'
 import { refusalOf } from './topic-limits.ts'
 
@@ -14,8 +15,6 @@ import { refusalOf } from './topic-limits.ts'
  * for clock skew.
  */
 const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
-/** Kafka's default, which is assumed if the application may not describe a topic. */
-const DEFAULT_RETENTION_MS = 7 * DAY_MS
 
 export class OutputTimes {
   readonly #context: InstanceContext
@@ -26,6 +25,8 @@ export class OutputTimes {
    * The sinks that the application may not describe. They are not requested again, because the broker logs each denial.
    */
   readonly #denied = new Set<string>()
+  /** The highest timestamp that each sink has been sent. */
+  readonly #newestMs = new Map<string, number>()
 
   constructor(context: InstanceContext) {
     this.#context = context
@@ -48,10 +49,7 @@ export class OutputTimes {
         const configs = new Map(entries.map((entry) => [entry.name, entry.value]))
         this.#configs.set(name, configs)
         this.#retentions.set(name, retentionOf(configs))
-      } else if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
-        this.#denied.add(name)
-        this.#retentions.set(name, assumedRetention())
-      }
+      } else if (error.error === 'TOPIC_AUTHORIZATION_FAILED') this.#denied.add(name)
     }
   }
 
@@ -73,32 +71,34 @@ export class OutputTimes {
   }
 
   /**
-   * Replaces a timestamp that is too far in the future by the current time, and reports the records that are already
-   * past their topic's retention. A run with `until: 'end'` closes future windows, so it writes no future timestamp at
-   * all.
+   * Replaces a timestamp that is too far in the future by the current time. A run with `until: 'end'` closes future
+   * windows, so it writes no future timestamp at all. Throws if a topic would delete results at once.
    */
   check(outputs: ReadonlyMap<string, ProducerRecord[]>): void {
-    const { client, topology } = this.#context
+    const { client, topology, settings } = this.#context
     const nowMs = client.ports.clock.wallMs()
     const latestMs = this.#latestMs(nowMs)
     for (const topic of topology.sinkTopics) {
       const records = outputs.get(topic) ?? []
-      const { retentionMs = Infinity, advice } = this.#retentions.get(topic) ?? {}
-      let count = 0
+      let oldestMs = Infinity
+      let newestMs = this.#newestMs.get(topic) ?? -Infinity
       for (let index = 0; index < records.length; index++) {
         const { timestampMs = nowMs } = records[index]!
         if (timestampMs > latestMs) records[index] = { ...records[index]!, timestampMs: nowMs }
-        else if (timestampMs < nowMs - retentionMs) count++
+        oldestMs = Math.min(oldestMs, timestampMs)
+        newestMs = Math.max(newestMs, Math.min(timestampMs, nowMs))
       }
-      if (count > 0) this.#context.count({ type: 'past-retention', source: topic, count, behindMsMax: 0, advice })
+      this.#newestMs.set(topic, newestMs)
+      // A segment expires by its newest record, so an old result among live ones is kept, and must not stop them.
+      if (records.length > 0)
+        this.#checkAge(topic, { timeMs: settings.until === undefined ? newestMs : oldestMs, nowMs })
     }
   }
-}
 
-function assumedRetention(): Retention {
-  const remedy = 'Set retention.time.basis=append on the topic (Ottla only), or raise retention.ms'
-  return {
-    retentionMs: DEFAULT_RETENTION_MS,
-    advice: `${remedy}. Seven days are assumed, because DescribeConfigs on the topic is denied`,
+  #checkAge(topic: string, { timeMs, nowMs }: { timeMs: number; nowMs: number }): void {
+    const retention = this.#retentions.get(topic) ?? null
+    if (retention === null || timeMs >= nowMs - retention.retentionMs) return
+    const text = `The topic "${topic}" would delete a result of ${formatIsoTime(timeMs)} at once, because it counts retention from the timestamp`
+    throw new StreamsError('invalid-topic', `${text}. ${retention.advice}, and start again`)
   }
 }

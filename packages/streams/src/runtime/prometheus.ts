@@ -36,7 +36,7 @@ export function prometheusText(application: string, metrics: StreamsMetrics): st
     ...COUNTERS.map(([name, field, help]) => write(name, help, [[{}, metrics[field]]])),
     write(
       'dropped_records_total',
-      'Records that were late, undecodable, skipped, failed, far in the future or past retention.',
+      'Records that were late, undecodable, skipped, failed or far in the future.',
       samplesOf(dropped.filter(({ type }) => !isMiss(type))),
     ),
     write(
