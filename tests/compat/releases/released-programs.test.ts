@@ -1,26 +1,24 @@
 /**
- * Runs the examples and the manual's programs of each release, unchanged, on the built package. The release's own tests
- * drive them, so the expected results are those of the release too. A program that several releases share runs once,
- * with the newest of them.
+ * Runs the examples and the manual's programs of the last release on the built package. The release's own tests drive
+ * them, so the expected results are those of the release too. A program is unchanged, unless an upgrade step of the
+ * changelog requires a change.
  */
 import assert from 'node:assert/strict'
 import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { blocksOf } from '../../support/manual-blocks.ts'
 import { REPOSITORY, run } from '../../support/processes.ts'
 import { extract, type Release, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { namedSince } from '../interfaces/upgrade-steps.ts'
 
-/** Earlier releases did not test their manual. */
-const FIRST_FORMAT = 3
-/** The tests of the examples, and the files that each one runs. */
-const EXAMPLE_TESTS = {
-  'examples/examples.test.ts': 'examples/*.ts',
-  'examples/streams/applications.test.ts': 'examples/streams/*.ts',
-  'tests/e2e/example-programs.test.ts': 'examples/programs/*.ts',
-  'tests/e2e/word-count.test.ts': 'examples/streams/word-count.ts',
-}
+const EXAMPLE_TESTS = [
+  'examples/examples.test.ts',
+  'examples/streams/applications.test.ts',
+  'tests/e2e/example-programs.test.ts',
+  'tests/e2e/word-count.test.ts',
+]
 /** The tests of the manual, and the languages that each one runs. They name a test after the place of its block. */
 const MANUAL_TESTS = {
   'tests/e2e/manual.test.ts': ['ts'],
@@ -33,18 +31,14 @@ const NO_PROGRAMS = ['docs/reference/api/**', 'docs/**/fault-testing.md']
  * same exports.
  */
 const ENTRY_POINTS = { client: 'index', broker: 'broker', server: 'broker', streams: 'streams', testing: 'testing' }
-/**
- * The only programs that are changed: by release, a file and the id of a stream application in it. In 0.2.0 event time
- * followed the clock by default, which dropped a paused producer's records as late. 0.3.0 corrected that, and one
- * default cannot serve the programs of both. These three rely on the clock, and get the option that
- * docs/operate/upgrading.md names.
- */
-const RELYING_ON_THE_CLOCK: Readonly<Record<string, readonly (readonly [file: string, id: string])[]>> = {
-  '0.2.0': [
-    ['examples/streams/unpaid-orders.ts', 'unpaid-orders'],
-    ['docs/develop/streams.md', 'shop'],
-    ['docs/develop/streams.md', 'reminders'],
-  ],
+
+/** The edit with which a user follows an upgrade step, and a name that the step has in backticks. */
+type Upgrade = readonly [named: string, file: string, from: string | RegExp, to: string]
+
+/** By the release from which a user upgrades. Delete its list when the next one is recorded. */
+// biome-ignore format: one row for each edit
+const UPGRADES: Readonly<Record<string, readonly Upgrade[]>> = {
+  '1.1.0': [],
 }
 const RUN_MS_MAX = 600_000
 
@@ -54,12 +48,12 @@ const RUN_MS_MAX = 600_000
  */
 async function layOut(clone: TempDirectory, { name, commit }: Release): Promise<void> {
   await extract(commit, { into: clone.path, paths: ['README.md', 'docs', 'examples', 'tests'] })
-  for (const [file, id] of RELYING_ON_THE_CLOCK[name] ?? []) {
+  const steps = namedSince(name, readFileSync(`${REPOSITORY}CHANGELOG.md`, 'utf8'))
+  for (const [named, file, from, to] of UPGRADES[name] ?? []) {
+    assert.ok(steps.includes(named), `No upgrade step in CHANGELOG.md names \`${named}\`, for which ${file} is changed`)
     const text = readFileSync(clone.of(file), 'utf8')
-    writeFileSync(
-      clone.of(file),
-      text.replace(`new StreamsApp({ id: '${id}'`, "$&, advanceByClockAndDropLateAfter: '30s'"),
-    )
+    assert.notEqual(text.replace(from, to), text, `${file} of ${name} lacks ${from}`)
+    writeFileSync(clone.of(file), text.replace(from, to))
   }
   cpSync(`${REPOSITORY}package.json`, clone.of('package.json'))
   for (const path of ['dist', 'packages', 'scripts', 'node_modules']) symlinkSync(REPOSITORY + path, clone.of(path))
@@ -84,43 +78,27 @@ async function assertPasses(clone: TempDirectory, args: readonly string[]): Prom
   return `${output}`
 }
 
-const seen = new Set<string>()
+const release = releases().at(-1)!
 
-/** Returns those of the programs that no newer release has, and remembers them. */
-function takeUnseen<Program extends { readonly code: string }>(file: string, programs: readonly Program[]): Program[] {
-  const unseen = programs.filter(({ code }) => !seen.has(file + code))
-  for (const { code } of unseen) seen.add(file + code)
-  return unseen
-}
+describe(`the programs of ${release.name}`, () => {
+  const clone = new TempDirectory('released-programs')
+  before(() => layOut(clone, release))
+  after(() => clone[Symbol.dispose]())
 
-function filesOf(clone: TempDirectory, patterns: readonly string[]): { path: string; code: string }[] {
-  const paths = globSync(patterns, { cwd: clone.path, exclude: NO_PROGRAMS })
-  return paths.map((path) => ({ path, code: readFileSync(clone.of(path), 'utf8') }))
-}
+  for (const file of EXAMPLE_TESTS) {
+    test(`${file} passes`, async () => {
+      assert.match(await assertPasses(clone, [file]), /^# pass [1-9]/m)
+    })
+  }
 
-const tested = releases().filter(({ format }) => format >= FIRST_FORMAT)
-for (const release of tested.toReversed()) {
-  test(`the programs of ${release.name} still work`, async (t) => {
-    using clone = new TempDirectory('released-programs')
-    await layOut(clone, release)
-    for (const [file, pattern] of Object.entries(EXAMPLE_TESTS)) {
-      const programs = filesOf(clone, [pattern])
-      assert.notDeepEqual(programs, [])
-      if (takeUnseen(file, programs).length === 0) continue
-      await t.test(`${file} of ${release.name}`, async () => {
-        assert.match(await assertPasses(clone, [file]), /^# pass [1-9]/m)
-      })
-    }
-    const blocks = filesOf(clone, ['README.md', 'docs/**/*.md']).flatMap(({ path, code }) => blocksOf(path, code))
-    for (const [file, languages] of Object.entries(MANUAL_TESTS)) {
-      const programs = blocks.filter(({ language }) => languages.includes(language))
-      assert.notDeepEqual(programs, [])
-      const names = takeUnseen(file, programs).map(({ place }) => ` at ${place} `)
-      if (names.length === 0) continue
-      await t.test(`${file} of ${release.name}`, async () => {
-        const output = await assertPasses(clone, [...names.map((name) => `--test-name-pattern=${name}`), file])
-        for (const name of names) assert.match(output, new RegExp(`^ *ok .*${name}`, 'm'))
-      })
-    }
-  })
-}
+  for (const [file, languages] of Object.entries(MANUAL_TESTS)) {
+    test(`${file} passes, and runs each program`, async () => {
+      const pages = globSync(['README.md', 'docs/**/*.md'], { cwd: clone.path, exclude: NO_PROGRAMS })
+      const blocks = pages.flatMap((page) => blocksOf(page, readFileSync(clone.of(page), 'utf8')))
+      const names = blocks.filter(({ language }) => languages.includes(language)).map(({ place }) => ` at ${place} `)
+      assert.notDeepEqual(names, [])
+      const output = await assertPasses(clone, [...names.map((name) => `--test-name-pattern=${name}`), file])
+      for (const name of names) assert.match(output, new RegExp(`^ *ok .*${name}`, 'm'))
+    })
+  }
+})

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProtocolError } from '@ottla/protocol'
+import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import * as admin from '../admin.ts'
 import type { Client } from '../client.ts'
 import { aclOf, onTwoBrokers } from '../testing/two-brokers.ts'
@@ -91,5 +93,38 @@ test(
       (await failureOf(admin.deleteTopics(client, [...names]))).message.split('\n')
     assert.equal((await linesFor('abcde')).length, 5)
     assert.deepEqual((await linesFor('abcdefg')).slice(5), ['2 more failed: see outcomes'])
+  }),
+)
+
+test(
+  'a failed change of quotas is found by its entity, in whatever order the broker responds',
+  onTwoBrokers(async ({ client, faults }) => {
+    faults.on(AlterClientQuotas, async (_request, send) => {
+      const response = await send()
+      const entries = response.entries.map((entry) => ({ ...entry, entity: entry.entity.toReversed() }))
+      return { ...response, entries: entries.toReversed() }
+    })
+    const changes = [1, -1].map((rate) => ({
+      entity: { user: 'ann', 'client-id': `c${rate}` },
+      values: { producer_byte_rate: rate },
+    }))
+    const { outcomes } = await failureOf(admin.alterQuotas(client, changes))
+    assert.deepEqual(
+      outcomes.map(({ entity, error }) => `${entity!['client-id']} ${error?.error}`),
+      ['c1 undefined', 'c-1 INVALID_REQUEST'],
+    )
+  }),
+)
+
+test(
+  'updateFeatures rejects if a broker reports a failure only for the feature',
+  onTwoBrokers(async ({ client, faults }) => {
+    faults.on(UpdateFeatures, async (_request, send) => {
+      const { errorCode, errorMessage, ...rest } = await send()
+      return { ...rest, errorCode: 0, errorMessage: null, results: [{ feature: 'unknown', errorCode, errorMessage }] }
+    })
+    await assert.rejects(admin.updateFeatures(client, [{ name: 'unknown', level: 1 }]), {
+      error: 'INVALID_UPDATE_VERSION',
+    })
   }),
 )

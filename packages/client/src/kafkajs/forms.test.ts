@@ -88,3 +88,12 @@ test('numbers and flags may be given as strings', () => {
   })
   assert.deepEqual(producerOptions({ allowAutoTopicCreation: 'true' }), { autoCreateTopics: true })
 })
+
+test("Node's TLS options are passed to Node, and the others are left for the client to check", () => {
+  const ssl = { servername: 'kafka', minVersion: 'TLSv1.3', cA: 'pem', rejectUnauthorized: false }
+  assert.deepEqual(clientOptions({ ssl }).ssl, {
+    cA: 'pem',
+    rejectUnauthorized: false,
+    nodeOptions: { servername: 'kafka', minVersion: 'TLSv1.3' },
+  })
+})
