@@ -168,3 +168,58 @@ test('recognizes a masked field in alternative path syntaxes such as JSONPath', 
   }
   assert.equal(new Masks({ hidden: ['*'], shown: [] }).applied('{"a":1}', 'value').text, '{"a":"•••"}')
 })
+
+test('a path holds through the names that an encoding puts into it', () => {
+  const hex = (text: string) => `0x${Buffer.from(text).toString('hex')}`
+  for (const form of [
+    '{"card":{"Virtual":{"number":X,"cvc":1}}}',
+    '{"card":{"com.shop.Virtual":{"number":X}}}',
+    '{"card":{"array":[{"Card":{"number":X}}]}}',
+    '{"card":{"label":"a","plastic":{"number":X}}}',
+    '{"card":{"visa":{"number":X},"amex":{"number":X}}}',
+    '{"card":{"struct_value":{"fields":{"number":X}}}}',
+    '{"card":{"[shop.number]":X}}',
+    '{"shop.Card":{"number":X}}',
+    '[{"value":{"number":X},"key":"card"},{"key":"order","value":{"number":1}}]',
+    '[{"name":"card","value":{"number":X}}]',
+    '[{"card":{"number":X,"bank":{"number":1}}},{"card":{"bank":{"number":X}}},{"card":{"number":X,"bank":{"number":1}}}]',
+    '{"name":{"string":"password"},"value":X}',
+    '{"name":{"string":"password","other":X},"value":1}',
+    '{"detail":{"type_url":"a/shop.Login","value":X},"b":{"value":1}}',
+    '{"detail":{"typeUrl":"a/shop.Login","value":X}}',
+    '{"order":{"number":1},"number":1,"card":"visa","digest":"0x01ff"}',
+  ])
+    assert.equal(hide.json(form.replaceAll('X', '"x"')), form.replaceAll('X', '"•••"'))
+  const rows: [string, string][] = [
+    ['{"card":{"string":"{\\"number\\":1}"}}', '{"card":{"string":"{\\"number\\":\\"•••\\"}"}}'],
+    ['{"card":{"number":null,"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
+    ['{"card":{"number":{"a":1},"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
+    ['{"card":"0x0e34"}', '{"card":"•••"}'],
+    [`{"a":"${hex('\0{"Password":1}')}"}`, '{"a":"•••"}'],
+  ]
+  for (const [text, expected] of rows) assert.equal(hide.json(text), expected)
+})
+
+test("a name holds in each of Protobuf's spellings", () => {
+  const text = '{"card_number":1,"cardNumber":1,"card-number":1,"_card_number":1,"card":1}'
+  for (const hidden of ['card_number', 'cardNumber'])
+    assert.equal(
+      new Masks({ hidden: [hidden], shown: [] }).json(text),
+      text.replace(/(?<=[^_]card.?number":)1/gi, '"•••"'),
+    )
+  const ids = new Masks({ hidden: ['*_id', '*Key'], shown: [] })
+  assert.equal(ids.json('{"userId":1,"paid":1,"api_key":1}'), '{"userId":"•••","paid":1,"api_key":"•••"}')
+})
+
+test('the name of a branch is not taken for a shown field', () => {
+  const rows: [string, string][] = [
+    ['{"billing":{"Address":{"city":"c"}}}', '{"billing":"•••"}'],
+    ['{"billing":{"Address":{"id":1,"city":"c"}}}', '{"billing":{"Address":{"id":1,"city":"•••"}}}'],
+    ['{"billing":{"Address":{"city":"c"},"Id":1}}', '{"billing":{"Address":{"city":"c"},"Id":1}}'],
+    ['{"billing":{"address":{"city":"c"}}}', '{"billing":{"address":{"city":"c"}}}'],
+    ['{"Address":{"city":"c"}}', '{"Address":{"city":"c"}}'],
+  ]
+  for (const [text, expected] of rows) assert.equal(show.json(text), expected)
+  const text = rows[0]![0]
+  assert.equal(new Masks({ hidden: [], shown: ['billing.Address'] }).json(text), text)
+})

@@ -8,9 +8,11 @@
  * syntaxes to recognize them all.
  *
  * JSON may contain a field's name as a sibling of its value: `{"name":"password","value":"x"}`. All sibling values are
- * then masked.
+ * then masked. hidden-paths.ts matches a path whatever names the encoding has added to it.
  */
 import { getOrInsert, matchesWildcards } from '@ottla/base'
+import { HEX_BYTES } from '@ottla/schemas/display'
+import { HiddenPaths, type Progress, type Rest, unfinished } from './hidden-paths.ts'
 
 export interface MaskRules {
   /** Names or paths, such as `password`, `*secret*` or `card.number`. They apply at every depth. */
@@ -61,43 +63,52 @@ const SURROUNDING_PUNCTUATION = /^[^\p{L}\p{M}\p{N}_]+|[^\p{L}\p{M}\p{N}_]+$/gu
 /** The maximum token length of a field name that appears as a value, even if each of its characters is escaped. */
 const TOKEN_LENGTH_MAX = 1_202
 
+/** The members in which Avro's JSON encoding and Protobuf's Value wrap a string. */
+const STRING_WRAPPER = /^\s*"string(?:_value|Value)?"/
+const NO_MEMBERS: Members = { count: 0, plain: new Map() }
+
+/** What is known about an object before its members are masked. */
+interface Members {
+  count: number
+  /** The tokens of the values that are neither objects, arrays nor null, by name. */
+  readonly plain: Map<string, string>
+}
+
 type Path = readonly string[]
 type Pattern = (path: Path) => boolean
 
 /** The position of a value in a JSON document. The rules are evaluated once for all values with the same path. */
 class PathState {
   /**
-   * The trailing segments of the value's path, up to the length of the longest rule. For the root, this is the root's
-   * name.
+   * The trailing segments of the value's path, up to the length of the longest shown path. For the root, this is the
+   * root's name.
    */
   readonly path: Path
   readonly isRoot: boolean
   /** Whether an enclosing field is shown with all its contents. */
   readonly isShown: boolean
+  readonly progress: Progress
   /** Whether a scalar value at this position is masked. Null until it is first computed. */
   isHidden: boolean | null = null
-  /** The positions of fields, by name, and of array elements. */
-  readonly #fields = new Map<string, PathState>()
-  #element: PathState | null = null
+  /** The positions of fields, by name, and that of array elements, by null. */
+  readonly children = new Map<string | null, PathState>()
 
-  constructor(path: Path, { isRoot, isShown }: { readonly isRoot: boolean; readonly isShown: boolean }) {
+  constructor(path: Path, { isRoot, isShown, progress }: Pick<PathState, 'isRoot' | 'isShown' | 'progress'>) {
     this.path = path
     this.isRoot = isRoot
     this.isShown = isShown
+    this.progress = progress
   }
+}
 
-  /**
-   * Returns the position of a child. `name` is the field name, or null for an array element, which has the same path as
-   * its array.
-   */
-  within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): PathState {
-    const make = (path: Path): PathState => new PathState(path, { isRoot: false, isShown })
-    if (name === null) {
-      this.#element ??= make(this.path)
-      return this.#element
-    }
-    return getOrInsert(this.#fields, name, () => make([...this.path, name].slice(-namesMax)))
-  }
+/** An object or array that is being masked. */
+interface Container {
+  readonly state: PathState
+  readonly isShown: boolean
+  readonly isObject: boolean
+  readonly members: Members
+  /** The masked paths that may skip a member. */
+  readonly passing: readonly Rest[]
 }
 
 /**
@@ -107,24 +118,29 @@ class PathState {
 type Named = Map<number, 'one' | 'some'>
 
 export class Masks {
-  readonly #hidden: readonly Pattern[]
+  readonly #hidden: HiddenPaths
+  readonly #hiddenCount: number
+  /** The last name of each shown path, as it is written. */
+  readonly #shownNames: ReadonlySet<string>
   readonly #shown: readonly Pattern[]
   /**
    * The last segment of each masked path. Only this segment is matched in non-JSON text, where the enclosing object of
    * a field may not be apparent.
    */
   readonly #hiddenWords: readonly HiddenWord[]
-  /** The number of path segments in the longest rule. */
+  /** The number of path segments in the longest shown path. */
   readonly #namesMax: number
   /** The remaining token budget for the current text. */
   #budget = { tokens: TOKENS_MAX }
 
   constructor({ hidden: named, shown }: MaskRules) {
     const hidden = named.flatMap(formsOf)
-    this.#hidden = hidden.map(patternOf)
+    this.#hidden = new HiddenPaths(hidden)
+    this.#hiddenCount = hidden.length
+    this.#shownNames = new Set(shown.map((path) => path.slice(path.lastIndexOf('.') + 1)))
     this.#shown = shown.map(patternOf)
     this.#hiddenWords = hidden.flatMap(hiddenWordOf)
-    this.#namesMax = Math.max(...[...hidden, ...shown].map((path) => path.split('.').length))
+    this.#namesMax = Math.max(1, ...shown.map((path) => path.split('.').length))
   }
 
   /** Returns null if there are no rules, so that masking costs nothing. */
@@ -151,8 +167,9 @@ export class Masks {
   #appliedTo(text: string, name: string): { readonly text: string; readonly masked: boolean } {
     const json = /^\s*[{["]/.test(text) ? this.json(text, name) : null
     if (json !== null) return { text: json, masked: json !== text }
-    if (this.#hides(rootOf(name))) return { text: MASK_TEXT, masked: true }
-    const shown = this.#inText(text, name)
+    const root = this.#rootOf(name)
+    if (this.#hides(root)) return { text: MASK_TEXT, masked: true }
+    const shown = this.#inText(text, root)
     return { text: shown, masked: shown !== text }
   }
 
@@ -168,15 +185,27 @@ export class Masks {
    * Masks non-JSON text, including any JSON in it, because applications embed JSON in strings and after other text, as
    * in a log line.
    */
-  #inText(text: string, name: string): string {
-    if (LIKE_JSON.test(text)) return this.json(text, name) ?? MASK_TEXT
+  #inText(text: string, { path, progress }: PathState): string {
+    if (HEX_BYTES.test(text)) return this.#mayHoldHidden(text, progress) ? MASK_TEXT : text
+    const root = (): PathState => new PathState(path.slice(-1), { isRoot: true, isShown: false, progress })
+    if (LIKE_JSON.test(text)) return this.#json(text, root()) ?? MASK_TEXT
     const at = text.indexOf('{')
     if (at < 0 || !PAIR.test(text.slice(at))) {
       const word = this.#hiddenWordIn(text)
       return word === null || isAlone(word, text) ? text : MASK_TEXT
     }
-    const json = this.json(text.slice(at), name)
+    const json = this.#json(text.slice(at), root())
     return json === null || this.#hiddenWordIn(text.slice(0, at)) !== null ? MASK_TEXT : `${text.slice(0, at)}${json}`
+  }
+
+  /** Bytes may be a serialized record, in which a masked path continues, or which has a masked name. */
+  #mayHoldHidden(hex: string, { begun }: Progress): boolean {
+    const text = Buffer.from(hex.slice(2), 'hex').toString().toLowerCase()
+    return begun.length > 0 || this.#hiddenWords.some(({ part }) => text.includes(part))
+  }
+
+  #rootOf(name: string): PathState {
+    return new PathState([name], { isRoot: true, isShown: false, progress: this.#hidden.at(name, []) })
   }
 
   /** Returns a masked name that occurs in the text, or null if there is none. */
@@ -193,9 +222,13 @@ export class Masks {
 
   /** Masks a JSON text. Returns null if the text is not JSON. */
   json(text: string, name = ''): string | null {
+    return this.#json(text, this.#rootOf(name))
+  }
+
+  #json(text: string, root: PathState): string | null {
     try {
       const tokens = new Tokens(text, this.#budget)
-      const masked = this.#value(tokens, rootOf(name))
+      const masked = this.#value(tokens, root)
       return masked === null || !tokens.isAtEnd ? null : `${masked}${text.slice(text.trimEnd().length)}`
     } catch (error) {
       // A RangeError is a stack overflow caused by deeply nested JSON.
@@ -205,33 +238,22 @@ export class Masks {
   }
 
   #hides(state: PathState): boolean {
-    const { path, isShown } = state
-    state.isHidden ??= this.#isNamed(path) || (this.#shown.length > 0 && !isShown && !this.#isOpen(path))
+    const { path, isShown, progress } = state
+    state.isHidden ??= progress.isNamed || (this.#shown.length > 0 && !isShown && !this.#isOpen(path))
     return state.isHidden
   }
 
   /** A fast pre-check of whether a field name may be masked. It rules out most names. */
   #mayBeHidden(lower: string): boolean {
-    return this.#hiddenWords.length < this.#hidden.length || this.#hiddenWords.some(({ part }) => lower.includes(part))
-  }
-
-  #isNamed(path: Path): boolean {
-    if (this.#hidden.some((matches) => matches(path))) return true
-    // Some applications use a dotted path as a field name.
-    const names = path.at(-1)!.split('.')
-    if (names.length === 1) return false
-    const all = [...path.slice(0, -1), ...names]
-    return names.some((_, i) => {
-      const end = path.length + i
-      return this.#hidden.some((matches) => matches(all.slice(Math.max(0, end - this.#namesMax), end)))
-    })
+    return this.#hiddenWords.length < this.#hiddenCount || this.#hiddenWords.some(({ part }) => lower.includes(part))
   }
 
   #isOpen(path: Path): boolean {
     return this.#shown.some((matches) => matches(path))
   }
 
-  #value(tokens: Tokens, state: PathState): string | null {
+  /** `mayBeBranch` keeps the name of an Avro type from showing a whole record, as if it were a shown field. */
+  #value(tokens: Tokens, state: PathState, mayBeBranch = false): string | null {
     const token = tokens.next()
     const plain = token?.trim()
     if (token === null || plain === undefined || NO_VALUE.includes(plain)) return null
@@ -241,34 +263,71 @@ export class Masks {
       tokens.shown++
       return `${space}${this.#inString(plain, state)}`
     }
-    const isShown = state.isShown || (!state.isRoot && this.#isOpen(state.path))
+    const isShown = state.isShown || (!state.isRoot && !mayBeBranch && this.#isOpen(state.path))
     const before = tokens.shown
-    const inside = this.#inside(tokens, state, { isShown, isObject: plain === '{' })
+    const inside = this.#inside(tokens, this.#containerOf(tokens, state, { isShown, isObject: plain === '{' }))
     if (inside === null) return null
     // Field names can be as sensitive as values, so they are shown only if a value nested under them is shown.
     const isEmpty = this.#shown.length > 0 && !isShown && tokens.shown === before
-    return !state.isRoot && (this.#isNamed(state.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
+    return !state.isRoot && (state.progress.isNamed || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
   }
 
-  #inString(token: string, { path }: PathState): string {
+  #inString(token: string, state: PathState): string {
     if (!token.startsWith('"')) return token
     const text = textOf(token)
     if (text === null) return /[{[]/.test(token) ? MASK : token
-    const masked = this.#inText(text, path.at(-1)!)
+    const masked = this.#inText(text, state)
     return masked === text ? token : JSON.stringify(masked)
   }
 
-  /** Returns the content between the brackets of the value at this position, including the closing bracket. */
-  #inside(
+  /** Called after the opening bracket. It looks ahead only if a rule may depend on the members. */
+  #containerOf(
     tokens: Tokens,
     state: PathState,
-    { isShown, isObject }: { readonly isShown: boolean; readonly isObject: boolean },
-  ): string | null {
+    { isShown, isObject }: Pick<Container, 'isShown' | 'isObject'>,
+  ): Container {
+    const { begun } = state.progress
+    const mayMatter =
+      begun.length > 0 ||
+      tokens.mayHaveAny ||
+      (tokens.mayHaveEntries && this.#hidden.hasNesting) ||
+      (this.#shown.length > 0 && !isShown && !state.isRoot && /^"\p{Lu}/u.test(tokens.peek() ?? ''))
+    const members = isObject && mayMatter ? tokens.members : NO_MEMBERS
+    const passing = begun.length === 0 ? begun : unfinished(begun, members.plain.keys())
+    return { state, isShown, isObject, members, passing }
+  }
+
+  /** Returns the position of a member, or for null that of an array element, which has the same path as its array. */
+  #within({ state, isShown, members, passing }: Container, name: string | null): PathState {
+    const make = (progress: Progress): PathState => {
+      const path = name === null ? state.path : [...state.path, name].slice(-this.#namesMax)
+      return new PathState(path, { isRoot: false, isShown, progress })
+    }
+    const { begun } = state.progress
+    if (name === 'value' && members.plain.size > 0) return make(this.#atValue(members, { begun, passing }))
+    const own = (): PathState => make(name === null ? state.progress : this.#hidden.at(name, begun, passing))
+    const known = passing.length === begun.length ? getOrInsert(state.children, name, own) : own()
+    return known.isShown === isShown ? known : own()
+  }
+
+  /** The `value` of an Any is a message of an unknown type. That of a map's entry is named by the entry's key. */
+  #atValue({ plain }: Members, { begun, passing }: Record<'begun' | 'passing', readonly Rest[]>): Progress {
+    if (this.#hiddenCount > 0 && (plain.has('type_url') || plain.has('typeUrl'))) return { isNamed: true, begun: [] }
+    const own = this.#hidden.at('value', begun, passing)
+    const key = textOf(plain.get('key') ?? plain.get('name') ?? 'null')
+    return key === null
+      ? own
+      : { ...own, begun: [...new Set([...own.begun, ...this.#hidden.at(key, begun, []).begun])] }
+  }
+
+  /** Returns the content between the brackets, including the closing bracket. */
+  #inside(tokens: Tokens, container: Container): string | null {
+    const { state, isObject, members } = container
     const closing = isObject ? '}' : ']'
     /** Three entries for each value: the text before it, the value, and the text after it. */
     const texts: string[] = []
     const named: Named = new Map()
-    tokens.containsMaskedNames = false
+    tokens.names = null
     if (tokens.peek() === closing) return tokens.next()!
     for (let after = ''; after.trim() !== closing; ) {
       const token = isObject ? (tokens.next() ?? '') : ''
@@ -277,26 +336,32 @@ export class Masks {
       // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could
       // match such a name.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
-      tokens.containsMaskedNames = false
-      const own = state.within(name, { isShown, namesMax: this.#namesMax })
+      tokens.names = null
+      const own = this.#within(container, name)
       const isName = this.#isHiddenName(tokens.peek(), state) && !this.#hides(own)
-      const value = isName ? tokens.next() : this.#value(tokens, own)
+      const mayBeBranch = members.count === 1 && !state.isRoot && /^\p{Lu}/u.test(name!) && !this.#shownNames.has(name!)
+      const value = isName ? tokens.next() : this.#value(tokens, own, mayBeBranch)
       after = tokens.next() ?? ''
       if (value === null || (after.trim() !== closing && after.trim() !== ',')) return null
       if (isName) tokens.shown++
-      if (isName || tokens.containsMaskedNames) named.set(texts.length + 1, isName ? 'one' : 'some')
+      const names = isName ? 'one' : tokens.names
+      if (names !== null) named.set(texts.length + 1, names)
       texts.push(`${token}${colon}`, value, after)
     }
-    tokens.containsMaskedNames = !isObject && named.values().some((names) => names === 'one')
+    const hasName = named.values().some((names) => names === 'one')
+    const isWrapper = texts.length === 3 && STRING_WRAPPER.test(texts[0]!)
+    tokens.names = hasName && !isObject ? 'some' : hasName && isWrapper ? 'one' : null
     return (named.size === 0 ? texts : withoutNamed(texts, named)).join('')
   }
 
   /** Whether a value is the name of a field that would be masked at this position. */
-  #isHiddenName(token: string | undefined, { path }: PathState): boolean {
-    if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hidden.length === 0) return false
+  #isHiddenName(token: string | undefined, { progress }: PathState): boolean {
+    if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hiddenCount === 0) return false
     const name = textOf(token)
     if (name === null || !NAME.test(name) || !this.#mayBeHidden(name.toLowerCase())) return false
-    return [name, name.replaceAll(SURROUNDING_PUNCTUATION, '')].some((one) => this.#isNamed([...path, one]))
+    return [name, name.replaceAll(SURROUNDING_PUNCTUATION, '')].some(
+      (one) => this.#hidden.at(one, progress.begun).isNamed,
+    )
   }
 }
 
@@ -309,10 +374,6 @@ function withoutNamed(texts: readonly string[], named: Named): string[] {
   const isHidden = (value: string, i: number): boolean =>
     hidesAll ? named.get(i) !== 'one' : !named.has(i) && /^\s*[{[]/.test(value)
   return texts.map((text, i) => (i % 3 === 1 && isHidden(text, i) ? `${/^\s*/.exec(text)![0]}${MASK}` : text))
-}
-
-function rootOf(name: string): PathState {
-  return new PathState([name], { isRoot: true, isShown: false })
 }
 
 /** Thrown at the first token beyond TOKENS_MAX. */
@@ -328,12 +389,43 @@ class Tokens {
   #peeked: string | null = null
   /** The number of unmasked values so far. */
   shown = 0
-  /** Whether the most recently parsed value is an array that contains names of masked fields. */
-  containsMaskedNames = false
+  /** Set if the most recently parsed value wraps the name of a masked field, or is an array with such names. */
+  names: 'one' | 'some' | null = null
+  /** The members of each object, by the position after its opening brace. */
+  #objects: Map<number, Members> | null = null
+  /** Whether the text may have a Protobuf Any, or an entry of a map. */
+  readonly mayHaveAny: boolean
+  readonly mayHaveEntries: boolean
 
   constructor(text: string, budget: { tokens: number }) {
     this.#text = text
     this.#budget = budget
+    this.mayHaveAny = text.includes('"type_url"') || text.includes('"typeUrl"')
+    this.mayHaveEntries = text.includes('"value"')
+  }
+
+  /** Looks ahead at the object that has just been opened. The first call scans the whole text. */
+  get members(): Members {
+    this.#objects ??= new Tokens(this.#text, { tokens: TOKENS_MAX }).#scanObjects()
+    return this.#objects.get(this.#at) ?? NO_MEMBERS
+  }
+
+  #scanObjects(): Map<number, Members> {
+    const objects = new Map<number, Members>()
+    const open: Members[] = []
+    let previous = ''
+    for (let token = this.next()?.trim(); token !== undefined; token = this.next()?.trim()) {
+      const members = open.at(-1)
+      if (token === '{') open.push(getOrInsert(objects, this.#at, () => ({ count: 0, plain: new Map() })))
+      else if (token === '}') open.pop()
+      else if (token === ':' && members !== undefined) {
+        const value = this.peek() ?? 'null'
+        members.count++
+        if (!['{', '[', 'null'].includes(value)) members.plain.set(textOf(previous) ?? '', value)
+      }
+      previous = token
+    }
+    return objects
   }
 
   get isAtEnd(): boolean {
