@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { createAcls, createTopics, deleteAcls, describeConfigs, listAcls, verifyLink } from '@ottla/client/admin'
+import { aclKey, encodeAcl } from '@ottla/metadata'
 import type { Acl } from '@ottla/protocol'
 import { isCaughtUp, LINK, LinkedClusters } from '../testing/linked-clusters.ts'
 import { aclText, markOf, obsoleteMarks, revokedAcls } from './copied-acls.ts'
@@ -92,6 +93,25 @@ test('a removal that the link has yet to copy is a pending difference, for which
       .map(({ status, reason }) => `${status} ${/User:\w+/.exec(reason)}`),
     ['pending User:ann', 'note User:bob'],
   )
+})
+
+test("a group's deny rule that cannot be copied is a difference, which stops a promotion", async () => {
+  await using clusters = await LinkedClusters.start(SECURED)
+  const ofGroup = { ...acl('', 'topic', 'a'), principal: 'Group:contractors' }
+  const { content } = clusters.source
+  for (const permission of ['allow', 'deny'] as const) {
+    const entry = { key: aclKey({ ...ofGroup, permission }), value: encodeAcl(), revision: ++content.revision }
+    content.entries.set(entry.key, { ...entry, leaseEpoch: null })
+    content.history.push({ revision: entry.revision, changes: [entry] })
+  }
+  const copied = { ...acl('ann', 'topic', 'a'), permission: 'deny' } as const
+  await clusters.until(createAcls(clusters.there, [copied]))
+  await clusters.link('*', { acls: 'true' })
+  await expectAcls(clusters, [copied])
+  const { differences } = await clusters.until(verifyLink(clusters.here, LINK.name))
+  const [difference, ...others] = differences.filter(({ status }) => status !== 'note')
+  assert.deepEqual([difference!.status, others], ['different', []])
+  assert.match(difference!.reason, /deny Group:contractors/)
 })
 
 test("another cluster at the source's address revokes nothing", () => {

@@ -16,6 +16,7 @@ import {
   listAcls,
   listQuotas,
 } from '@ottla/client/admin'
+import { GROUPS_CLAIM } from '@ottla/config'
 import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import { planAlterQuotas } from '../cluster/controller/quota-plans.ts'
@@ -27,6 +28,7 @@ import {
   aclsLeftBehind,
   aclsToCopy,
   aclText,
+  lostDenials,
   markOf,
   marksOfPromoted,
   obsoleteMarks,
@@ -125,6 +127,13 @@ export async function compareAcls(clusters: ComparedClusters, of: Link): Promise
       status,
       reason: `A source cluster ACL is missing from this cluster: ${aclText(acl)}`,
       remedy,
+    })
+  }
+  for (const acl of lostDenials(theirs, target)) {
+    differences.add('acls', {
+      status: 'different',
+      reason: `This cluster has no user groups, so it would allow what the source denies: ${aclText(acl)}`,
+      remedy: `Set ${GROUPS_CLAIM} on the brokers of this cluster, or remove the ACL in the source`,
     })
   }
   const revoked = inSource === null ? [] : revokedAcls({ ours: ours ?? [], marks: marksOf(of) }, inSource)

@@ -41,6 +41,13 @@ export function aclsLeftBehind(acls: readonly Acl[], present: readonly Acl[], sc
   return without(acls, present).filter((acl) => !(copies && isWanted(acl, scope)) && !isOfLink(acl))
 }
 
+/** Returns the deny rules for groups that this cluster cannot store. Without them, it allows more than the source. */
+export function lostDenials(acls: readonly Acl[], target: AclTarget): Acl[] {
+  return acls.filter(
+    (acl) => acl.permission === 'deny' && isWanted(acl, { acceptsGroups: true }) && !isWanted(acl, target),
+  )
+}
+
 /** The start of a mark. The marks share a list with URL-encoded group ids, in which a colon does not occur. */
 export const MARK_START = 'acl:'
 
