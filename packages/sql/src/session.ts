@@ -10,7 +10,8 @@ import { PrivateDirectory } from './files.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
-import { type Notice, VIEWS } from './topic-snapshot.ts'
+import { checkTextOrder, type ReadText, TextOrderError } from './text-order.ts'
+import { type Notice, type TopicSnapshot, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
   hiddenTopicNotices,
@@ -54,6 +55,12 @@ interface Bound {
   readonly isPartial: boolean
   /** Whether a JSON string is read as a time. */
   readonly hasTimes: boolean
+}
+
+/** The view of a topic that a statement names. */
+interface NamedView extends TopicReference {
+  readonly snapshot: TopicSnapshot
+  readonly times: Times
 }
 
 const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
@@ -169,7 +176,7 @@ export class SqlSession implements Disposable {
       bound = null
       return await this.#executeOnTopics(next).catch((later) => {
         // Reading times as text is the last resort, so the error to report is the one that DuckDB gives on a file.
-        throw !next.typesTimes && !signal.aborted ? error : later
+        throw !next.typesTimes && !signal.aborted && !(later instanceof TextOrderError) ? error : later
       })
     } finally {
       for (const text of new Set(bound?.notices.map((notice) => notice.text))) this.#options.onNotice(text)
@@ -181,35 +188,40 @@ export class SqlSession implements Disposable {
     const narrowing = execution.narrows ? await statement.narrowing() : null
     const projection = execution.narrows ? await statement.projection() : 'all'
     const reading = { ...execution, narrowing, projection } as const
-    const topicByView = new Map<string, string>()
+    const views = new Map<string, NamedView>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
     const operands = this.#usesDefinitions(statement) ? 'all' : statement.operands
     const timeReading = { ...reading, database: this.#database, operands } as const
     const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
     const bindings = await this.#tables.bind(references, reading)
-    const allTimes: Times[] = []
+    const texts: ReadText[] = []
     for (const binding of bindings) {
       const { references: group, snapshot } = binding
       const times = await this.#tables.timesOf(binding, timeReading)
-      allTimes.push(times)
-      notices.push(...times.notices)
-      for (const { topic, view, schema, name } of group) {
+      texts.push(...times.texts)
+      for (const reference of group) {
+        const { topic, view, schema, name } = reference
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
-        const other = topicByView.get(qualified)
+        const other = views.get(qualified)?.topic
         if (other === topic) continue
         if (other !== undefined)
           throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
-        topicByView.set(qualified, topic)
-        const creation = `create view ${qualified} as ${snapshot.sql(view, times.types)}`
-        await this.#database.rows(`create schema if not exists memory.${identifier(schema)}; ${creation}`)
+        views.set(qualified, { ...reference, snapshot, times })
+        await this.#database.rows(`create schema if not exists memory.${identifier(schema)}`)
         notices.push(...(await snapshot.notices(view, noticeOptions)))
       }
     }
+    const define = async (sqlOf: (view: NamedView) => string): Promise<void> => {
+      for (const [name, view] of views) await this.#database.rows(`create or replace view ${name} as ${sqlOf(view)}`)
+    }
+    const mark = (fields: readonly ReadText[]) => define((view) => markedSql(view, fields))
+    if (statement.readsRows) await checkTextOrder(texts, { ...timeReading, mark })
+    await define(({ snapshot, view, times }) => snapshot.sql(view, times.types))
     return {
-      views: [...topicByView.keys()],
+      views: [...views.keys()],
       notices,
       isPartial: bindings.some(({ isPartial }) => isPartial),
-      hasTimes: allTimes.some(({ types }) => types.size > 0),
+      hasTimes: views.values().some(({ times }) => times.types.size > 0),
     }
   }
 
@@ -236,6 +248,13 @@ export class SqlSession implements Disposable {
     this.#database[Symbol.dispose]()
     this.#directory[Symbol.dispose]()
   }
+}
+
+function markedSql({ topic, view, snapshot, times }: NamedView, fields: readonly ReadText[]): string {
+  const paths = fields.filter((field) => field.topic === topic).map(({ path }) => path)
+  return view === 'topics' || view === 'latest'
+    ? snapshot.markedSql(paths, times.types)
+    : snapshot.sql(view, times.types)
 }
 
 /** Returns how to run a statement again that failed because of the types of its columns, or null. */

@@ -2,8 +2,10 @@
 import type { Database } from './database.ts'
 import { literal } from './query/sql-text.ts'
 
-/** A field whose first string looks like a date or time. */
-export interface TimeField {
+/** A field of JSON strings. */
+export interface TextField {
+  /** The last name in its path. */
+  readonly name: string
   /** The field's column, in lower case. */
   readonly column: string
   /** Identifies the field in all snapshots of its topic. */
@@ -35,8 +37,8 @@ const FORMS: readonly (readonly [type: string, form: string])[] = [
   ['TIMESTAMPTZ', String.raw`${DATE}[T ]${TIME}(Z|[+-]\d\d(:?\d\d)?)`],
 ]
 
-/** Omits the fields whose strings do not all have one form. */
-export async function timeTypesOf(fields: readonly TimeField[], querying: Querying): Promise<TimeTypes> {
+/** Omits the fields whose strings do not all have one form. An empty string is no time, and becomes NULL. */
+export async function timeTypesOf(fields: readonly TextField[], querying: Querying): Promise<TimeTypes> {
   const types = new Map<string, string>()
   for (const field of fields) {
     const type = await typeOf(field, querying)
@@ -45,15 +47,15 @@ export async function timeTypesOf(fields: readonly TimeField[], querying: Queryi
   return types
 }
 
-async function typeOf({ values }: TimeField, querying: Querying): Promise<string | null> {
-  const first = await firstValue(`select v from (${values}) where v is not null limit 1`, querying)
+async function typeOf({ values }: TextField, querying: Querying): Promise<string | null> {
+  const first = await firstValue(`select v from (${values}) where v <> '' limit 1`, querying)
   const [type, form] = FORMS.find(([, one]) => new RegExp(`^${one}$`).test(String(first))) ?? []
   if (type === undefined) return null
   const fits = `regexp_full_match(v, ${literal(form!)}) and try_cast(v as ${type}) is not null`
-  const allFit = await firstValue(`select bool_and(${fits}) from (${values}) where v is not null`, querying)
+  const allFit = await firstValue(`select bool_and(${fits}) from (${values}) where v <> ''`, querying)
   return allFit === true ? type : null
 }
 
-async function firstValue(query: string, { database, signal }: Querying): Promise<unknown> {
+export async function firstValue(query: string, { database, signal }: Querying): Promise<unknown> {
   return (await (await database.run(query, { signal })).getRows())[0]?.[0]
 }

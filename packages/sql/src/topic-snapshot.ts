@@ -13,9 +13,9 @@ import { covers, type Projection } from './query/projection.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { MEMBER, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
 import { Spool } from './rows/spool.ts'
-import { type Column, RECORD_COLUMNS, sqlTypeOf, timeTextsIn } from './rows/sql-type.ts'
+import { type Column, markedNull, RECORD_COLUMNS, sqlTypeOf, textsIn } from './rows/sql-type.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
-import type { TimeField, TimeTypes } from './text-times.ts'
+import type { TextField, TimeTypes } from './text-times.ts'
 
 /**
  * The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search
@@ -125,11 +125,6 @@ export class TopicSnapshot implements Disposable {
     return this.#writer.rejectedCount > 0
   }
 
-  /** Whether a key has a schema, so that a later record of it may be in another partition. */
-  get hasMovableKeys(): boolean {
-    return this.#writer.keyForms.forms.length > 0
-  }
-
   /**
    * Whether the snapshot can stand in for a scan of these columns. A scan of more columns may have rejected more
    * records.
@@ -138,11 +133,12 @@ export class TopicSnapshot implements Disposable {
     return covers(this.#projection, projection) && (!this.hasRejections || covers(projection, this.#projection))
   }
 
-  /** The fields in these columns whose first string looks like a date or time. */
-  timeFields(columns: Projection): (TimeField & { readonly shape: Shape })[] {
+  /** The fields of strings in these columns. */
+  textFields(columns: Projection): (TextField & { readonly shape: Shape })[] {
     const read = this.#columns.filter(({ name }) => covers(columns, new Set([name.toLowerCase()])))
     return read.flatMap(({ name, field, spooled }) =>
-      timeTextsIn(field.shape).map(({ steps, shape }) => ({
+      textsIn(field.shape).map(({ steps, shape }) => ({
+        name: steps.findLast((step) => step !== null) ?? name,
         column: name.toLowerCase(),
         path: [name, ...steps].map((step) => (step === null ? '[]' : identifier(step))).join('.'),
         values: steps.reduce<string>(
@@ -164,21 +160,37 @@ export class TopicSnapshot implements Disposable {
         ['_value', raw],
       ])} where ${error} is not null`
     }
-    const typed = this.timeFields('all').filter(({ path }) => times.has(path))
-    const types = new Map(typed.map(({ shape, path }) => [shape, times.get(path)!]))
+    const types = this.#timeShapes(times)
     const rows = this.#select(
-      this.#columns.map(({ name, field }) => [
-        name,
-        field.isRead ? `"${field.index}"::${sqlTypeOf(field.shape, types).type}` : SKIPPED,
-      ]),
+      this.#columns.map(({ name, field, type: asText }) => {
+        const { type } = sqlTypeOf(field.shape, types)
+        // Among times, only the empty string fails the cast.
+        return [name, field.isRead ? `${type === asText ? '' : 'try_'}cast("${field.index}" as ${type})` : SKIPPED]
+      }),
     )
     if (view === 'latest') return `${rows} where ${error} is null and ${isTombstone} is null and ${this.#isLatest()}`
     return this.hasRejections ? `${rows} where ${error} is null` : rows
   }
 
-  #select(cells: readonly Cell[]): string {
+  /** A query with the columns of the decoded views that reads no file, and marks the fields that have these paths. */
+  markedSql(paths: readonly string[], times: TimeTypes): string {
+    const fields = this.textFields('all').filter(({ path }) => paths.includes(path))
+    const options = { marked: new Set(fields.map(({ shape }) => shape)), times: this.#timeShapes(times) }
+    const nulls = Object.entries(SPOOLED_TYPES).map(([name, type]) => `null::${type} as ${identifier(name)}`)
+    return this.#select(
+      this.#columns.map(({ name, field }) => [name, markedNull(field.shape, options)]),
+      `(select ${nulls.join(', ')})`,
+    )
+  }
+
+  #timeShapes(times: TimeTypes): Map<Shape, string> {
+    const typed = this.textFields('all').filter(({ path }) => times.has(path))
+    return new Map(typed.map(({ shape, path }) => [shape, times.get(path)!]))
+  }
+
+  #select(cells: readonly Cell[], source = this.#file()): string {
     const all = [...cells, ...RECORD_CELLS.map((cell) => this.#ifRead(cell))]
-    return `select ${all.map(([name, sql]) => `${sql} as ${identifier(name)}`).join(', ')} from ${this.#file()}`
+    return `select ${all.map(([name, sql]) => `${sql} as ${identifier(name)}`).join(', ')} from ${source}`
   }
 
   #ifRead([name, sql]: Cell): Cell {
@@ -211,18 +223,17 @@ export class TopicSnapshot implements Disposable {
   }
 
   /**
-   * As in compaction, keys are scoped to their partition. But a new schema gives a key other bytes, and so may move it:
-   * then the bytes with the latest timestamp count. A tombstone or a rejected record hides the earlier values of its
-   * key.
+   * Within a partition, the last record of a key is the latest. Added partitions or a new schema can move a key, so
+   * among partitions it is the one with the latest timestamp. A tombstone or a rejected record hides the earlier values
+   * of its key.
    */
   #isLatest(): string {
     const { key, keyBytes, keyValue, timestampMs, partition, offset } = MEMBER
-    const lasts = `select ${partition}, ${keyValue}, max(${offset}) as place, arg_max(${timestampMs}, ${offset}) as ms,
-      arg_max(ifnull(${keyBytes}, ${key}), ${offset}) as bytes from ${this.#file()} where ${key} is not null
-      group by ${partition}, ${keyValue}, if(${keyValue} is null, ${key}, null), if(${keyValue} is null, ${keyBytes}, null)`
-    const newest = `first(bytes) over (partition by ${keyValue} order by ms desc, ${partition} desc)`
-    const unlessMoved = this.hasMovableKeys ? ` qualify ${keyValue} is null or bytes = ${newest}` : ''
-    return `(${partition}, ${offset}) in (select ${partition}, place from (${lasts})${unlessMoved})`
+    const identity = `${keyValue}, if(${keyValue} is null, ${key}, null), if(${keyValue} is null, ${keyBytes}, null)`
+    const lasts = `select row(${identity}) as identity, ${partition}, max(${offset}) as place,
+      arg_max(${timestampMs}, ${offset}) as ms from ${this.#file()} where ${key} is not null group by all`
+    const newest = `select max(row(ms, ${partition}, place)) as last from (${lasts}) group by identity`
+    return `(${partition}, ${offset}) in (select last[2], last[3] from (${newest}))`
   }
 
   async notices(view: View, { database, columns, isStrict }: NoticeOptions): Promise<Notice[]> {

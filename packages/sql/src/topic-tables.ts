@@ -7,14 +7,15 @@ import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import type { RegistrySource } from './columns/schema-decoders.ts'
 import { type Extent, stableExtentOf } from './open-transactions.ts'
-import { ALWAYS, boundsOf, withoutUpperBounds } from './query/condition.ts'
+import { ALWAYS, boundsOf, withLaterRecords } from './query/condition.ts'
 import type { Narrowing } from './query/narrowing.ts'
 import type { Projection } from './query/projection.ts'
 import { identifier } from './query/sql-text.ts'
 import type { Path } from './query/syntax-tree.ts'
 import { RECORD_COLUMNS } from './rows/sql-type.ts'
 import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
-import { type Querying, type TimeField, type TimeTypes, timeTypesOf } from './text-times.ts'
+import type { ReadText } from './text-order.ts'
+import { type Querying, type TextField, type TimeTypes, timeTypesOf } from './text-times.ts'
 import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference {
@@ -29,6 +30,7 @@ export interface TopicReference {
 /** The state of a topic at the start of a statement. */
 export interface TopicState {
   readonly id: string
+  readonly partitionCount: number
   readonly extent: Extent
 }
 
@@ -44,10 +46,11 @@ export interface Binding {
   readonly isFull: boolean
 }
 
-/** How a statement reads the strings of a topic that look like times. */
+/** How a statement reads the strings of a topic that look like times or numbers. */
 export interface Times {
   readonly types: TimeTypes
-  readonly notices: readonly Notice[]
+  /** The fields that stay text, and that the statement may compare. */
+  readonly texts: readonly ReadText[]
 }
 
 interface TimeReading extends Reading, Querying {
@@ -115,10 +118,10 @@ export function hiddenTopicNotices({ path, topic }: TopicReference, topics: read
 /** Returns a notice for each partition in which an open transaction holds back records that the statement may need. */
 export function heldBackNotices({ topic, view }: TopicReference, { states, narrowing }: Reading): Notice[] {
   const condition = narrowing?.condition ?? ALWAYS
-  const needed = view === 'latest' ? withoutUpperBounds(condition) : condition
-  return states
-    .get(topic)!
-    .extent.heldBack.filter(({ partition, from }) => (boundsOf(needed, partition)?.offsetMax ?? -1) >= from)
+  const { extent, partitionCount } = states.get(topic)!
+  const needed = view === 'latest' ? withLaterRecords(condition, partitionCount) : condition
+  return extent.heldBack
+    .filter(({ partition, from }) => (boundsOf(needed, partition)?.offsetMax ?? -1) >= from)
     .map(({ partition, from }) => ({
       text: `An open transaction at offset ${from} of partition ${partition} of ${identifier(topic)} holds back the records behind it`,
       isLoss: true,
@@ -141,7 +144,7 @@ export class TopicTables {
     if (error !== null) throw error
     const numbers = partitions.map(({ partition }) => partition)
     const extent = await stableExtentOf({ client, topic, signal }, { partitions: numbers, waits: !allowsMissing })
-    return { id: topicId, extent }
+    return { id: topicId, partitionCount: numbers.length, extent }
   }
 
   /** Takes a snapshot of each topic that a statement references. */
@@ -161,24 +164,22 @@ export class TopicTables {
     const { references, snapshot } = binding
     const { operands, projection, typesTimes } = reading
     const isDecoded = references.some(({ view }) => view === 'topics' || view === 'latest')
-    const read = isDecoded ? snapshot.timeFields(projection) : []
+    const read = isDecoded ? snapshot.textFields(projection) : []
     const fields = read.filter(({ column }) => operands === 'all' || operands.has(column))
-    const types = await this.#typesOf(typesTimes ? fields : [], { ...reading, binding })
-    const reason = typesTimes ? 'its strings do not all have one ISO 8601 form' : 'the statement is invalid for times'
-    const notices = fields
-      .filter(({ path }) => !types.has(path))
-      .map(({ path }) => ({
-        text: `The field ${path} of ${identifier(references[0]!.topic)} is read as text, because ${reason}. Where it is compared or sorted, cast it with ::timestamptz, ::date or ::time`,
-        isLoss: false,
-      }))
-    return { types, notices }
+    const times = fields.filter(({ shape }) => typesTimes && shape.hasTimeText === true)
+    const types = await this.#typesOf(times, { ...reading, binding })
+    // A schema that declares a string leaves no doubt that its digits are text.
+    const texts = fields.filter(
+      ({ path, shape }) => !types.has(path) && shape.hasDigitText && (shape.declaredKinds === 0 || shape.hasTimeText),
+    )
+    return { types, texts: texts.map((field) => ({ ...field, topic: references[0]!.topic })) }
   }
 
   /**
    * Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the
    * fields in question.
    */
-  async #typesOf(fields: readonly TimeField[], reading: TimeReading & { binding: Binding }): Promise<TimeTypes> {
+  async #typesOf(fields: readonly TextField[], reading: TimeReading & { binding: Binding }): Promise<TimeTypes> {
     const { binding, states, signal } = reading
     if (fields.length === 0 || binding.isFull || binding.isPartial) return await timeTypesOf(fields, reading)
     const { topic } = binding.references[0]!
@@ -188,7 +189,7 @@ export class TopicTables {
     using whole = await TopicSnapshot.take({ client: this.#options.client, topic, signal }, options)
     const paths = new Set(fields.map(({ path }) => path))
     return await timeTypesOf(
-      whole.timeFields(projection).filter(({ path }) => paths.has(path)),
+      whole.textFields(projection).filter(({ path }) => paths.has(path)),
       reading,
     )
   }
@@ -200,7 +201,7 @@ export class TopicTables {
   async #snapshotFor(reference: TopicReference, reading: Reading): Promise<Omit<Binding, 'references'>> {
     const { narrowing, projection, signal } = reading
     const { topic, view } = reference
-    const { id, extent } = reading.states.get(topic)!
+    const { id, extent, partitionCount } = reading.states.get(topic)!
     const source = { client: this.#options.client, topic, signal }
     const key = snapshotKey(reference)
     const cached = this.#snapshots.get(key)
@@ -212,7 +213,7 @@ export class TopicTables {
     const isUsable = isCurrent && (narrowing === null || !cached.snapshot.hasRejections)
     if (isUsable && cached.snapshot.serves(projection))
       return { snapshot: cached.snapshot, isPartial: false, isFull: true }
-    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection })
+    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection, partitionCount })
     const plan = needs === null ? full : await narrowedPlan(source, { extent: extent.ranges, ...needs })
     const isFull = contentOf(plan) === contentOf(full)
     // The second scan of an unchanged topic reads all columns, so that later statements need no third.
@@ -225,20 +226,22 @@ export class TopicTables {
     this.#snapshots.set(key, { content: contentOf(plan), snapshot })
     if (!snapshot.serves(projection)) return await this.#snapshotFor(reference, reading)
     const isPartial = !isFull && needs?.inference === 'sample'
-    const mayLackNewer = view === 'latest' && !isFull && extent.ranges.length > 1 && snapshot.hasMovableKeys
-    if (!mayLackNewer && (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name))))
+    if (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name)))
       return { snapshot, isPartial, isFull }
     return await this.#snapshotFor(reference, { ...reading, narrowing: null })
   }
 
-  #needsOf(view: View, { narrowing, projection }: { narrowing: Narrowing; projection: Projection }): Needs {
+  #needsOf(
+    view: View,
+    { narrowing, projection, partitionCount }: { narrowing: Narrowing; projection: Projection; partitionCount: number },
+  ): Needs {
     const { condition, rowsMax, columns } = narrowing
     // Only the `topics` and `latest` views have columns that depend on the records.
     const readsFields =
       (view === 'topics' || view === 'latest') &&
       (projection === 'all' || columns.some((name) => !RECORD_COLUMNS.includes(name)))
     return {
-      condition: view === 'latest' ? withoutUpperBounds(condition) : condition,
+      condition: view === 'latest' ? withLaterRecords(condition, partitionCount) : condition,
       // The scan does not count the rows of the `latest` and `rejected` views.
       rowsMax: view === 'topics' || view === 'raw' ? rowsMax : Infinity,
       inference: !readsFields ? 'rows' : this.#options.infersFromPart ? 'sample' : 'topic',

@@ -222,15 +222,19 @@ const TIME_STATEMENTS = [
 ]
 
 for (const [index, texts] of TIME_TEXTS.entries()) {
-  test(`a query on the JSON times ${texts} gives the answer of DuckDB`, async () => {
+  test(`a query on the JSON times ${texts} gives the answer of DuckDB, or does not order them as text`, async () => {
     await duckdb.run(`set TimeZone = 'UTC'`)
     await session.run(`set TimeZone = 'UTC'`, { signal })
     const lines = texts.map((t, id) => JSON.stringify({ t, id, o: { list: [t], other: texts.at(id - 1) } }))
     const topic = await topicOf(lines)
     writeFileSync(directory.of(`${topic}.jsonl`), lines.join('\n'))
     await duckdb.run(`create or replace view reference as from read_ndjson('${directory.of(`${topic}.jsonl`)}')`)
+    const [type] = (await duckdb.runAndReadAll('select typeof(t) from reference')).getRows()[0]!
+    const isRejected = (outcome: unknown): boolean => type === 'VARCHAR' && /has times as text/.test(String(outcome))
     const runOnBoth = async (statement: string) => {
-      await session.run(statement.replaceAll('TABLE', topic), { signal })
+      const outcome = await session.run(statement.replaceAll('TABLE', topic), { signal }).catch((error) => error)
+      if (isRejected(outcome)) return
+      assert.equal(outcome, '')
       await duckdb.run(statement.replaceAll('TABLE', 'reference'))
     }
     await runOnBoth('create or replace macro isEarlier(a, b) as a < b')
@@ -245,7 +249,7 @@ for (const [index, texts] of TIME_TEXTS.entries()) {
     for (const query of queries) {
       const [own, reference] = await answersOf(query, topic)
       if (reference instanceof Error) continue
-      assert.deepEqual(own, reference, query)
+      if (!isRejected(own)) assert.deepEqual(own, reference, query)
       compared++
     }
     assert.ok(compared > queries.length / 2, `${compared}`)

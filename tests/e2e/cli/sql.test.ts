@@ -195,24 +195,96 @@ test('a JSON time has its type, unless the query only prints it or is invalid fo
     [`copy (select _offset from visits order by (seen) limit 1) to '${copy}'; from '${copy}'`]: '1',
   }
   for (const [query, answer] of Object.entries(answers)) assert.deepEqual((await csv(query)).at(-1), answer, query)
-  const warned = {
-    'select max(day) from visits': ['one ISO 8601 form', '02-05-2026'],
-    [`select seen from visits where seen like '%+09:00'`]: ['invalid for times', '2026-05-01T23:30:00+09:00'],
-    [`select min(seen[:10]) from visits where seen >= '2026-05'`]: ['invalid for times', '2026-05-01'],
-  }
-  for (const [query, [reason, answer]] of Object.entries(warned)) {
-    const lines = await csv(query)
-    assert.deepEqual([lines[0]!.includes(reason!), lines.at(-1)], [true, answer], query)
-  }
+  assert.deepEqual(await csv(`select seen from visits where seen like '%+09:00'`), [
+    'seen',
+    '2026-05-01T23:30:00+09:00',
+  ])
+  assert.deepEqual(await csv(`select min("left"[:10]) as d from visits where "left" >= '2026-05'`), ['d', '2026-05-01'])
+  for (const query of ['select max(day) from visits', `select max(seen) from visits where seen like '2026%'`])
+    assert.match(await ottla(['sql', query], { code: 1 }), /of "visits" has times as text/, query)
   assert.match(await ottla(['sql', 'select hour(seen), nothing from visits'], { code: 1 }), /"nothing" not found/)
 })
 
-test('a JSON time column that begins with "infinity" is text, with a warning', async () => {
+test('a JSON time column that begins with "infinity" is text', async () => {
   await fill('leases', ['{"ends":"infinity","plan":"infinity"}', '{"ends":"2026-05-01T20:00:00Z","plan":"basic"}'])
-  const lines = await csv('select min(ends) from leases')
-  assert.match(lines[0]!, /is read as text, because its strings do not all have one ISO 8601 form/)
-  assert.equal(lines.at(-1), '2026-05-01T20:00:00Z')
+  assert.deepEqual(await csv('select min(ends) as first from leases'), ['first', '2026-05-01T20:00:00Z'])
   assert.deepEqual(await csv('select min(plan) as first from leases'), ['first', 'basic'])
+})
+
+test('an empty string among times is NULL, and times of several forms are not compared as text', async () => {
+  const rows = [
+    ['', '2024-03-01T08:00:00Z'],
+    ['2024-03-01T08:00:00Z', '2024-03-01 09:00:00'],
+    ['2024-03-01T15:00:00Z', 'NA'],
+  ]
+  await fill(
+    'sightings',
+    rows.map(([seen, mixed]) => JSON.stringify({ seen, mixed, trip: { stops: [seen] } })),
+  )
+  using session = await openSession({})
+  const answers = {
+    [`select count(*) from sightings where seen >= '2024-03-01 12:00'`]: '1',
+    [`select count(*) from sightings where trip.stops[1] < '2024-03-01 12:00'`]: '1',
+    'select count(seen) from sightings': '2',
+    [`select count(*) from sightings where seen = ''`]: '1',
+    [`select count(*) from sightings where mixed = '2024-03-01 09:00:00'`]: '1',
+    'select hour(max(try_cast(mixed as timestamptz))) from sightings': '9',
+  }
+  for (const [query, answer] of Object.entries(answers))
+    assert.deepEqual(await rowsOf(session, query), [[answer]], query)
+  for (const rest of [`where mixed >= '2024-03-01 08:30'`, `where mixed = '2024-03-01 08:00'`, 'order by mixed'])
+    await assert.rejects(
+      rowsOf(session, `from sightings ${rest}`),
+      /"mixed" of "sightings" has times as text.*::timestamptz/,
+      rest,
+    )
+})
+
+test('numbers in strings are ordered only if their text has the same order, or if a cast chooses', async () => {
+  const rows = [
+    ['95', '01067', '1984', '7'],
+    ['450', '80331', 'Emma', 'NA'],
+    ['55', '10115', 'Heat', '8'],
+  ]
+  await fill(
+    'planes',
+    rows.map(([seats, zip, title, delay]) => JSON.stringify({ seats, zip, title, delay, cabin: { rows: [seats] } })),
+  )
+  const file = directory.of('makers.csv')
+  using session = await openSession({})
+  await session.run(`copy (select '01067' as zip, 'Ada' as maker) to '${file}'`, { signal })
+  await session.run('create view sizes as select seats as size from planes', { signal })
+  const rejected = [
+    ...['max(seats)', 'min(trim(seats))', 'arg_max(zip, seats)', 'max(delay)', 'max(cabin.rows[1])'],
+    ...['greatest(seats, zip)', 'rank() over (order by seats)', 'list(zip order by seats)', 'list_max(cabin.rows)'],
+  ].map((item) => `select ${item} from planes`)
+  rejected.push(
+    ...[`where seats > '100'`, `where zip between '2000' and '9000'`, 'order by all'].map(
+      (rest) => `from planes ${rest}`,
+    ),
+    'with p as (select seats as n from planes) select n from p order by 1 limit 1',
+    'select max(size) from sizes',
+    'create table largest as select max(seats) from planes',
+    'from planes a join planes b on a.zip < b.seats',
+    'pivot planes on title using max(seats)',
+    ...[`order by maker, p.seats`, `where seats >= '100'`].map(
+      (rest) => `from planes p join '${file}' using (zip) ${rest}`,
+    ),
+  )
+  for (const query of rejected) await assert.rejects(rowsOf(session, query), /of "planes" has numbers as text/, query)
+  const answers = {
+    'select max(seats::int) from planes': '450',
+    'select max(seats::varchar) from planes': '95',
+    'select max(try_cast(delay as int)) from planes': '8',
+    'select max(zip) from planes': '80331',
+    'select max(title) from planes': 'Heat',
+    'select arg_max(seats, zip) from planes': '450',
+    [`select count(*) from planes where zip >= '10000' and seats in ('55', '95')`]: '1',
+    'select count(distinct a.seats) from planes a join planes b using (seats)': '3',
+    [`select seats from planes join '${file}' using (zip) order by maker, seats::int`]: '95',
+  }
+  for (const [query, answer] of Object.entries(answers))
+    assert.deepEqual(await rowsOf(session, query), [[answer]], query)
 })
 
 test('a LIMIT does not change the types of a large topic, unless the scan is partial', async () => {
@@ -600,6 +672,34 @@ test('the latest-value view of a topic contains the last value of each key, and 
   assert.deepEqual(await csv('select n from latest.compacted where _offset <= 2'), ['n', '3'])
 })
 
+test('the latest-value view has one row for a key that added partitions have moved, whatever the condition', async () => {
+  const record = (key: string, n: number | null, [partition, timestampMs]: readonly [number, number]) => ({
+    key,
+    value: n === null ? null : `{"n":${n}}`,
+    partition,
+    timestampMs,
+  })
+  const records = [
+    ...[record('up', 1, [0, 1]), record('down', 2, [2, 1]), record('deleted', 3, [0, 1]), record('tie', 4, [0, 1])],
+    ...[
+      record('up', 11, [1, 2]),
+      record('down', 12, [1, 2]),
+      record('deleted', null, [2, 2]),
+      record('tie', 14, [1, 1]),
+    ],
+    ...[record('clock', 5, [0, 9]), record('clock', 15, [0, 3])],
+  ]
+  await fill('grown', records, 3)
+  const answers = {
+    true: '11 12 14 15',
+    '_partition = 0': '15',
+    '_offset >= 2': '14 15',
+    '_timestamp >= epoch_ms(2)': '11 12 15',
+  }
+  for (const [condition, answer] of Object.entries(answers))
+    assert.equal((await csv(`select n from latest.grown where ${condition} order by n`)).slice(1).join(' '), answer)
+})
+
 test('the latest-value view compares keys by value, also if a new schema has moved them to another partition', async () => {
   const avro = (type: string, name = 'id') => {
     const encode = encoder('moved-key', 'AVRO', { type: 'record', name: 'Key', fields: [{ name, type }] })
@@ -690,9 +790,9 @@ test('predicate pushdown reduces the scanned range of single-topic queries, and 
     'events where _offset < 9 and _key.upper() <> events._key group by _key having min(n) > 0 order by total',
     `events where _timestamp > ${time} + interval 1 day`,
     `events where _timestamp >= ${time} and _partition = 1 and _timestamp < '2020-01-01 02:10:00.0005'`,
-    'latest.events where _offset >= 2985 and _offset < 2990',
   ]
   const others = [
+    'latest.events where _offset >= 2985 and _offset < 2990',
     '(select a.n from events a left join events b on a.n = b.n + 30 where a._offset < 50 and b._offset < 20)',
     'events where _offset < 5 or n > 8000',
     'events where not (_offset < 5 and n > 3)',

@@ -38,11 +38,13 @@ const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
 /**
  * The strings that DuckDB may read as dates or times. A column of only such strings starts with one, so the first
- * string is enough to warn.
+ * string is enough to find the candidates.
  */
 const TIME_TEXT = /^(\d{1,4}-\d\d?-\d{1,4}([T ]\d\d?:.*)?|\d\d?:\d\d(:[\d.]+)?)$/
-/** These words occur among times, as in PostgreSQL, but also among other words, so the next string decides. */
-const TIME_WORD = /^([+-]?infinity|epoch)$/i
+/** The empty string and PostgreSQL's words occur among times, but also among other words, so the next string decides. */
+const TIME_WORD = /^([+-]?infinity|epoch)?$/i
+/** The bytes that may precede the first digit of a number in a string. */
+const NUMBER_STARTS: readonly number[] = [...Buffer.from('+-. ')]
 export const EMPTY_VALUE = 'the value is empty'
 export const TOO_MANY_COLUMNS = `the table would have more than ${COLUMNS_MAX} columns`
 
@@ -156,6 +158,10 @@ export class JsonCopier {
         this.#validate()
         const text = bytes.toString('latin1', at + 1, end - 1)
         if (!TIME_WORD.test(text)) shape.hasTimeText = TIME_TEXT.test(text)
+      }
+      if (shape?.hasDigitText === false && isDigit(bytes[NUMBER_STARTS.includes(bytes[at + 1]!) ? at + 2 : at + 1])) {
+        this.#validate()
+        shape.hasDigitText = true
       }
       return end
     }

@@ -99,10 +99,12 @@ export class Shape {
   /** Whether a time was truncated to microseconds. */
   hasLostNanos = false
   /**
-   * Whether the first JSON string, apart from words such as "infinity", looks like a date or time. Null until there is
+   * Whether the first JSON string, apart from "" and words such as "infinity", looks like a date or time. Null until there is
    * one.
    */
   hasTimeText: boolean | null = null
+  /** Whether a JSON string begins as a number or a time does. */
+  hasDigitText = false
   /** The digits that the schemas declare and that the values are written with. */
   readonly digits: Digits = { integer: 0, scale: 0 }
   /** The digits that are needed to represent the values exactly. */

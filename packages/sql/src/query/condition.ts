@@ -70,11 +70,13 @@ function combined(lower: typeof Math.min, upper: typeof Math.min): (a: Bounds, b
 }
 
 /**
- * Removes the upper bounds, for a scan of the latest value of each key. A later record may supersede a matching record,
- * so the scan must reach the end.
+ * Returns the records that a scan of the latest value of each key needs. A later record may supersede a matching one,
+ * so the scan must reach the end. With several partitions, that record may be in another one, at any offset.
  */
-export function withoutUpperBounds(condition: Condition): Condition {
-  if (condition.kind !== 'compare') return { ...condition, children: condition.children.map(withoutUpperBounds) }
+export function withLaterRecords(condition: Condition, partitionCount: number): Condition {
+  if (condition.kind !== 'compare')
+    return { ...condition, children: condition.children.map((child) => withLaterRecords(child, partitionCount)) }
+  if (partitionCount > 1 && condition.column !== '_timestamp') return ALWAYS
   if (condition.column === '_partition' || condition.operator.startsWith('>')) return condition
   return condition.operator === '=' ? { ...condition, operator: '>=' } : ALWAYS
 }

@@ -4,7 +4,8 @@
  */
 import { type Caveat, columnTypeOf } from '../columns/column-type.ts'
 import { type Field, KIND, type Shape } from '../columns/shape.ts'
-import { identifier } from '../query/sql-text.ts'
+import { MARK } from '../query/comparisons.ts'
+import { identifier, literal } from '../query/sql-text.ts'
 
 export const RECORD_COLUMNS = ['_key', '_timestamp', '_partition', '_offset', '_headers']
 /** The names that no field gets as its column. */
@@ -51,20 +52,32 @@ function baseName(field: string): string {
 }
 
 /**
- * A string that looks like a time, and the steps to it from its column. A step is the name of a field, or null for the
- * items of a list.
+ * A field of strings, and the steps to it from its column. A step is the name of a field, or null for the items of a
+ * list.
  */
-export interface TimeText {
+export interface NestedText {
   readonly steps: readonly (string | null)[]
   readonly shape: Shape
 }
 
-export function timeTextsIn(shape: Shape, steps: TimeText['steps'] = []): TimeText[] {
-  if (shape.kinds === KIND.text) return shape.hasTimeText === true ? [{ steps, shape }] : []
+export function textsIn(shape: Shape, steps: NestedText['steps'] = []): NestedText[] {
+  if (shape.kinds === KIND.text) return [{ steps, shape }]
   const items = shape.kinds === KIND.list ? shape.items() : null
-  if (items !== null) return timeTextsIn(items, [...steps, null])
+  if (items !== null) return textsIn(items, [...steps, null])
   if (shape.kinds !== KIND.struct || columnTypeOf(shape).is !== 'struct') return []
-  return shape.orderedFields().flatMap((field) => timeTextsIn(field.shape, [...steps, field.name]))
+  return shape.orderedFields().flatMap((field) => textsIn(field.shape, [...steps, field.name]))
+}
+
+/** An expression of the shape's type, in which the `marked` strings have the collation MARK. */
+export function markedNull(
+  shape: Shape,
+  options: { readonly marked: ReadonlySet<Shape>; readonly times: ReadonlyMap<Shape, string> },
+): string {
+  const { marked, times } = options
+  if (marked.has(shape)) return `null::varchar collate ${identifier(MARK)}`
+  if (!textsIn(shape).some((text) => marked.has(text.shape))) return `null::${sqlTypeOf(shape, times).type}`
+  if (shape.kinds === KIND.list) return `[${markedNull(shape.items()!, options)}]`
+  return `{${shape.orderedFields().map((field) => `${literal(field.name)}: ${markedNull(field.shape, options)}`)}}`
 }
 
 /** `times` has the types of the strings that are read as times. */

@@ -1,0 +1,89 @@
+/**
+ * Rejects a statement that compares numbers or times as text, if that gives another answer: "95" is above "450". Such
+ * strings are not converted, because `007` may be a name. Postcodes of one length sort alike in both ways, so they pass.
+ */
+import { type Comparison, plannedComparisons, writtenComparisons } from './query/comparisons.ts'
+import { literal } from './query/sql-text.ts'
+import type { Statement } from './statement.ts'
+import { firstValue, type Querying, type TextField } from './text-times.ts'
+
+export interface ReadText extends TextField {
+  readonly topic: string
+}
+
+interface CheckOptions extends Querying {
+  readonly statement: Statement
+  /** Defines the statement's views without rows, and with the collation MARK on these fields. */
+  readonly mark: (fields: readonly ReadText[]) => Promise<void>
+}
+
+const CLOCK = String.raw`\d\d?:\d\d(:[\d.]+)?( ?[AaPp][Mm])?`
+const KINDS = [
+  {
+    name: 'numbers',
+    type: 'double',
+    form: String.raw`[-+]?(\d+([.,]\d*)?|[.,]\d+|\d{1,3}([.,]\d{3})+([.,]\d+)?)([eE][-+]?\d+)?`,
+  },
+  {
+    name: 'times',
+    type: 'timestamptz',
+    form: String.raw`(\d{1,4}[-/]\d\d?[-/]\d{1,4}|\d\d?\.\d\d?\.\d{4})([T ,]+\d\d?:.*)?`,
+  },
+  { name: 'times', type: 'time', form: CLOCK },
+] as const
+
+type Kind = (typeof KINDS)[number]
+
+export class TextOrderError extends Error {}
+
+/** Rejects with a TextOrderError that names the field and the casts. It may leave the views as `mark` has defined them. */
+export async function checkTextOrder(fields: readonly ReadText[], options: CheckOptions): Promise<void> {
+  const { database, statement, mark } = options
+  const planned = async (some: readonly ReadText[]): Promise<Comparison[] | null> => {
+    await mark(some)
+    return await plannedComparisons(database, statement)
+  }
+  const all = fields.length === 0 ? [] : await planned(fields)
+  if (all?.length === 0) return
+  for (const field of fields) {
+    const comparisons = (all && (await planned([field]))) ?? writtenComparisons(statement.tokens, field.name)
+    const kind = await misreadKind(field, { ...options, comparisons })
+    if (kind === null) continue
+    const path = field.path.replaceAll('.[]', '[1]')
+    throw new TextOrderError(
+      `The field ${field.path} of "${field.topic}" has ${kind.name} as text, which compares differently. Write ${path}::${kind.type}, or try_cast(${path} as ${kind.type}) to make other strings NULL, or ${path}::varchar to compare text`,
+    )
+  }
+}
+
+async function misreadKind(
+  { values }: TextField,
+  options: Querying & { readonly comparisons: readonly Comparison[] },
+): Promise<Kind | null> {
+  const orders = options.comparisons.filter(({ isOrder }) => isOrder)
+  const constants = options.comparisons.flatMap(({ others }) => others.filter((one) => one !== null))
+  // A quoted number is text to its author, but a time has no other notation.
+  if (orders.length === 0 && !constants.some((text) => /\d[-/:]\d/.test(text))) return null
+  const strings = `select distinct v from (${values}) where v is not null`
+  const kind = await kindOf(strings, options)
+  if (kind === null) return null
+  const typed = `try_cast(v as ${kind.type})`
+  const written = `select v from (select unnest([${constants.map(literal)}]::varchar[]) as v) where ${typed} is not null`
+  if (orders.length === 0) {
+    const both = `(select v, ${typed} as x from (${strings})) a join (select v, ${typed} as x from (${written})) b using (x)`
+    return (await firstValue(`select bool_or(a.v <> b.v) from ${both}`, options)) === true ? kind : null
+  }
+  if (orders.some(({ others }) => others.includes(null))) return kind
+  const pairs = `select ${typed} as x, lag(${typed}) over (order by v) as earlier from (${strings} union ${written})`
+  const differs = `select bool_or(x is null or x ${constants.length === 0 ? '<' : '<='} earlier) from (${pairs})`
+  return (await firstValue(differs, options)) === true ? kind : null
+}
+
+/** The kind of most of the distinct strings. So `NA` does not hide numbers, and the title `1984` does not make any. */
+async function kindOf(strings: string, querying: Querying): Promise<Kind | null> {
+  const cases = KINDS.map(
+    ({ form }, i) => `when avg(regexp_full_match(trim(v), ${literal(form)})::int) > 0.5 then ${i}`,
+  )
+  const index = await firstValue(`select case ${cases.join(' ')} end from (${strings}) where v <> ''`, querying)
+  return index === null ? null : KINDS[Number(index)]!
+}
