@@ -3,6 +3,7 @@
 export { type Engine, latestViewOf } from './columns/latest-view.ts'
 export type { ValueFormat } from './columns/record-decoder.ts'
 export { parseStatedType, type StatedType } from './columns/stated-types.ts'
+export { REJECTED_LAYOUT } from './columns/table-columns.ts'
 export { TableError } from './format/table-error.ts'
 export { endpointResponse, TABLE_METRICS } from './sync/sync-endpoint.ts'
 export { type SyncStatus, syncStatusOf } from './sync/sync-status.ts'

@@ -305,12 +305,40 @@ test('a topic of text is copied whole after the advice of its first run is follo
   assert.deepEqual(await statusOf('lines'), { lag: 0, rows: 2, rejectedRows: 0, problem: null })
 })
 
-/** DuckDB's extension for Iceberg is not built in, so the view reads the table's files. */
+const NO_REJECTED_RECORDS = `(select 0 _kafka_partition, 0 _offset, now() _timestamp, ''::blob _key, '' _key_text limit 0)`
+
 async function latest(table: string): Promise<string[]> {
-  const sql = await ottla(['table', 'view', table, ...WAREHOUSE, '--engine', 'duckdb'])
-  const [, query] = /^CREATE OR REPLACE VIEW "\w+_latest" AS\n(.*);\n$/s.exec(sql)!
-  return await csv(`from (${query!.replace(`iceberg_scan('${lake.of(table)}')`, filesOf(table))}) order by all`)
+  return await rowsOfView(await viewOf(table))
 }
+
+function viewOf(table: string): Promise<string> {
+  return ottla(['table', 'view', table, ...WAREHOUSE, '--engine', 'duckdb'])
+}
+
+/** DuckDB's extension for Iceberg is not built in, so the view reads the files of the tables. */
+async function rowsOfView(sql: string): Promise<string[]> {
+  const [, query] = /^CREATE OR REPLACE VIEW "\w+_latest" AS\n(.*);\n$/s.exec(sql)!
+  const onFiles = query!.replaceAll(/iceberg_scan\('.*?([^/]*)'\)/g, (_, table) =>
+    existsSync(lake.of(`${table}/data`)) ? filesOf(table) : NO_REJECTED_RECORDS,
+  )
+  return await csv(`from (${onFiles}) order by all`)
+}
+
+test('the view omits a key while its newest record is rejected, also if it was printed before', async () => {
+  const account = (key: string | Buffer, zip: number | string, partition = 0) => ({
+    key,
+    value: JSON.stringify({ zip }),
+    partition,
+  })
+  await fill('accounts', [account('a', 1), account('b', 2), account('c', 3), account(Buffer.of(255), 4)], 2)
+  await sync('accounts')
+  const view = await viewOf('accounts')
+  assert.deepEqual(await rowsOfView(view), ['0xff,4', 'a,1', 'b,2', 'c,3'])
+  const later = [account('a', 'SW1A'), account('b', 'N1'), account('b', 5), account('c', 'E2', 1)]
+  await producer.sendBatch('accounts', [...later, { key: Buffer.of(255), value: 'broken', partition: 0 }])
+  await sync('accounts')
+  assert.deepEqual(await rowsOfView(view), ['b,5'])
+})
 
 test('the view has the newest row of each key, also of one that has moved to another partition', async () => {
   const record = (key: string | Buffer | null, value: number | null, more = {}) => ({
@@ -354,11 +382,11 @@ test("the view of Debezium's events has the rows of the database, also without t
     ottla(['table', 'view', 'cdc.events', ...WAREHOUSE, '--engine', engine, '--engine-catalog', 'lake'])
   assert.match(
     await viewFor('spark'),
-    /^CREATE OR REPLACE TEMPORARY VIEW `cdc_events_latest` AS.*FROM `lake`.`cdc.events`\n/s,
+    /^CREATE OR REPLACE TEMPORARY VIEW `cdc_events_latest` AS.*FROM `lake`.`cdc.events` a\n/s,
   )
   assert.match(
     await viewFor('trino'),
-    /^CREATE OR REPLACE VIEW "lake"."cdc_events_latest" AS.*FROM "lake"."cdc.events"\n/s,
+    /^CREATE OR REPLACE VIEW "lake"."cdc_events_latest" AS.*FROM "lake"."cdc.events" a\n/s,
   )
 })
 

@@ -1,5 +1,5 @@
 /** Implements `ottla table`. The package `tables` does the work. */
-import { printable, systemRandom } from '@ottla/base'
+import { errorMessageOf, printable, systemRandom } from '@ottla/base'
 import { HttpServer } from '@ottla/base/http'
 import { NodeLogger } from '@ottla/base/logging'
 import { formatIsoTime, systemTimers } from '@ottla/base/time'
@@ -11,6 +11,7 @@ import {
   latestViewOf,
   openTables,
   parseStatedType,
+  REJECTED_LAYOUT,
   type RollbackRemedy,
   type Selection,
   type StatedType,
@@ -184,7 +185,12 @@ export async function view(
   if (warning !== null) context.streams.writeError(`ottla: ${warning}\n`)
   const { engine, engineCatalog: catalog } = options
   const namespace = place.catalog?.namespace.split('.') ?? null
-  await print(context, latestViewOf(found.state, { engine, table: name, location: found.location, namespace, catalog }))
+  // The view must name that table from the start, or it would not notice the first rejected record.
+  const rejected = await tables.rejectedOf(name, REJECTED_LAYOUT).catch((cause: unknown) => {
+    throw new CommandError(`The view needs the table "${name}_rejected": ${errorMessageOf(cause)}`, { cause })
+  })
+  const { location, state } = found
+  await print(context, latestViewOf(state, { engine, table: name, location, rejected, namespace, catalog }))
 }
 
 type Place = Pick<TablesOptions, 'warehouse' | 'catalog'>

@@ -176,6 +176,7 @@ test('a rejected record keeps its bytes, adds no column, and stops nothing', asy
     _headers: record.headers,
     _timestamp: 1_000_000n,
     _kafka_partition: 0,
+    _key_text: '0x00ff',
     _offset: 1n,
   })
   assert.deepEqual((await table.reasons()).slice(1), [

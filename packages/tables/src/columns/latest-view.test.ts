@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { columnsOf } from '../testing/columns.ts'
 import { latestViewOf, type ViewOptions } from './latest-view.ts'
-import { SOURCES_PROPERTY, sourcesText, type TableColumns } from './table-columns.ts'
+import { REJECTED_LAYOUT, SOURCES_PROPERTY, sourcesText, type TableColumns } from './table-columns.ts'
 
 // tests/e2e/cli/table.test.ts runs such views in DuckDB.
 const ROW = { id: 'long', total: 'double' }
@@ -18,7 +18,15 @@ function viewOf(columns: TableColumns, options: Partial<ViewOptions> = {}): stri
     lastColumnId: columns.lastColumnId,
     properties: { [SOURCES_PROPERTY]: sourcesText(columns) },
   }
-  return latestViewOf(state, { engine: 'trino', table: 'a.b', location: 's3://lake/a.b', namespace: null, ...options })
+  const rejected = { location: 's3://lake/a.b_rejected', schema: REJECTED_LAYOUT.schema }
+  return latestViewOf(state, {
+    engine: 'trino',
+    table: 'a.b',
+    location: 's3://lake/a.b',
+    rejected,
+    namespace: null,
+    ...options,
+  })
 }
 
 function withField(columns: TableColumns, name: string, renamed: string | null): TableColumns {
@@ -93,13 +101,18 @@ test('the view and its table are named as the engine needs it', () => {
   ]
   for (const [options, view, source] of cases) {
     const sql = viewOf(columnsOf(ROW), options)
-    assert.deepEqual([/^CREATE OR REPLACE (.*) AS\n/.exec(sql)![1], / {6}FROM (.*)/.exec(sql)![1]], [view, source])
+    assert.deepEqual([/^CREATE OR REPLACE (.*) AS\n/.exec(sql)![1], / {8}FROM (.*) a\n/.exec(sql)![1]], [view, source])
+    if (options.location === undefined)
+      assert.equal(/FULL JOIN (.*) r ON/.exec(sql)![1], source.replace('a.b', 'a.b_rejected'))
   }
 })
 
 test('the view follows renamed columns of the record, avoids the names of fields, and names a dropped column', () => {
   const columns = columnsOf({ _RANK: 'long' })
-  assert.match(viewOf(withField(columns, '_offset', 'position')), /ORDER BY "position" DESC.*WHERE _rank_1 = 1/s)
+  assert.match(
+    viewOf(withField(columns, '_offset', 'position')),
+    /coalesce\(a."position", r."_offset"\).*WHERE _rank_1 = 1/s,
+  )
   assert.throws(() => viewOf(withField(columns, '_offset', null)), {
     failure: 'unusable',
     message: 'Cannot make a view of "a.b": its column _offset was dropped',

@@ -1,11 +1,16 @@
-/** Prints the SQL of a view with the newest row of each key of a table, without the deleted keys. */
-import type { Field } from '../format/schema.ts'
+/**
+ * Prints the SQL of a view with the newest row of each key of a table. It omits the deleted keys, and those whose newest
+ * record was rejected, because their last row is outdated.
+ */
+import type { Field, StructType } from '../format/schema.ts'
 import { TableError } from '../format/table-error.ts'
-import type { TableState } from '../table/topic-table.ts'
+import { rejectedName } from '../table/rejected-table.ts'
+import type { Layout, TableState } from '../table/topic-table.ts'
 import { freeName } from './evolution.ts'
 import {
   fieldNamesOf,
   LAYOUT,
+  REJECTED_LAYOUT,
   recordColumnsIn,
   type TableColumns,
   tableColumnsOf,
@@ -18,6 +23,8 @@ export interface ViewOptions {
   readonly engine: Engine
   readonly table: string
   readonly location: string
+  /** The table of the rejected records, or null if there can be none. */
+  readonly rejected: { readonly location: string; readonly schema: StructType } | null
   /** The levels of the table's namespace, or null in a warehouse. */
   readonly namespace: readonly string[] | null
   /** The name under which the engine knows the catalog. Default: its current one. */
@@ -29,45 +36,68 @@ interface Column extends Field {
   readonly path: readonly string[]
 }
 
+const UTF8_BYTES: Readonly<Record<Engine, (text: string) => string>> = {
+  spark: (text) => `CAST(${text} AS BINARY)`,
+  trino: (text) => `to_utf8(${text})`,
+  duckdb: (text) => `encode(${text})`,
+}
+/** The columns that the view adds to a record, whether it is a row, rejected, or both. */
+const HELPERS = ['_part', '_position', '_time', '_bytes', '_rejected_key', '_same_key', '_rank_in_partition', '_rank']
+
 /** Throws TableError if a column that the view needs was dropped. */
 export function latestViewOf(state: TableState, options: ViewOptions): string {
-  const { fields } = state.schema
-  const mark = options.engine === 'spark' ? '`' : '"'
-  const quoted = (...names: readonly string[]): string =>
-    names.map((name) => mark + name.replaceAll(mark, mark + mark) + mark).join('.')
-  const indexes = recordColumnsIn(state.schema, LAYOUT)
-  const own = (name: string): string => {
-    const column = fields[indexes[LAYOUT.schema.fields.findIndex((field) => field.name === name)]!]
-    if (column === undefined)
-      throw new TableError(`Cannot make a view of "${options.table}": its column ${name} was dropped`, 'unusable')
-    return quoted(column.name)
-  }
+  const { engine, table, rejected } = options
+  const quoted = (...names: readonly string[]): string => quotedFor(engine, names)
+  const own = columnFinder(state.schema, { ...options, layout: LAYOUT })
   const { shown, deletions, isEnvelope } = contentOf(tableColumnsOf(state))
   const selected = [...(isEnvelope ? [] : [own('_key')]), ...shown.map(({ path }) => `t.${quoted(...path)}`)]
-  const [same, inPartition, overall] = ['_same_key', '_rank_in_partition', '_rank'].map((name) =>
-    freeName(name, { fields, reserved: [] }),
+  const [partition, offset, time, bytes, rejectedKey, same, inPartition, overall] = HELPERS.map((name) =>
+    freeName(name, { fields: state.schema.fields, reserved: [] }),
   )
+  // A rejected record has NULL in `_tombstone`, so the second condition omits it too.
   const conditions = [
     `${overall} = 1`,
     `NOT ${own('_tombstone')}`,
     ...deletions.map(({ path, value }) => `t.${quoted(...path)} IS DISTINCT FROM ${value}`),
   ]
-  const { view, source } = namesOf(options, quoted)
-  return `CREATE OR REPLACE ${view} AS
+  const theirs = rejected && columnFinder(rejected.schema, { ...options, layout: REJECTED_LAYOUT })
+  const either = (name: string): string =>
+    theirs === null ? `a.${own(name)}` : `coalesce(a.${own(name)}, r.${theirs(name)})`
+  const allBytes = [
+    `a.${own('_key_bytes')}`,
+    UTF8_BYTES[engine](`a.${own('_key')}`),
+    ...(theirs ? [`r.${theirs('_key')}`] : []),
+  ]
+  const hasKeyText = rejected !== null && recordColumnsIn(rejected.schema, REJECTED_LAYOUT).at(-1)! >= 0
+  const identities = [
+    identityOf(own('_key'), own('_key_bytes')),
+    ...(hasKeyText ? [identityOf(rejectedKey!, `nullif(${bytes}, ${UTF8_BYTES[engine](rejectedKey!)})`)] : []),
+  ].map((identity) => `max(${identity}\n      ) OVER (PARTITION BY ${bytes})`)
+  const position = ['_kafka_partition', '_offset'].map((name) => `a.${own(name)} = r.${theirs?.(name)}`).join(' AND ')
+  const join =
+    rejected && `\n        FULL JOIN ${sourceOf(rejectedName(table), { ...options, ...rejected })} r ON ${position}`
+  return `CREATE OR REPLACE ${viewName(options)} AS
 SELECT
   ${selected.join(',\n  ')}
 FROM (
   SELECT *, row_number() OVER (
     PARTITION BY ${same}
-    ORDER BY ${own('_timestamp')} DESC NULLS LAST, ${own('_kafka_partition')} DESC) AS ${overall}
+    ORDER BY ${time} DESC NULLS LAST, ${partition} DESC) AS ${overall}
   FROM (
     SELECT *, row_number() OVER (
-      PARTITION BY ${own('_kafka_partition')}, ${same}
-      ORDER BY ${own('_offset')} DESC) AS ${inPartition}
+      PARTITION BY ${partition}, ${same}
+      ORDER BY ${offset} DESC) AS ${inPartition}
     FROM (
-      SELECT *, ${identityOf(own('_key'), own('_key_bytes'))} AS ${same}
-      FROM ${source}
-      WHERE ${own('_key')} IS NOT NULL
+      SELECT *, ${hasKeyText ? `coalesce(${identities.join(', ')})` : identities[0]} AS ${same}
+      FROM (
+        SELECT a.*,
+          ${either('_kafka_partition')} AS ${partition},
+          ${either('_offset')} AS ${offset},
+          ${either('_timestamp')} AS ${time},${hasKeyText ? `\n          r.${theirs!('_key_text')} AS ${rejectedKey},` : ''}
+          coalesce(${allBytes.join(', ')}) AS ${bytes}
+        FROM ${sourceOf(table, options)} a${join ?? ''}
+      ) j
+      WHERE ${bytes} IS NOT NULL
     ) k
   ) p
   WHERE ${inPartition} = 1
@@ -76,19 +106,38 @@ WHERE ${conditions.join(' AND ')};
 `
 }
 
+/** Returns a function that gives the quoted name that a column of the layout has in the schema. */
+function columnFinder(
+  schema: StructType,
+  options: ViewOptions & { readonly layout: Layout },
+): (name: string) => string {
+  const { engine, table, layout } = options
+  const indexes = recordColumnsIn(schema, layout)
+  return (name) => {
+    const column = schema.fields[indexes[layout.schema.fields.findIndex((field) => field.name === name)]!]
+    if (column !== undefined) return quotedFor(engine, [column.name])
+    const whose = layout === LAYOUT ? `its column ${name}` : `the column ${name} of "${rejectedName(table)}"`
+    throw new TableError(`Cannot make a view of "${table}": ${whose} was dropped`, 'unusable')
+  }
+}
+
+function quotedFor(engine: Engine, names: readonly string[]): string {
+  const mark = engine === 'spark' ? '`' : '"'
+  return names.map((name) => mark + name.replaceAll(mark, mark + mark) + mark).join('.')
+}
+
 /**
- * Keys are equal if their values are: the text of a decoded key, or the payload in Connect's envelope. Equal bytes are
- * one key too, even if only some of their rows were decoded. The prefix keeps undecoded bytes apart from a text that
- * looks like them.
+ * Keys are equal if their values are: the text of a decoded key, or the payload in Connect's envelope. The view gives
+ * equal bytes one identity, even if only some of their rows were decoded. The prefix keeps undecoded bytes apart from a
+ * text that looks like them.
  */
 function identityOf(key: string, bytes: string): string {
   const payloadAt = `position('},"payload":' IN ${key})`
-  return `max(CASE
+  return `CASE
         WHEN ${bytes} IS NOT NULL AND ${key} LIKE '0x%' THEN 'b' || ${key}
         WHEN ${key} LIKE '{"schema":{"type":%},"payload":%}'
           THEN 'v' || substr(${key}, ${payloadAt} + 12, length(${key}) - ${payloadAt} - 12)
-        ELSE 'v' || ${key} END
-      ) OVER (PARTITION BY ${bytes}, CASE WHEN ${bytes} IS NULL THEN ${key} END)`
+        ELSE 'v' || ${key} END`
 }
 
 /**
@@ -123,21 +172,22 @@ function contentOf({ schema, sources }: TableColumns) {
   return { shown: after ?? row.filter((column) => column !== flag), deletions, isEnvelope: after !== null }
 }
 
-/**
- * Neither DuckDB nor Spark's catalog of a warehouse stores views beside the tables. Only Spark has nested namespaces.
- */
-function namesOf(
-  { engine, table, location, namespace, catalog }: ViewOptions,
-  quoted: (...names: readonly string[]) => string,
-) {
-  const levels = namespace === null || engine === 'spark' ? (namespace ?? []) : [namespace.join('.')]
-  const scope = [...(catalog === undefined ? [] : [catalog]), ...levels]
+/** Neither DuckDB nor Spark's catalog of a warehouse stores views beside the tables. */
+function viewName(options: ViewOptions): string {
+  const { engine, table, namespace } = options
   const name = `${table.replaceAll('.', '_')}_latest`
-  const source = quoted(...scope, table)
-  if (engine === 'duckdb') {
-    const scan = `iceberg_scan('${location.replace(/^file:\/\//, '').replaceAll("'", "''")}')`
-    return { view: `VIEW ${quoted(name)}`, source: namespace === null ? scan : source }
-  }
-  const isTemporary = engine === 'spark' && namespace === null
-  return { view: isTemporary ? `TEMPORARY VIEW ${quoted(name)}` : `VIEW ${quoted(...scope, name)}`, source }
+  if (engine === 'spark' && namespace === null) return `TEMPORARY VIEW ${quotedFor(engine, [name])}`
+  return `VIEW ${quotedFor(engine, engine === 'duckdb' ? [name] : [...scopeOf(options), name])}`
+}
+
+function sourceOf(table: string, options: ViewOptions): string {
+  const { engine, location, namespace } = options
+  if (engine !== 'duckdb' || namespace !== null) return quotedFor(engine, [...scopeOf(options), table])
+  return `iceberg_scan('${location.replace(/^file:\/\//, '').replaceAll("'", "''")}')`
+}
+
+/** Only Spark has nested namespaces. */
+function scopeOf({ engine, namespace, catalog }: ViewOptions): string[] {
+  const levels = namespace === null || engine === 'spark' ? (namespace ?? []) : [namespace.join('.')]
+  return [...(catalog === undefined ? [] : [catalog]), ...levels]
 }

@@ -57,6 +57,13 @@ export interface Rejection {
   readonly isMisfit: boolean
 }
 
+interface RejectedWriter {
+  readonly builder: RowBuilder
+  readonly files: DayFiles
+  /** Separate from the table's, so that the keys of invalid records do not become forms of the table. */
+  readonly keys: RecordKeys
+}
+
 /** The outcome for consecutive records. */
 interface Fitted extends Decoded {
   readonly days: Map<number | null, Row[]>
@@ -82,7 +89,7 @@ export class RecordWriter {
   /** The types whose columns the table has been offered. */
   readonly #declared = new WeakSet<Declaration>()
   #builder: RowBuilder
-  #rejected: { readonly builder: RowBuilder; readonly files: DayFiles } | null = null
+  #rejected: RejectedWriter | null = null
 
   constructor(options: RecordWriterOptions) {
     this.#options = options
@@ -257,15 +264,16 @@ export class RecordWriter {
 
   async #reject(rejections: readonly Rejection[]): Promise<void> {
     this.#rejected ??= await this.#openRejected()
-    const { builder, files } = this.#rejected
+    const { builder, files, keys } = this.#rejected
     const days = new Map<number | null, Row[]>()
     for (const { record, reason: text } of rejections) {
       const { key, value, partition, offset } = record
       const reason = shortened(text, REASON_LENGTH_MAX).toWellFormed()
       const given = timeOf(record)
       const time = given?.stored === null ? null : given
+      const keyText = key === null ? null : await keyTextOf(record, keys)
       const row = builder.build(
-        [reason, value, key, time, partition, offset, headersOf(record, (bytes) => bytes)],
+        [reason, value, key, time, partition, offset, headersOf(record, (bytes) => bytes), keyText],
         NO_FIELDS,
       )
       if (row === null)
@@ -281,11 +289,12 @@ export class RecordWriter {
     this.hasMisfits ||= rejections.some(({ isMisfit }) => isMisfit)
   }
 
-  async #openRejected(): Promise<{ builder: RowBuilder; files: DayFiles }> {
+  async #openRejected(): Promise<RejectedWriter> {
     const { schema, files } = await this.#options.table.rejected()
     return {
       builder: new RowBuilder({ schema, lastColumnId: 0, sources: new Map() }, REJECTED_LAYOUT),
       files: new DayFiles({ files, bytesMax: this.#options.fileBytesMax / 4 }),
+      keys: new RecordKeys(this.#options, () => this.#decoder.usesRegistry),
     }
   }
 }
@@ -293,6 +302,12 @@ export class RecordWriter {
 /** The timestamp of a rejected record whose row has none. */
 export function timestampIn(reason: string): number {
   return Number(OUT_OF_RANGE.exec(reason)?.[1] ?? NO_TIMESTAMP)
+}
+
+async function keyTextOf(record: ConsumerRecord, keys: RecordKeys): Promise<string> {
+  let key = keys.textOf(record)
+  for (; key instanceof Promise; key = keys.textOf(record)) await key
+  return key.text
 }
 
 function timeOf({ timestampMs }: ConsumerRecord): Time | null {

@@ -95,6 +95,8 @@ export const REJECTED_LAYOUT = layoutOf({
   _key: 'binary',
   ...POSITION,
   _headers: 'binary',
+  /** What `_key` would be in the topic's table. The view needs it if no row has the same bytes. A table may lack it. */
+  _key_text: 'string',
 })
 
 /** The type that is given for `_headers` is that of their values. */

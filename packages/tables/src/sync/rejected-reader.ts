@@ -16,6 +16,7 @@ import type { Layout, RejectedRecords, TopicTable } from '../table/topic-table.t
 import { memoryOf } from './range-reader.ts'
 
 const POSITION_COLUMNS = ['_kafka_partition', '_offset']
+const RECORD_COLUMNS = ['_error', '_value', '_key', '_timestamp', ...POSITION_COLUMNS, '_headers']
 const WORD_BITS = 30
 
 export interface RejectedReaderOptions {
@@ -36,8 +37,10 @@ export async function* rejectedBlocks(
       'Apply and remove them with another engine. In Spark, call rewrite_data_files and then rewrite_position_delete_files, both with the option rewrite-all'
     throw new TableError(`Cannot read "${table.name}_rejected" again: it has delete files. ${advice}`, 'unusable')
   }
-  const names = REJECTED_LAYOUT.schema.fields.map(({ name }) => name)
-  const schema = { type: 'struct', fields: columnsOf(rejected.schema, { layout: REJECTED_LAYOUT, names }) } as const
+  const schema = {
+    type: 'struct',
+    fields: columnsOf(rejected.schema, { layout: REJECTED_LAYOUT, names: RECORD_COLUMNS }),
+  } as const
   const missing = await missingPositions(rejected, options)
   let block: ConsumerRecord[] = []
   let blockBytes = 0

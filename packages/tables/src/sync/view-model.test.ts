@@ -1,7 +1,7 @@
 /**
  * Plays a database against the view of its table. The database's changes go to a compacted topic as Debezium writes
  * them, and DuckDB runs the view. After each sync, each row of the view equals the database's, unless the sync has
- * reported why that row may differ.
+ * reported why that row may differ. A key whose newest record was rejected has no row.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -11,6 +11,7 @@ import { ObjectStoreError } from '@ottla/base/objects'
 import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { partitionForKey } from '@ottla/protocol/records'
 import { latestViewOf } from '../columns/latest-view.ts'
+import { REJECTED_LAYOUT } from '../columns/table-columns.ts'
 import type { Type } from '../format/schema.ts'
 import { stateOf } from '../table/table-writer.ts'
 import { intercepted } from '../testing/lake.ts'
@@ -254,24 +255,38 @@ class Model {
     for (const [id, newest] of this.#newest) {
       // A later table takes its types from all records, the bad ones included.
       if (this.#table === 'orders') assert.equal(isRejected(newest), newest.is === 'bad')
-      if (newest.is === 'bad' || isRejected(newest) || (isUnread && !this.#rows.has(id))) continue
+      if ((newest.is === 'bad' && !isRejected(newest)) || (isUnread && !this.#rows.has(id))) continue
       const amounts = shown
         .filter((row) => row['id'] === id)
         .map((row) => Number((hasCompanion ? row['amount_double'] : null) ?? row['amount']))
-      assert.deepEqual(amounts, this.#rows.has(id) ? [this.#rows.get(id)] : [], `Row ${id}, with ${this.#converter}`)
+      assert.deepEqual(
+        amounts,
+        this.#rows.has(id) && !isRejected(newest) ? [this.#rows.get(id)] : [],
+        `Row ${id}, with ${this.#converter}`,
+      )
     }
     return isUnread
   }
 
   async #view(): Promise<Values[]> {
     const state = stateOf(await this.#fixture.lake.metadata(this.#table))
-    const rows = JSON.stringify(await this.#fixture.rows(this.#table), (_, value) =>
-      typeof value === 'bigint' ? Number(value) : value?.type === 'Buffer' ? String(value.data) : value,
-    )
-    const source = `(select unnest(r) from (select unnest(from_json($rows, '[${JSON.stringify(structureOf(state.schema))}]')) r))`
-    const sql = latestViewOf(state, { engine: 'duckdb', table: 't', location: 'lake', namespace: null })
-    const query = sql.replace(/^CREATE .* AS\n/, '').replace("iceberg_scan('lake')", () => source)
-    return (await duckdb.runAndReadAll(query, { rows })).getRowObjectsJS()
+    const rejected = { location: 'rejected', schema: REJECTED_LAYOUT.schema }
+    const sql = latestViewOf(state, { engine: 'duckdb', table: 't', location: 'lake', rejected, namespace: null })
+    const sourceOf = (name: string, schema: Type): string =>
+      `(select unnest(r) from (select unnest(from_json($${name}, '[${JSON.stringify(structureOf(schema))}]')) r))`
+    const query = sql
+      .replace(/^CREATE .* AS\n/, '')
+      .replace("iceberg_scan('lake')", () => sourceOf('rows', state.schema))
+      .replace("iceberg_scan('rejected')", () => sourceOf('rejected', rejected.schema))
+      // JSON has no bytes, so the rows have them in hex.
+      .replaceAll('encode(', 'hex(')
+    const jsonOf = async (table: string): Promise<string> =>
+      JSON.stringify(await this.#fixture.rows(table), (_, value) => {
+        if (value?.type === 'Buffer') return Buffer.from(value.data).toString('hex').toUpperCase()
+        return typeof value === 'bigint' ? Number(value) : value
+      })
+    const values = { rows: await jsonOf(this.#table), rejected: await jsonOf(`${this.#table}_rejected`) }
+    return (await duckdb.runAndReadAll(query, values)).getRowObjectsJS()
   }
 }
 

@@ -9,11 +9,11 @@ import { type RestAccess, RestClient } from '../catalog/rest-client.ts'
 import { directoryOf, type OpenStore, Storage, warehouseOf } from '../catalog/storage.ts'
 import { WarehouseCatalog } from '../catalog/warehouse-catalog.ts'
 import { totalsOf } from '../format/manifests.ts'
-import { currentSnapshot } from '../format/metadata.ts'
+import { currentSchema, currentSnapshot } from '../format/metadata.ts'
 import { TableError } from '../format/table-error.ts'
 import { IcebergTable, type TablePorts } from './iceberg-table.ts'
 import { progressIn, TOPIC } from './progress.ts'
-import { isRejectedFrom, rejectedName, undelivered } from './rejected-table.ts'
+import { isRejectedFrom, RejectedTable, rejectedName, undelivered } from './rejected-table.ts'
 import { rollbackOf } from './rollback.ts'
 import { stateOf, TableWriter } from './table-writer.ts'
 import type { TableStatus, Tables } from './topic-table.ts'
@@ -50,6 +50,14 @@ export async function openTables(options: TablesOptions): Promise<Tables> {
       return metadata?.properties[TOPIC] === undefined
         ? null
         : { location: metadata.location, state: stateOf(metadata) }
+    },
+    async rejectedOf(name, layout) {
+      const table = await IcebergTable.find(name, ports)
+      if (table === null) throw new TableError(`The table "${name}" was dropped`, 'unusable')
+      const found = await IcebergTable.find(rejectedName(name), ports)
+      const { metadata } = found ?? (await new RejectedTable(table, layout).findOrCreate())
+      if (!isRejectedFrom(metadata, table.metadata)) return null
+      return { location: metadata.location, schema: currentSchema(metadata) }
     },
     [Symbol.asyncDispose]: () => storage[Symbol.asyncDispose](),
   }

@@ -14,6 +14,11 @@ export interface Tables extends AsyncDisposable {
   status(name: string): Promise<TableStatus | null>
   /** Like `status`, but reads no manifest. */
   find(name: string): Promise<{ readonly location: string; readonly state: TableState } | null>
+  /**
+   * The table of the rejected records of the table `name`, which is created if it is missing. Null if another table has
+   * its name: the sync then stops instead of rejecting a record.
+   */
+  rejectedOf(name: string, layout: Layout): Promise<{ readonly location: string; readonly schema: Schema } | null>
 }
 
 export type RollbackRemedy = 'replay' | 'force-replay' | 'skip'
@@ -22,7 +27,7 @@ export interface OpenOptions {
   /** The name of the topic. A table that was created for another topic, or by another program, is refused. */
   readonly topic: string
   readonly layout: Layout
-  /** The layout of the table `NAME_rejected`, which is created for the first rejected record. */
+  /** The layout of the table `NAME_rejected`, which is created for the first rejected record or view. */
   readonly rejectedLayout: Layout
   /**
    * Accepts a rollback that is found on opening. `replay` continues from the offsets of the current snapshot, and so
