@@ -53,7 +53,18 @@ export const WRITERS: readonly Writer[] = [
   {
     name: 'ottla produce',
     write: ({ bootstrap, topic }, codec, path) =>
-      succeed(OTTLA, ['produce', topic, '--bootstrap', bootstrap, '--compression', codec, '--file', path]),
+      succeed(OTTLA, [
+        'produce',
+        topic,
+        '--bootstrap',
+        bootstrap,
+        '--compression',
+        codec,
+        '--encoding',
+        'raw',
+        '--file',
+        path,
+      ]),
   },
   { name: 'kafkajs', write: program(NODE26, 'kafkajs-produce.ts') },
   { name: '@platformatic/kafka', write: program(NODE26, 'platformatic-produce.ts') },

@@ -1,5 +1,7 @@
 /** Converts plain input lines to records. Their bytes are stored unchanged. */
+import { isUtf8 } from 'node:buffer'
 import type { ProducerRecord } from '@ottla/client/producer'
+import { InputError } from '@ottla/insight/record-json'
 import { parsePair, UsageError } from './arguments.ts'
 
 export interface LineOptions {
@@ -48,5 +50,21 @@ export function plainLines(options: LineOptions): LineParser {
     const at = line.indexOf(keySeparator)
     if (at < 0) return { value: unmarked(line), ...common }
     return { ...common, key: unmarked(line.subarray(0, at)), value: unmarked(line.subarray(at + keySeparator.length)) }
+  }
+}
+
+/**
+ * Extends a parser of plain lines, so that it throws InputError for a key or value that is no text. Binary data has
+ * line feeds of its own, so its lines are rarely records.
+ */
+export function onlyText(parse: LineParser): LineParser {
+  const isText = (bytes: unknown): boolean => !Buffer.isBuffer(bytes) || (isUtf8(bytes) && !bytes.includes(0))
+  return (line, number) => {
+    const record = parse(line, number)
+    if (isText(record?.value) && isText(record?.key)) return record
+    throw new InputError(
+      number,
+      'it is not UTF-8 text. Name its encoding, such as --encoding windows-1252, or store the bytes of each line with --encoding raw. To copy binary records, add --json to both consume and produce',
+    )
   }
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { checkEncoding, type InputForm, inputLines } from './input-text.ts'
 import { splitLines } from './lines.ts'
@@ -34,6 +35,20 @@ test('converts input in a given encoding to UTF-8, and rejects invalid input', a
     /not valid utf-8: specify another/,
   )
   await assert.rejects(checkEncoding('x'), /"x" is not a known encoding/)
+})
+
+test('a byte order mark takes precedence over the name of an encoding', async () => {
+  const ofJava = Buffer.from('\uFEFFhi\n', 'utf16le').swap16()
+  assert.deepEqual(await linesOf(ofJava, { ...PLAIN, encoding: 'utf-16' }), ['hi'])
+})
+
+test('all members of gzip are read, and data after the zeros that end it is an error', async () => {
+  const [first, second, zeros] = [gzipSync('a\n'), gzipSync('b\n'), Buffer.alloc(512)]
+  for (const size of [1, first.length, 1_000]) {
+    assert.deepEqual(await linesOf(Buffer.concat([first, second, zeros]), PLAIN, size), ['a', 'b'])
+    for (const rest of [second, Buffer.of(1)])
+      await assert.rejects(linesOf(Buffer.concat([first, zeros, rest]), PLAIN, size), /gzip input is damaged/)
+  }
 })
 
 test('the raw encoding preserves the byte order mark and carriage returns', async () => {

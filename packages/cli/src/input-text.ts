@@ -1,6 +1,6 @@
 /**
  * Handles the encoding of the input. Files written on Windows may contain a byte order mark, UTF-16 text or carriage
- * returns. These are removed or converted before lines become records. All other bytes stay unchanged.
+ * returns. These are removed or converted before lines become records, and gzip is decompressed.
  */
 import { markedEncoding, textEncoding } from '@ottla/base'
 import type { Decoder } from './encodings.ts'
@@ -10,13 +10,12 @@ import { LINE_BYTES_MAX, splitLines } from './lines.ts'
 
 export interface InputForm {
   /**
-   * The name of an encoding, or `raw` for no conversion. If undefined, the encoding is detected from the byte
-   * order mark.
+   * The name of an encoding, or `raw` for no conversion. A byte order mark takes precedence over a name.
    */
   readonly encoding: string | undefined
   /**
    * Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order
-   * mark, and gzip is decompressed.
+   * mark.
    */
   readonly isText: boolean
 }
@@ -44,15 +43,13 @@ export function wholeInput(chunks: AsyncIterable<Buffer>, form: InputForm): Asyn
   return joined(converted(chunks, form))
 }
 
-/** Yields text in UTF-8, without validating it. A byte order mark takes precedence over `encoding`. */
+/** Yields text in UTF-8, without validating it. */
 export function textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
-  return inUtf8(unzipped(chunks), (start) =>
-    decoderFor(start, { encoding: markedEncoding(start) === null ? encoding : undefined, isText: true }),
-  )
+  return converted(chunks, { encoding, isText: true })
 }
 
 function converted(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer> {
-  return inUtf8(form.isText ? unzipped(chunks) : chunks, (start) => decoderFor(start, form))
+  return inUtf8(unzipped(chunks), (start) => decoderFor(start, form))
 }
 
 async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
@@ -70,7 +67,7 @@ async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> 
  * Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere.
  */
 async function decoderFor(start: Buffer, { encoding, isText }: InputForm): Promise<Decoder | null> {
-  if (encoding !== undefined) return await decoderNamed(encoding)
+  if (encoding !== undefined && markedEncoding(start) === null) return await decoderNamed(encoding)
   const found = isText ? textEncoding(start) : markedEncoding(start)
   return found === null || found === 'utf-8' ? null : await decoderNamed(found)
 }

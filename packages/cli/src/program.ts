@@ -51,12 +51,13 @@ const MINUTES_MAX = 35_791
 const TRANSACTION_MINUTES = 15
 
 const LINES_HELP = `
-Each line becomes one record. It may contain any bytes except a newline. Without --encoding the bytes are stored as they
-are, except in files that Windows programs have written:
+Each line becomes one record, and must be text. gzip is decompressed, and files that Windows programs have written are converted:
   - a byte order mark is removed;
   - UTF-16 text with a byte order mark is converted to UTF-8;
   - if the first line ends in CR LF, the CR is removed from every line.
+With --encoding raw, a line may contain any bytes except a newline, and is stored as it is.
 With --whole, the input is converted only if --encoding, --json or a schema is given.
+If the registry has a schema for the topic's keys or values, they are JSON and are encoded with it, unless they already are.
 --key-separator and --null-marker may contain \\t for a tab and \\xHH for any byte.`
 
 /** `typed` holds the arguments that will be parsed, for warnings that depend on the spelling of an option. */
@@ -298,7 +299,10 @@ function addProduce(program: Command, run: Runner): void {
       'each line is a JSON object with key, value, headers, partition and timestamp, as consume --json writes it; a key or value may be any JSON',
     )
     .option('--encoding <name>', 'encoding of the input, for example windows-1252; raw: store every byte unchanged')
-    .option('--schema <schema>', 'values are JSON; encode them with this schema: latest, an id, or SUBJECT[@VERSION]')
+    .option(
+      '--schema <schema>',
+      "values are JSON; encode them with this schema: latest, an id, SUBJECT[@VERSION], or none (default: the topic's latest, if it has one)",
+    )
     .option('--key-schema <schema>', 'like --schema, but for keys')
     .option('--message <name>', 'Protobuf message type of the values (default: the first in the schema)')
     .option('--key-message <name>', 'like --message, but for keys')
@@ -306,8 +310,8 @@ function addProduce(program: Command, run: Runner): void {
     .addOption(
       new Option(
         '--bytes <form>',
-        'with a schema: how bytes fields are written; escaped is the form of ottla sql (default: as text, or like 0x01ff)',
-      ).choices(['raw', 'hex', 'base64', 'escaped']),
+        'with a schema: how bytes fields are written; escaped is the form of ottla sql (default: like 0x01ff, or as text that has no other reading)',
+      ).choices(['raw', 'hex', 'base64', 'escaped', 'octal']),
     )
     .addOption(registryOption())
     .option('-q, --quiet', 'print no summary')
@@ -320,10 +324,11 @@ function addProduce(program: Command, run: Runner): void {
       ]),
     )
     .option(
-      '--key-field <column>',
-      'with --csv: the column that has the key; several for a --key-schema with fields',
+      '--key-field <name>',
+      'the CSV column or JSON field that has the key; several for a --key-schema with fields',
       collect,
     )
+    .option('--timestamp-field <name>', "the CSV column or JSON field that has the record's timestamp")
     .option('--number-fields <columns>', 'with --csv and no schema: the columns that become numbers', collect)
     .option('--time-fields <columns>', 'with --csv and no schema: the columns that become ISO dates or times', collect)
     .option('--ignore-fields <columns>', 'with --csv: the columns to omit from the value', collect)
@@ -358,10 +363,13 @@ function addProduce(program: Command, run: Runner): void {
     .addOption(
       new Option(
         '--date-format <format>',
-        'with --csv: the order of day, month and year, or Unix time in seconds or ms',
-      ).choices(['dmy', 'mdy', 'ymd', 'unix', 'unix-ms']),
+        'the order of day, month and year in a CSV cell or timestamp, or the unit of a time that is a number (unix: seconds)',
+      ).choices(['dmy', 'mdy', 'ymd', 'unix', 'unix-ms', 'unix-us', 'unix-ns']),
     )
-    .option('--time-zone <zone>', 'with --csv: the zone of times without an offset, such as UTC or Europe/Berlin')
+    .option(
+      '--time-zone <zone>',
+      'with --csv or --timestamp-field: the zone of times without an offset, such as UTC or Europe/Berlin',
+    )
     .addOption(
       new Option(
         '--repeated-hour <choice>',

@@ -1,6 +1,6 @@
 /**
- * Sorts a file as docs/develop/csv.md says. Also reads files with the SQL statement that the guide of 1.0.0 gave, which
- * is in users' scripts. Each gives the right values, or a message with the cause and no row.
+ * Reads files with the SQL statement that the guide of 1.0.0 gave, which is in users' scripts. Each gives the right
+ * values, or a message with the cause and no row.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -31,17 +31,6 @@ const REJECTED: readonly [file: string | Buffer, cause: RegExp][] = [
   [`${HEADER}${TIME},DE,1\nplaced,country,cents,coupon\n${`${TIME},FR,2,\n`.repeat(100)}`, /"placed"|sniffing/],
   [Buffer.from(GERMAN, 'latin1'), /not utf-8 encoded/],
 ]
-
-export async function sortCsvFile(page: ManualPage): Promise<void> {
-  const rows = ['2024-03-04T00:00:00.5Z,FR,9007199254740993', '2024-03-04T00:00:00Z,007,']
-  writeFileSync(page.directory.of('unsorted.csv'), HEADER + rows.join('\n'))
-  await page.shell('ottla produce unsorted --csv --file unsorted.csv --number-fields cents')
-  await page.run('from unsorted')
-  assert.deepEqual((await page.shell('ottla consume orders --from -2')).trim().split('\n'), [
-    '{"placed":"2024-03-04T00:00:00.000Z","country":"007","cents":null}',
-    '{"placed":"2024-03-04T00:00:00.500Z","country":"FR","cents":9007199254740993}',
-  ])
-}
 
 export async function readCsvFiles(page: ManualPage): Promise<void> {
   const withOption = (option: string) => STATEMENT.replace("'orders.csv'", `$&, ${option}`)

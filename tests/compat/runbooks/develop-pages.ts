@@ -4,7 +4,7 @@ import { symlinkSync } from 'node:fs'
 import { Child } from '../../support/child.ts'
 import type { ManualPage } from '../../support/manual-page.ts'
 import { initProject } from '../../support/reader-project.ts'
-import { readCsvFiles, sortCsvFile } from './csv-files.ts'
+import { readCsvFiles } from './csv-files.ts'
 import { createTopic, produce, startBroker } from './states.ts'
 
 export async function consumerGroups(page: ManualPage): Promise<void> {
@@ -44,7 +44,6 @@ export async function csv(page: ManualPage): Promise<void> {
   await page.run('echo')
   await page.runUntilShown('from sales')
   await page.run('produce products', { exitCode: 1 })
-  await sortCsvFile(page)
   await readCsvFiles(page)
 }
 

@@ -215,28 +215,14 @@ test('a long list of stored lines goes into a file, with which a second run send
   )
 })
 
-test("a load that contradicts the topic's schemas warns, and one that does not stays silent", async () => {
-  await ottla(['topic', 'create', 'warned', 'free'])
+test('a field of the schema that has no column gets a warning, unless its column is omitted', async () => {
+  await create('warned')
   await register('warned-value', 'PROTOBUF', 'syntax = "proto3"; message P { int64 id = 1; double amount = 2; }')
-  await register('warned-key', 'AVRO', '"long"')
-  const file = 'id,amount\n7,1.5\n'
-  const cases: [options: string, warning: RegExp][] = [
-    ['', /^Warning: The values are sent without the schema "warned-value".*--schema latest\n$/],
-    ['--schema latest --key-field id', /^Warning: The keys .* "warned-key".*--key-schema latest\n$/],
-    ['--schema latest --key-schema latest --key-field id', /^$/],
-    ['--schema latest --ignore-fields amount', /^$/],
-  ]
-  for (const [options, warning] of cases) assert.match(await load('warned', file, { options }), warning)
+  assert.equal(await load('warned', 'id,amount\n7,1.5\n', { options: '--ignore-fields amount' }), '')
   assert.match(
     await load('warned', 'id\n7\n', { options: '--schema latest' }),
     /No column has the value's field "amount"/,
   )
-  assert.match(
-    await ottla(['produce', 'warned', '--file', '/f.jsonl'], { files: { '/f.jsonl': '{"id":7}' } }),
-    /--schema latest/,
-  )
-  assert.equal(await load('free', file, { options: '--key-field id' }), '')
-  assert.equal(await load('free', file, { options: `--registry ${cluster.registryUrl}/absent` }), '')
 })
 
 test('a quoted marker in a required field is text if a later row has the marker without quotes', async () => {
@@ -310,7 +296,7 @@ test("--schema takes the JSON of Protobuf's libraries, and the library's send st
     [{ mask: 'orderId,a.b' }, { mask: { paths: ['order_id', 'a.b'] } }],
     [{ detail: { '@type': 'x/shop.M', orderId: '7' } }, { detail: { typeUrl: 'x/shop.M', value: Buffer.of(8, 7) } }],
     [{ raw: 'AQID' }, { raw: Buffer.of(1, 2, 3) }, ['--protobuf-json']],
-    [{ raw: 'AQID' }, { raw: Buffer.from('AQID') }],
+    [{ raw: 'AQID' }, { raw: Buffer.from('AQID') }, ['--bytes', 'raw']],
   ]
   for (const [json, value, options = []] of cases) {
     await produce(json, { options })
@@ -318,7 +304,8 @@ test("--schema takes the JSON of Protobuf's libraries, and the library's send st
     const bytes = typeof stored === 'string' ? Buffer.from(stored) : Buffer.from(stored.base64, 'base64')
     assert.deepEqual(bytes, Buffer.from(await encode(value)), JSON.stringify(json))
   }
-  assert.match(await produce({ orderId: '1', raw: 'AQID' }, { code: 1 }), /ottla produce --protobuf-json/)
+  for (const json of [{ raw: 'AQID' }, { orderId: '1', raw: 'AQID' }, { orderId: '1', raw: 'AQI' }])
+    assert.match(await produce(json, { code: 1 }), /--protobuf-json/)
   for (const orderId of ['', '1.5', '9223372036854775808'])
     assert.match(await produce({ orderId }, { code: 1 }), /orderId: expected a 64-bit integer/)
   assert.match(await produce({ raw: 'a b' }, { options: ['--protobuf-json'], code: 1 }), /raw: expected base64/)

@@ -173,20 +173,9 @@ test('--whole sends the bytes of a file unchanged, and --json takes any JSON as 
     ],
   )
   const file = jsonLines([{ value: 'a', timestamp: 1_700_000_000 }])
-  assert.match(await ottla(['produce', 't', '--json'], { file }), /timestamp in line 1 looks like seconds/)
-})
-
-test('warns of timestamps that are past the retention, unless the topic keeps such records', async () => {
-  await using cluster = await withTopics({ t: 1 })
-  const produce = (topic: string, timestamp: number) =>
-    cluster.ottla(['produce', topic, '--json'], { file: jsonLines([{ value: 'a' }, { value: 'b', timestamp }]) })
-  assert.match(
-    await produce('t', Date.UTC(2013, 0, 1)),
-    /back to 2013-01-01.* retention of "t".*retention.time.basis=append/,
-  )
-  assert.doesNotMatch(await produce('t', Date.now() - 3_600_000), /Warning/)
-  await cluster.ottla(['topic', 'create', 'kept', '--config', 'retention.time.basis=append'])
-  assert.doesNotMatch(await produce('kept', Date.UTC(2013, 0, 1)), /Warning/)
+  assert.match(await ottla(['produce', 't', '--json'], { file, code: 1 }), /Line 1: the timestamp looks like seconds/)
+  const meant = [{ timestamp: '1970-01-20T16:13:20Z' }, { timestamp: 1_700_000_000, offset: 4 }]
+  await ottla(['produce', 't', '--json'], { file: jsonLines(meant.map((fields) => ({ value: 'a', ...fields }))) })
 })
 
 test('sends more lines from one read than may be pending at once', async () => {

@@ -74,7 +74,7 @@ test('produce encodes JSON and reports an invalid line, and consume decodes only
     '{"key":"k","value":{"id":9223372036854775807,"cover":{"base64":"aGk="}}}\n\n{"value":null}\n{"value":{"id":"x"}}\n'
   const failure = await ottla(['produce', 'orders', '--json', '--schema', 'orders-value@1'], { file: input, code: 1 })
   assert.match(failure, /Line 4: the value does not match its schema/)
-  await ottla(['produce', 'orders'], { file: 'plain\n' })
+  await ottla(['produce', 'orders', '--schema', 'none'], { file: 'plain\n' })
   const lines = (await ottla(['consume', 'orders', '--decode', '--json'])).trimEnd().split('\n')
   assert.deepEqual(
     lines.map((line) => /"key":.*(?=,"headers")/.exec(line)![0]),

@@ -114,8 +114,8 @@ test('an export of JSON Schema records loads again', async () => {
   await assertReloads('json', { type: 'json', schema: JSON.stringify({ type: 'object', properties }), rows })
 })
 
-test('JSON lines with escaped bytes get a warning that names the option', async () => {
+test('JSON lines with escaped bytes get an error that names the option', async () => {
   await ottla(['schema', 'register', 'escaped-value', '/schema.avsc'], { file: '"bytes"' })
-  const text = await ottla(['produce', 'escaped', '--schema', 'latest'], { file: '"\\\\x01\\\\xFF"' })
-  assert.match(text, /Warning: .* stored as text.*--bytes escaped/)
+  const text = await ottla(['produce', 'escaped', '--schema', 'latest'], { file: '"\\\\x01\\\\xFF"', code: 1 })
+  assert.match(text, /may be text.*--bytes escaped/)
 })

@@ -78,7 +78,7 @@ const TYPES: Readonly<Record<string, Type>> = {
     protobuf: 'bytes',
     cases: [
       ['0x01ff', '01ff'],
-      ['AQID', '41514944'],
+      ['hello', '68656c6c6f'],
       ['é', 'c3a9'],
     ],
   },

@@ -3,23 +3,24 @@
  * preserved.
  */
 import { aborted, printable } from '@ottla/base'
-import { formatIsoTime, type Timers, withTimeout } from '@ottla/base/time'
+import { type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeCluster, describeConfigs, describeTopics } from '@ottla/client/admin'
+import { BrokersUnreachableError } from '@ottla/client/errors'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
-import { retentionOf } from '@ottla/streams/retention'
 import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import type { CsvInput, CsvOptions, TopicRules } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
-import { type LineParser, type NumberedRecord, parseHeaders, plainLines } from '../input-records.ts'
+import { type LineParser, type NumberedRecord, onlyText, parseHeaders, plainLines } from '../input-records.ts'
 import { checkEncoding, inputLines, wholeInput } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { LineRanges } from '../line-ranges.ts'
 import { LINE_BYTES_MAX } from '../lines.ts'
 import { countOf, Progress } from '../output.ts'
 import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/record-encoding.ts'
+import type { Part } from '../schemas/topic-schemas.ts'
 import { type Rerun, SentLines } from '../sent-lines.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
@@ -54,10 +55,9 @@ const USUAL_LINE_BYTES_MAX = 64 * 1024
 const PENDING_LINES_MAX = 50_000
 /** A longer list of lines is written to a file, because a command line is limited: on Windows to 8,191 characters. */
 const LINES_TEXT_LENGTH_MAX = 2_000
-const JSON_FILE = /\.(json|jsonl|ndjson)$/i
+const NO_SCHEMA = 'none'
 const REPARTITION_ADVICE = 'To choose the partitions by key instead, add --repartition'
 const CSV_OPTIONS = [
-  'keyField',
   'numberFields',
   'timeFields',
   'ignoreFields',
@@ -68,29 +68,27 @@ const CSV_OPTIONS = [
   'nulls',
   'trim',
   'decimal',
-  'dateFormat',
-  'timeZone',
-  'repeatedHour',
   'dryRun',
 ] as const
 
 /** Produces the input lines. On an input error or an interrupt, the records that were already read are still sent. */
-export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
+export async function produce(context: CommandContext, topic: string, given: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
-  checkCsvOptions(options)
-  await checkEncoding(options.encoding)
-  // The null marker of a CSV file has no escape sequences, because databases write `\N`.
-  const parse = options.csv === true ? null : (options.parse ?? parserOf(context, options, leftOut))
+  checkOptions(given)
+  await checkEncoding(given.encoding)
+  const ignored = await ignoredLines(context, given)
+  if (given.dryRun === true) return await preview(context, topic, { ...given, ignored })
+  await using client = await context.openClient(given.bootstrap)
+  const options = await withTopicSchemas(context, client, { topic, options: given })
   const schemas = await schemasOf(context, topic, options)
-  const ignored = await ignoredLines(context, options)
+  // The null marker of a CSV file has no escape sequences, because databases write `\N`.
+  const parse =
+    options.csv === true ? null : (options.parse ?? (await parserOf(context, options, { leftOut, schemas })))
   const input =
     options.csv === true ? await openCsv(context, { ...options, ignored }, schemas) : linesOf(context, options, schemas)
-  if ('preview' in input && options.dryRun === true) return await input.preview()
   const { file = '-', json = false, quiet = false, whole = false } = options
-  await using client = await context.openClient(options.bootstrap)
   const partitionCount = await checkTopic(context, client, { topic, partition: options.partition, quiet })
-  await checkSchemas(context, client, { topic, options })
   const source =
     'preview' in input
       ? { records: await input.records(await rulesOf(client, { topic, isNew: partitionCount === 0, options, signal })) }
@@ -121,7 +119,6 @@ export async function produce(context: CommandContext, topic: string, options: P
       `Warning: No line has the key separator "${printable(options.keySeparator)}". To set one key for all records, use --key\n`,
     )
   ended ??= signal.aborted ? signal.reason : null
-  if (sent.stored > 0 && !sent.hasFailed) await warnOfRetention(context, client, { topic, oldestMs: sender.oldestMs })
   if (sent.hasFailed || ended !== null) {
     const advice = sender.lacksPartition && json ? `\n${REPARTITION_ADVICE}` : ''
     const canRerun = !isTyped && !whole && options.parse === undefined
@@ -153,24 +150,50 @@ async function checkTopic(
   return known?.partitions.length ?? 0
 }
 
-/**
- * Only a load asks the registry: CSV, a JSON file, or input that has one of the two schemas. Lines of --json may be
- * a copy of records that are already encoded.
- */
-async function checkSchemas(
-  context: CommandContext,
-  client: Client,
-  { topic, options }: { topic: string; options: ProduceOptions },
-): Promise<void> {
-  const { csv, file = '-', json, schema, keySchema } = options
-  const isLoad = csv || (schema ?? keySchema) !== undefined || (JSON_FILE.test(file) && !json)
-  const hasKeys = json || (options.keyField ?? options.key ?? options.keySeparator) !== undefined
-  const parts = (['key', 'value'] as const).filter((part) =>
+/** A file can be checked without a broker, but then the topic's schemas are unknown. */
+async function preview(context: CommandContext, topic: string, given: ProduceOptions & CsvOptions): Promise<void> {
+  const unreachable = (error: unknown): null => {
+    if (!(error instanceof BrokersUnreachableError)) throw error
+    context.streams.writeError("Warning: No broker is reachable, so the rows are checked without the topic's schema\n")
+    return null
+  }
+  await using client =
+    unnamedParts(given).length === 0 ? null : await context.openClient(given.bootstrap).catch(unreachable)
+  const options = await withTopicSchemas(context, client, { topic, options: given })
+  await (await openCsv(context, options, await schemasOf(context, topic, options))).preview()
+}
+
+/** The parts that get the topic's schema, if it has one. Kafka's script and `--encoding raw` store bytes as they are. */
+function unnamedParts(options: ProduceOptions): Part[] {
+  const { json = false, schema, keySchema, keyField, key, keySeparator } = options
+  if (schema === NO_SCHEMA || options.encoding === 'raw' || options.parse !== undefined) return []
+  const hasKeys = json || (keyField ?? key ?? keySeparator) !== undefined
+  return (['key', 'value'] as const).filter((part) =>
     part === 'key' ? hasKeys && keySchema === undefined : schema === undefined,
   )
-  if (!isLoad || parts.length === 0) return
-  const { warnOfForgottenSchemas } = await import('../schemas/forgotten-schemas.ts')
-  await warnOfForgottenSchemas(context, client, { topic, parts, options })
+}
+
+/** Returns the options with the schemas to use, after which `none` is not one of their values. */
+async function withTopicSchemas(
+  context: CommandContext,
+  client: Client | null,
+  { topic, options }: { topic: string; options: ProduceOptions },
+): Promise<ProduceOptions> {
+  const search = { topic, parts: unnamedParts(options), options }
+  const found =
+    client === null || search.parts.length === 0
+      ? []
+      : await (await import('../schemas/topic-schemas.ts')).registeredParts(context, client, search)
+  const schemaOf = (part: Part, name: string | undefined): string | undefined =>
+    found.includes(part) ? 'latest' : name === NO_SCHEMA ? undefined : name
+  const chosen = {
+    ...options,
+    found,
+    schema: schemaOf('value', options.schema),
+    keySchema: schemaOf('key', options.keySchema),
+  }
+  checkSchemaOptions(chosen)
+  return chosen
 }
 
 async function ignoredLines({ streams }: CommandContext, { ignoreLines }: ProduceOptions): Promise<LineRanges> {
@@ -206,20 +229,6 @@ function rerunOf(
     invalid: ended instanceof InputError ? (csv === null ? [ended.line, ended.line] : csv.invalid) : null,
     optionsFor: (lines) => `--ignore-lines ${listOf(lines)}${csv?.adoptedOptions ?? ''}`,
   }
-}
-
-/** The records are already stored, so settings that cannot be read are no error. */
-async function warnOfRetention(
-  { signal, streams }: CommandContext,
-  client: Client,
-  { topic, oldestMs }: { topic: string; oldestMs: number },
-): Promise<void> {
-  if (oldestMs === Infinity) return
-  const retention = retentionOf(await settingsOf(client, { type: 'topic', name: topic }, signal))
-  if (retention === null || oldestMs >= client.ports.clock.wallMs() - retention.retentionMs) return
-  streams.writeError(
-    `Warning: The timestamps go back to ${formatIsoTime(oldestMs)}, which is past the retention of "${topic}", so the broker may delete such records at once. ${retention.advice}\n`,
-  )
 }
 
 /** A topic that the first record creates gets the broker's settings. The size of a compressed record is not known. */
@@ -271,8 +280,6 @@ class LineSender {
   hasRecords = false
   hasKeys = false
   lacksPartition = false
-  /** The lowest timestamp that a line has set. */
-  oldestMs = Infinity
   readonly #options: LineSenderOptions
   #partitionCount: number
   #acceptedBytes = USUAL_LINE_BYTES_MAX
@@ -342,7 +349,6 @@ class LineSender {
   #add(record: ProducerRecord, line: number, bytes: number): boolean {
     this.hasRecords = true
     this.hasKeys ||= record.key !== undefined
-    if ((record.timestampMs ?? -1) >= 0) this.oldestMs = Math.min(this.oldestMs, record.timestampMs!)
     this.#bytes += bytes
     this.#records.push(record)
     this.#lines.push(line)
@@ -413,34 +419,56 @@ class LeftOutRecords {
   }
 }
 
-function parserOf(context: CommandContext, options: ProduceOptions, leftOut: LeftOutRecords): LineParser {
-  const { json = false, repartition = false, keySeparator, key = null } = options
-  const nullMarker = options.nullMarker?.at(-1)
-  const common = { headers: parseHeaders(options.header ?? []), partition: options.partition ?? null }
-  if (repartition && (!json || common.partition !== null))
-    throw new UsageError('--repartition needs --json, and cannot be used with --partition')
-  if (!json) {
-    const bytesOf = (text: string | undefined): Buffer | null => (text === undefined ? null : parseEscapes(text))
-    return plainLines({ ...common, key, keySeparator: bytesOf(keySeparator), nullMarker: bytesOf(nullMarker) })
-  }
-  const warn = (text: string): void => context.streams.writeError(`Warning: ${text}\n`)
-  if ((keySeparator ?? nullMarker) !== undefined) warn('--key-separator and --null-marker have no effect with --json')
-  const schemas = { key: options.keySchema, value: options.schema }
+async function parserOf(
+  context: CommandContext,
+  options: ProduceOptions,
+  { leftOut, schemas }: { leftOut: LeftOutRecords; schemas: RecordSchemas | null },
+): Promise<LineParser> {
+  const parse = options.json === true ? jsonParser(context, options, { leftOut, schemas }) : plainParser(options)
+  if ((options.keyField ?? options.timestampField) === undefined) return parse
+  return await (await import('../record-fields.ts')).withFields(parse, {
+    options,
+    keySchema: schemas?.parts.get('key'),
+  })
+}
+
+function plainParser(options: ProduceOptions): LineParser {
+  const { key = null, partition = null, header = [], whole = false, encoding } = options
+  const bytesOf = (text: string | undefined): Buffer | null => (text === undefined ? null : parseEscapes(text))
+  const marks = { keySeparator: bytesOf(options.keySeparator), nullMarker: bytesOf(options.nullMarker?.at(-1)) }
+  const parse = plainLines({ ...marks, key, partition, headers: parseHeaders(header) })
+  return whole || encoding !== undefined ? parse : onlyText(parse)
+}
+
+function jsonParser(
+  { streams }: CommandContext,
+  options: ProduceOptions,
+  { leftOut, schemas }: { leftOut: LeftOutRecords; schemas: RecordSchemas | null },
+): LineParser {
+  const { repartition = false, key = null, partition = null, header = [], found = [] } = options
+  if ((options.keySeparator ?? options.nullMarker) !== undefined)
+    streams.writeError('Warning: --key-separator and --null-marker have no effect with --json\n')
+  const isString = { key: false, value: false }
   const parse = jsonLines({
-    ...common,
+    headers: parseHeaders(header),
+    partition,
     onLeftOut: leftOut.add,
-    isJson: (part, parsed) => schemas[part] !== undefined || (typeof parsed !== 'string' && !isBase64(parsed)),
+    isJson(part, parsed) {
+      isString[part] = typeof parsed === 'string'
+      return schemas?.parts.get(part)?.isFound === false || !(isString[part] || isBase64(parsed))
+    },
     advice: 'to store each line as it is, omit --json',
   })
-  let hasWarned = false
   return (line, number) => {
-    const record = parse(line, number)
+    let record = parse(line, number)
     if (record === null) return null
-    if (!hasWarned && isLikelySeconds(record.timestampMs ?? 0)) {
-      hasWarned = true
-      warn(
-        `The timestamp in line ${number} looks like seconds. As milliseconds it is in 1970, so retention may soon delete the record`,
-      )
+    if (isLikelySeconds(record.timestampMs ?? 0)) checkMilliseconds(line, number)
+    // For the topic's schema, a string is a JSON value, unless it is a copy of encoded bytes.
+    for (const part of found) {
+      const text: unknown = record[part]
+      if (!isString[part] || typeof text !== 'string') continue
+      const bytes = Buffer.from(text)
+      record = { ...record, [part]: schemas!.isEncoded(bytes, { part, record }) ? bytes : JSON.stringify(text) }
     }
     if (key === null && !repartition) return record
     const { partition: _, ...unplaced } = record
@@ -448,26 +476,58 @@ function parserOf(context: CommandContext, options: ProduceOptions, leftOut: Lef
   }
 }
 
-/** Rejects options that would have no effect. The command's definition rejects those that conflict with --csv. */
-function checkCsvOptions(options: ProduceOptions): void {
-  const { csv = false, schema, keySchema, keyField, numberFields, timeFields } = options
-  const reject = (names: readonly (keyof ProduceOptions)[], problem: string): void => {
-    const given = names.find((name) => options[name] !== undefined)
-    if (given !== undefined) throw new UsageError(`--${given.replaceAll(/[A-Z]/g, '-$&').toLowerCase()} ${problem}`)
+/** For a line whose timestamp is early in 1970. A line with an offset is a copy of a record that has that timestamp. */
+function checkMilliseconds(line: Buffer, number: number): void {
+  const fields = new Map(
+    Object.entries(JSON.parse(line.toString())).map(([name, value]) => [name.toLowerCase(), value]),
+  )
+  if (typeof fields.get('timestamp') !== 'number' || fields.has('offset')) return
+  throw new InputError(
+    number,
+    'the timestamp looks like seconds, and as milliseconds it is in 1970. Write it in milliseconds, or as an ISO 8601 time',
+  )
+}
+
+function reject(options: ProduceOptions, names: readonly (keyof ProduceOptions)[], problem: string): void {
+  const given = names.find((name) => options[name] !== undefined)
+  if (given !== undefined) throw new UsageError(`--${given.replaceAll(/[A-Z]/g, '-$&').toLowerCase()} ${problem}`)
+}
+
+/** Rejects options that are invalid or would have no effect. The command's definition rejects those that conflict with --csv. */
+function checkOptions(options: ProduceOptions): void {
+  parseHeaders(options.header ?? [])
+  if (options.whole === true) reject(options, ['ignoreLines'], 'cannot be used with --whole')
+  if (options.protobufJson === true) reject(options, ['bytes'], 'cannot be used with --protobuf-json, which has base64')
+  if (options.keySeparator !== undefined) reject(options, ['keyField'], 'cannot be used with --key-separator')
+  if (options.timeZone === undefined) reject(options, ['repeatedHour'], 'needs --time-zone')
+  if (options.json !== true || options.partition !== undefined)
+    reject(options, ['repartition'], 'needs --json, and cannot be used with --partition')
+  if (options.csv !== true) reject(options, CSV_OPTIONS, 'needs --csv')
+  else if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
+}
+
+/** Like `checkOptions`, once the schemas are known. */
+function checkSchemaOptions(options: ProduceOptions): void {
+  const { csv = false, schema, keySchema, keyField, numberFields, timeFields, timestampField } = options
+  const hasSchema = (schema ?? keySchema) !== undefined
+  if (!hasSchema) reject(options, ['bytes', 'protobufJson'], 'needs --schema')
+  if (schema === undefined) reject(options, ['message'], 'needs --schema')
+  if (keySchema === undefined) reject(options, ['keyMessage'], 'needs --key-schema')
+  if (!csv) {
+    if (timestampField !== undefined) return
+    reject(options, ['timeZone'], 'needs --csv or --timestamp-field')
+    if (!hasSchema || !options.dateFormat?.startsWith('unix'))
+      reject(options, ['dateFormat'], 'needs --csv or --timestamp-field')
+    return
   }
-  if (options.whole === true) reject(['ignoreLines'], 'cannot be used with --whole')
-  if ((schema ?? keySchema) === undefined) reject(['bytes'], 'needs --schema')
-  if (options.protobufJson === true) reject(['bytes'], 'cannot be used with --protobuf-json, which has base64')
-  if (!csv) return reject(CSV_OPTIONS, 'needs --csv')
-  reject(['repartition'], 'needs --json')
-  if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
-  if (schema !== undefined)
-    reject(['numberFields', 'timeFields'], 'cannot be used with --schema, which gives the types')
-  if ((keyField ?? options.key) === undefined) reject(['keySchema'], 'needs --key-field')
-  if ((schema ?? keySchema ?? numberFields) === undefined) reject(['decimal'], 'needs --schema or --number-fields')
-  if ((schema ?? keySchema ?? timeFields) === undefined)
-    reject(['dateFormat', 'timeZone'], 'needs --schema or --time-fields')
-  if (options.timeZone === undefined) reject(['repeatedHour'], 'needs --time-zone')
+  const whose = options.found?.includes('value')
+    ? "the topic's schema, which gives the types. To ignore it, add --schema none"
+    : '--schema, which gives the types'
+  if (schema !== undefined) reject(options, ['numberFields', 'timeFields'], `cannot be used with ${whose}`)
+  if ((keyField ?? options.key) === undefined) reject(options, ['keySchema'], 'needs --key-field')
+  if (!hasSchema && numberFields === undefined) reject(options, ['decimal'], 'needs --schema or --number-fields')
+  if (!hasSchema && (timeFields ?? timestampField) === undefined)
+    reject(options, ['dateFormat', 'timeZone'], 'needs --schema or --time-fields')
 }
 
 function linesOf(
@@ -475,9 +535,11 @@ function linesOf(
   options: ProduceOptions,
   schemas: RecordSchemas | null,
 ): AsyncIterable<Buffer[]> {
-  const { file = '-', encoding, json = false, whole = false } = options
+  const { file = '-', json = false, whole = false } = options
   const chunks = file === '-' ? streams.input() : streams.file(file)
-  return (whole ? wholeInput : inputLines)(chunks, { encoding, isText: json || schemas !== null })
+  // For the topic's schema, the whole input may be an encoded value.
+  const isText = json || schemas?.parts.values().some(({ isFound }) => !(whole && isFound)) === true
+  return (whole ? wholeInput : inputLines)(chunks, { encoding: options.encoding, isText })
 }
 
 async function openCsv(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
@@ -490,13 +552,8 @@ async function schemasOf(
   topic: string,
   options: ProduceOptions,
 ): Promise<RecordSchemas | null> {
-  const { schema, keySchema, message, keyMessage, protobufJson } = options
-  if (message !== undefined && schema === undefined) throw new UsageError('--message needs --schema')
-  if (keyMessage !== undefined && keySchema === undefined) throw new UsageError('--key-message needs --key-schema')
-  if ((schema ?? keySchema) !== undefined)
-    return await (await import('../schemas/record-encoding.ts')).recordSchemas(context, topic, options)
-  if (protobufJson === true) throw new UsageError('--protobuf-json needs --schema')
-  return null
+  if ((options.schema ?? options.keySchema) === undefined) return null
+  return await (await import('../schemas/record-encoding.ts')).recordSchemas(context, topic, options)
 }
 
 function producerOptions(options: ProduceOptions): ProducerOptions {

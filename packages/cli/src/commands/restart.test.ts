@@ -105,7 +105,7 @@ test('a demotion that keeps a broker from stopping is named, with the setting th
   await one.start(3)
   await one.ottla('topic create orders --partitions 2 --replication-factor 3 --config min.insync.replicas=2')
   for (let second = 0; second < 15; second++) {
-    await one.ottla('produce orders --whole')
+    await one.ottla('produce orders --whole --schema none')
     await one.time.run(1000)
   }
   const { code, text } = await one.run('broker can-stop 2')

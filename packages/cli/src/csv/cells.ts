@@ -32,6 +32,8 @@ const QUOTE = 0x22
 const ASCII_END = 0x80
 const AMBIGUOUS_MARK = 'may have a decimal mark or a thousands separator. Add --decimal point or --decimal comma'
 const CONVERTED_BYTES = 'has bytes that --encoding would change. Export the column with HEX(), and add --bytes hex'
+const REQUIRED_TEXT =
+  'is null, but the schema requires a value. Make the field optional, or store the empty string with --nulls any'
 const REMEDIES = {
   spaces: 'To remove them, add --trim',
   quotes: 'If the file encloses cells in quotes, add --quotes backslash. Otherwise, add --quotes none',
@@ -48,6 +50,8 @@ export class CellReader {
   readonly #convertsBytes: boolean
   /** For each scope: that its decimal mark is a point, or else the error of the first cell that depends on that. */
   readonly #points = new Map<number, 'proven' | InputError>()
+  /** For each column, the error of its first cell that is a word such as NA without quotes. */
+  readonly #nullWords = new Map<number, InputError>()
 
   constructor(options: CellOptions, warn: Warn) {
     this.nulls = new NullRule(options)
@@ -68,7 +72,14 @@ export class CellReader {
     const isText = column.type.kind === 'text' && column.type.isBytes !== true && column.type.parts === undefined
     return (row) => {
       const cell = row.cells[column.index]!
-      if (isText && isOrdinary(cell) && row.binary === undefined && !this.nulls.isMarker(cell)) return cell
+      if (
+        isText &&
+        isOrdinary(cell) &&
+        row.binary === undefined &&
+        !this.nulls.isMarker(cell) &&
+        !this.nulls.isNullWord(cell)
+      )
+        return cell
       current = row
       try {
         return this.#valueOf(row, column, to)
@@ -79,9 +90,13 @@ export class CellReader {
     }
   }
 
-  /** Throws InputError if a number such as `1.209` has been read, and no other has shown what its mark means. */
-  checkDecimalMarks(): void {
+  /**
+   * Throws InputError if the cells so far have two readings: a number such as `1.209`, if no other has shown what its
+   * mark means, or `NA` without quotes among texts that have them.
+   */
+  checkDoubts(): void {
     for (const state of this.#points.values()) if (state !== 'proven') throw state
+    for (const [index, error] of this.#nullWords) if (this.nulls.quotesAllText(index)) throw error
   }
 
   #valueOf(row: Row, column: Column, to: Destination): unknown {
@@ -100,14 +115,16 @@ export class CellReader {
     if (type.isBytes === true && this.#convertsBytes && /\P{ASCII}/u.test(cell)) throw new TextError(CONVERTED_BYTES)
     const text = this.#options.trim === true ? cell.trim() : cell
     const meaning = this.nulls.meaningOf(text, isQuoted)
-    if (meaning === 'value') this.#warnOfText(text, row, column)
-    else if (meaning === 'marker' || (type.none !== undefined && !(meaning === 'blank' && column.keepsEmpty))) {
+    if (meaning === 'value') {
+      this.#warnOfText(text, row, column)
+      if (!isQuoted && this.nulls.isNullWord(text) && !this.#nullWords.has(index)) {
+        const reason = `has no quotes, unlike the texts. If it means no value, add --null-marker ${text} --nulls unquoted. If it is text, add --nulls any`
+        this.#nullWords.set(index, cellError(reason, { row, column }))
+      }
+    } else if (meaning === 'marker' || (type.none !== undefined && !(meaning === 'blank' && column.keepsEmpty))) {
       if (isQuoted) this.nulls.noteQuotedNull()
       return noValue(type)
-    } else if (meaning === 'null') {
-      const problem = 'is null, but the schema requires a value, so it becomes the empty string'
-      this.#warn(`null ${index}`, cellError(problem, { row, column }).message)
-    }
+    } else if (meaning === 'null') throw new TextError(REQUIRED_TEXT)
     return this.#texts.read(text, type, to)
   }
 
@@ -155,7 +172,7 @@ function noValue({ none }: TextType): null | undefined {
   return none === 'null' ? null : undefined
 }
 
-function cellError(reason: string, { row, column }: { row: Row; column: Column }): InputError {
+export function cellError(reason: string, { row, column }: { row: Row; column: Column }): InputError {
   const cell = row.cells[column.index]!
   const subject = cell.trim() === '' ? 'the empty cell' : shown(cell)
   return new InputError(row.line, `${subject} in column ${shown(column.name)} ${reason}`)

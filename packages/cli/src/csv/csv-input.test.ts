@@ -30,7 +30,7 @@ async function dryRun(file: string | Buffer, options = '', chunkBytes?: number) 
   })
   const { signal } = new AbortController()
   const context = { streams, clock: systemClock, disk: new MemoryDisk(), signal, openClient: () => assert.fail() }
-  const code = await runCommand(`produce t --csv --dry-run --quiet ${options}`.trim().split(' '), context)
+  const code = await runCommand(`produce t --csv --dry-run --quiet --schema none ${options}`.trim().split(' '), context)
   return { code, out, err }
 }
 
@@ -365,13 +365,33 @@ test('the quotes decide what is null if a file has both forms, however late the 
   }
 })
 
-test('a pipe follows its option for quotes, and names that option if it has both forms', async () => {
+test('a pipe reads quotes as a file does, or fails if it has misread earlier rows', async () => {
   const file = 'id,s\n1,\n2,""\n'
-  const { texts, err } = await textsOf(file, '')
-  assert.deepEqual(texts, ['', ''])
-  assert.match(err, /^Warning: .*add --nulls unquoted\. /)
-  assert.deepEqual(await textsOf(file, '--nulls unquoted'), { texts: [null, ''], err: '' })
-  assert.match((await textsOf(file, '--null-marker NA')).err, /add --nulls unquoted --null-marker ''/)
+  assert.deepEqual(await textsOf(file, ''), { texts: [null, ''], err: '' })
+  assert.deepEqual(await textsOf(file, '--nulls unquoted', 1), { texts: [null, ''], err: '' })
+  assert.deepEqual(await textsOf('id,s\n10,x\n1,\n2,""\n', '', 10), { texts: ['x', null, ''], err: '' })
+  assert.match((await textsOf(file, '', 1)).err, /^ottla: The rows from line 3 on .*add --nulls unquoted\. /)
+  assert.match((await textsOf(file, '--null-marker NA', 1)).err, /add --nulls unquoted --null-marker ''/)
+  assert.match((await textsOf('id,s\n,\n10,x\n1,\n2,""\n', '', 12)).err, /^ottla: The rows from line 4 on/)
+})
+
+test('NA without quotes among texts that have them needs an option, and is a country otherwise', async () => {
+  const ofR = '"id","s"\n1,NA\n2,"Ada"\n3,"NA"\n'
+  for (const source of ['', '--file /f']) {
+    for (const file of [ofR, '"id","s"\n1,NA\n2,7\n', 'id,s\n1,NULL\n2,"Ada"\n'])
+      for (const size of [1, undefined])
+        assert.match((await textsOf(file, source, size)).err, /^ottla: Line 2: .* no quotes.*--null-marker N\w+ /, file)
+    const cases: [file: string, options: string, texts: unknown[]][] = [
+      [ofR, '--null-marker NA --nulls unquoted', [null, 'Ada', 'NA']],
+      [ofR, '--nulls any', ['NA', 'Ada', 'NA']],
+      ['id,s\n1,NA\n', '', ['NA']],
+      ['id,s\n"1,5",NA\n"007","Korea, South"\n', '', ['NA', 'Korea, South']],
+      ['"id","s"\n1,NA\n2,AT\n', '', ['NA', 'AT']],
+      ['"id","s"\n1,"NA"\n', '', ['NA']],
+    ]
+    for (const [file, options, texts] of cases)
+      assert.deepEqual(await textsOf(file, `${source} ${options}`.trim()), { texts, err: '' }, file)
+  }
 })
 
 test('backslashes escape only on request, and a file that seems to need it gets a warning', async () => {

@@ -1,10 +1,12 @@
 /**
  * The input of `ottla produce --csv`: one record for each row. A file is read twice, first to check all of it and then
  * to send it, so a bad file loads nothing and memory does not grow with its size. The check also finds what the
- * file's quotes mean (nulls.ts). A pipe can be read only once.
+ * file's quotes mean (nulls.ts). A pipe can be read only once, so it fails if a later row shows that earlier ones
+ * were misread.
  */
 import { crc32 } from 'node:zlib'
 import { errorMessageOf, printable } from '@ottla/base'
+import { formatIsoTime } from '@ottla/base/time'
 import type { ProducerRecord } from '@ottla/client/producer'
 import { InputError } from '@ottla/insight/record-json'
 import { fieldTypesOf } from '@ottla/schemas/field-types'
@@ -15,6 +17,7 @@ import { type NumberedRecord, parseHeaders } from '../input-records.ts'
 import { untilAborted } from '../interruption.ts'
 import { type LineRange, withSkippedLines } from '../line-ranges.ts'
 import { countOf, countText, Progress } from '../output.ts'
+import { timestampReader } from '../record-fields.ts'
 import { type RecordSchemas, throwEncodingError } from '../schemas/record-encoding.ts'
 import { type CellOptions, CellReader } from './cells.ts'
 import { Header, type Warn } from './header.ts'
@@ -70,6 +73,7 @@ export class CsvInput {
   readonly #types: RowValuesOptions['types']
   readonly #cells: CellReader
   readonly #headers: ReturnType<typeof parseHeaders>
+  readonly #timestampOf: (text: string) => number
   readonly #overheadBytes: number
   readonly #warned = new Set<string>()
   /** The checksum of the input when it was last read to its end. */
@@ -98,6 +102,7 @@ export class CsvInput {
     // A database writes no thousands separator.
     const decimal = options.decimal ?? (options.backslashEscapes === true ? 'point' : undefined)
     this.#cells = new CellReader({ ...options, bytes, decimal }, this.#warn)
+    this.#timestampOf = timestampReader(options)
     this.#headers = parseHeaders(options.header ?? [])
     const headerBytes = this.#headers.map(({ key, value }) => Buffer.byteLength(key + value) + HEADER_OVERHEAD_BYTES)
     this.#overheadBytes = headerBytes.reduce((sum, bytes) => sum + bytes, BATCH_OVERHEAD_BYTES)
@@ -182,9 +187,10 @@ export class CsvInput {
 
   /** Reports what the rows so far have left open. */
   #checkDoubts(): void {
-    this.#cells.checkDecimalMarks()
-    const warning = this.#cells.nulls.warning()
-    if (warning !== null) this.#warn('nulls', warning)
+    const { nulls } = this.#cells
+    this.#cells.checkDoubts()
+    if (nulls.isInDoubt)
+      throw new CommandError(`An empty cell or a null marker in quotes may be text or null. ${nulls.advice}`)
   }
 
   /** `checked` is the checksum of a file that has been checked. */
@@ -217,11 +223,13 @@ export class CsvInput {
           if (key instanceof Promise) key = await key
           let value = parts.value(row)
           if (value instanceof Promise) value = await value
-          const record = partition === undefined ? { key, value, headers } : { key, value, headers, partition }
+          const timestampMs = parts.values.timestampOf(row, this.#timestampOf)
+          const placed = partition === undefined ? { key, value, headers } : { key, value, headers, partition }
+          const record = timestampMs === undefined ? placed : { ...placed, timestampMs }
           this.#checkRules(record, { row, rules })
           records.push({ record, line: row.line, nextLine: row.nextLine, bytes: lengthOf(record) })
           if (preview !== undefined && preview.length < PREVIEW_RECORDS)
-            preview.push(this.#previewOf(row, parts.values))
+            preview.push(this.#previewOf(row, parts.values, timestampMs))
         }
       } catch (error) {
         throw this.#blamed(error, rows)
@@ -236,18 +244,30 @@ export class CsvInput {
     const { nulls } = this.#cells
     let header = fields === undefined ? null : new Header({ cells: namesOf(fields), line: null }, warn)
     let hasRows = false
+    let dependsOnRule = false
+    const isFile = await this.#isFile()
     for await (const { rows: all, dialect } of csvRows(this.#chunks(), this.#options)) {
-      const rows: Row[] = []
+      const candidates: Row[] = []
       for (const row of all) {
-        // A spreadsheet pads its table with blank rows. In a database's export, such a row is a record.
         if (isBlank(row)) {
           if (row.cells.length !== header?.names.length) continue
-          if (row.quoted?.includes(true)) nulls.observe(row, header.names)
-          if (!nulls.quotesDecide) continue
+          if (row.quoted?.includes(true) || nulls.quotesDecide) nulls.observe(row, header.names)
+          candidates.push(row)
+        } else if (header === null) {
+          nulls.observeQuotes(row)
+          header = new Header(row, warn)
+        } else {
+          nulls.observe(row, header.names)
+          candidates.push(row)
         }
-        if (header === null) header = new Header(row, warn)
-        else rows.push(row)
       }
+      if (!isFile && nulls.adopt() && dependsOnRule)
+        throw new CommandError(
+          `The rows from line ${all[0]!.line} on have an empty cell or a null marker both with and without quotes, but earlier rows were read as if quotes meant nothing. ${nulls.advice}`,
+        )
+      // A spreadsheet pads its table with blank rows. In a database's export, such a row is a record.
+      const rows = nulls.quotesDecide ? candidates : candidates.filter((row) => !isBlank(row))
+      dependsOnRule ||= nulls.hasDependentCells || rows.length < candidates.length
       if (header === null || rows.length === 0) continue
       try {
         // This comes first, so that a title is reported as such, and not as a missing column.
@@ -255,7 +275,6 @@ export class CsvInput {
       } catch (error) {
         throw this.#blamed(error, rows)
       }
-      for (const row of rows) nulls.observe(row, header.names)
       hasRows = true
       yield { rows, header, dialect }
     }
@@ -295,7 +314,7 @@ export class CsvInput {
       return (row) => read(row) ?? common
     }
     const read = values.valueReader(part, schema)
-    const { parse, convert = (value) => value, encode } = schema
+    const { parse, convert = (value) => value, encode, isFound } = schema
     // The encoder removes a header with a schema id, which would contradict the new one.
     const place = { topic: this.#schemas!.topic, part, headers: this.#headers }
     return (row) => {
@@ -304,17 +323,20 @@ export class CsvInput {
       const { line } = row
       try {
         const bytes = encode(value ?? convert(parse(common!)), place)
-        return bytes instanceof Promise ? bytes.catch((error) => throwEncodingError(error, { part, line })) : bytes
+        return bytes instanceof Promise
+          ? bytes.catch((error) => throwEncodingError(error, { part, line, isFound }))
+          : bytes
       } catch (error) {
-        return throwEncodingError(error, { part, line })
+        return throwEncodingError(error, { part, line, isFound })
       }
     }
   }
 
-  #previewOf(row: Row, values: RowValues): string {
+  #previewOf(row: Row, values: RowValues, timestampMs: number | undefined): string {
+    const time = timestampMs === undefined ? '' : `,"timestamp":"${formatIsoTime(timestampMs)}"`
     const key = values.textReader('key')(row) ?? this.#options.key ?? null
     const keyJson = this.#types.key === undefined ? JSON.stringify(key) : key
-    return `{${key === null ? '' : `"key":${keyJson},`}"value":${values.textReader('value')(row)}}`
+    return `{${key === null ? '' : `"key":${keyJson},`}"value":${values.textReader('value')(row)}${time}}`
   }
 
   #checkRules(record: ProducerRecord, { row, rules }: { row: Row; rules: TopicRules }): void {

@@ -16,6 +16,12 @@ export interface NullOptions {
 /** `blank` is an empty cell that is null or the empty string, depending on its field. */
 export type Meaning = 'value' | 'marker' | 'null' | 'blank'
 
+/** What R, pandas and databases write for no value. */
+const NULL_WORDS: ReadonlySet<string> = new Set(['NA', 'NULL', 'null', 'NaN', 'None'])
+/** A word that no writer quotes, unless it quotes all text. */
+const PLAIN_WORD = /^\p{L}[\p{L}\d_.]*$/u
+const FIRST_LETTER = 0x41
+
 export class NullRule {
   readonly #markers: ReadonlySet<string>
   readonly #isGiven: boolean
@@ -27,6 +33,10 @@ export class NullRule {
   readonly #unquoted = new Set<string>()
   #hasUnquotedCell = false
   #hasQuotedNull = false
+  #hasQuotedWord = false
+  /** The columns that have a word without quotes, apart from NULL_WORDS. */
+  readonly #bareColumns: boolean[] = []
+  readonly #ignoresQuotes: boolean
 
   constructor({
     nullMarker = [],
@@ -36,6 +46,7 @@ export class NullRule {
     this.#markers = new Set(backslashEscapes ? [...nullMarker, DATABASE_NULL] : nullMarker)
     this.#isGiven = nulls !== undefined
     this.#quotesDecide = nulls === 'unquoted'
+    this.#ignoresQuotes = nulls === 'any'
     this.#emptyIsNull = this.#markers.size === 0 || this.#markers.has('')
   }
 
@@ -68,14 +79,37 @@ export class NullRule {
     this.#hasQuotedNull = true
   }
 
+  /** Whether a cell without quotes may stand for null, although it is no marker. */
+  isNullWord(text: string): boolean {
+    return text.length <= 4 && !this.#ignoresQuotes && NULL_WORDS.has(text)
+  }
+
+  /** Whether the observed rows put quotes around all text, so that such a word in this column is hardly text. */
+  quotesAllText(column: number): boolean {
+    return this.#hasQuotedWord && this.#bareColumns[column] !== true
+  }
+
+  /** Whether an observed cell is empty or a marker, so that its meaning depends on the rule. */
+  get hasDependentCells(): boolean {
+    return this.#quoted.size + this.#unquoted.size > 0
+  }
+
+  /** Notes whether the row, which may be the header, has needless quotes. */
+  observeQuotes({ cells, quoted }: Row): void {
+    this.#hasQuotedWord ||= quoted?.some((isQuoted, i) => isQuoted && PLAIN_WORD.test(cells[i]!)) === true
+  }
+
   /** Notes the forms of the cells whose columns have names. */
-  observe({ cells, quoted }: Row, names: readonly (string | null)[]): void {
-    if (this.#isGiven) return
+  observe(row: Row, names: readonly (string | null)[]): void {
+    const { cells, quoted } = row
+    this.observeQuotes(row)
     for (let i = 0; i < cells.length; i++) {
       if (names[i] == null) continue
+      const cell = cells[i]!
       const isQuoted = quoted?.[i] === true
       this.#hasUnquotedCell ||= !isQuoted
-      if (cells[i] === '' || this.isMarker(cells[i]!)) (isQuoted ? this.#quoted : this.#unquoted).add(cells[i]!)
+      if (!isQuoted && cell.charCodeAt(0) >= FIRST_LETTER) this.#bareColumns[i] ||= !NULL_WORDS.has(cell)
+      if (!this.#isGiven && (cell === '' || this.isMarker(cell))) (isQuoted ? this.#quoted : this.#unquoted).add(cell)
     }
   }
 
@@ -87,11 +121,14 @@ export class NullRule {
     return true
   }
 
-  /** Returns a warning if the quotes were ignored, although they may have a meaning. */
-  warning(): string | null {
-    if (this.#isGiven || this.#quotesDecide) return null
-    if (!this.#showsQuotes() && !(this.#hasQuotedNull && this.#hasUnquotedCell)) return null
-    return `An empty cell or a null marker is read the same with and without quotes. If quotes mark text, as in a database's export, add${this.#optionsText()}. Otherwise, add --nulls any`
+  /** Whether a cell with quotes has become null, although the quotes may mark it as text. */
+  get isInDoubt(): boolean {
+    return !this.#isGiven && !this.#quotesDecide && this.#hasQuotedNull && this.#hasUnquotedCell
+  }
+
+  /** Names the options that choose the rule. */
+  get advice(): string {
+    return `If quotes mark text, as in a database's export, add${this.#optionsText()}. Otherwise, add --nulls any`
   }
 
   #showsQuotes(): boolean {

@@ -1,10 +1,11 @@
 /** Assigns the columns of a CSV file to the fields of the key and the value, and builds both from a row. */
 import { nearest } from '@ottla/base'
 import type { FieldType, NamedField, RecordFields } from '@ottla/schemas/field-types'
+import { TextError } from '@ottla/schemas/text'
 import { UsageError } from '../arguments.ts'
 import { CommandError } from '../exit-codes.ts'
 import type { PartSchema } from '../schemas/record-encoding.ts'
-import type { CellReader, Column } from './cells.ts'
+import { type CellReader, type Column, cellError } from './cells.ts'
 import { type Header, looseName, shown, type Warn } from './header.ts'
 import { jsonText, verbatim } from './json-text.ts'
 import type { Dialect, Row } from './row.ts'
@@ -12,6 +13,8 @@ import type { Dialect, Row } from './row.ts'
 /** Each option may be repeated, and may list several columns with commas. */
 export interface ColumnOptions {
   readonly keyField?: readonly string[] | undefined
+  /** Only one column. */
+  readonly timestampField?: string | undefined
   readonly numberFields?: readonly string[] | undefined
   readonly timeFields?: readonly string[] | undefined
   readonly ignoreFields?: readonly string[] | undefined
@@ -36,20 +39,24 @@ export class RowValues {
   readonly #options: RowValuesOptions
   readonly #key: Column | readonly Member[] | null
   readonly #value: Column | readonly Member[]
+  readonly #timestamp: Column | undefined
 
   /** Throws if an option names no column, or if a column has no field. */
   constructor(header: Header, options: RowValuesOptions) {
     this.#header = header
     this.#options = options
-    const { types, keyField, ignoreFields } = options
+    const { types, keyField, timestampField, ignoreFields } = options
     const keys = this.#indexesOf(keyField, '--key-field')
     const ignored = this.#indexesOf(ignoreFields, '--ignore-fields')
     const all = this.#untypedColumns()
+    const times = this.#indexesOf(timestampField === undefined ? [] : [timestampField], '--timestamp-field')
+    if (times.length > 1) throw new UsageError('--timestamp-field takes one column')
+    this.#timestamp = all.find(({ index }) => index === times[0])
     const used = all.filter(({ index }) => !ignored.includes(index))
     this.#value =
       types.value === undefined
         ? used.map((column) => ({ column, field: column.name }))
-        : this.#typed(used, { part: 'value', optional: keys })
+        : this.#typed(used, { part: 'value', optional: [...keys, ...times] })
     const keyColumns = keys.map((key) => all.find(({ index }) => index === key)!)
     if (keys.length === 0) this.#key = null
     else if (types.key !== undefined) this.#key = this.#typed(keyColumns, { part: 'key', optional: [] })
@@ -111,6 +118,16 @@ export class RowValues {
     }
   }
 
+  /** Returns undefined if no column has the timestamp. `read` throws TextError. */
+  timestampOf(row: Row, read: (text: string) => number): number | undefined {
+    const column = this.#timestamp
+    try {
+      return column && read(row.cells[column.index]!.trim())
+    } catch (error) {
+      throw error instanceof TextError ? cellError(error.message, { row, column: column! }) : error
+    }
+  }
+
   #untypedColumns(): Column[] {
     const { numberFields, timeFields, dialect } = this.#options
     const numbers = this.#indexesOf(numberFields, '--number-fields')
@@ -123,7 +140,7 @@ export class RowValues {
     })
   }
 
-  /** The `optional` columns are not lost if the schema lacks them, because they are in the key. */
+  /** The `optional` columns are not lost if the schema lacks them, because they are the key or the timestamp. */
   #typed(
     columns: readonly Column[],
     { part, optional }: { part: 'key' | 'value'; optional: readonly number[] },

@@ -6,6 +6,7 @@ import { printable } from '@ottla/base'
 import { fetchSchema, ifFound, schemaOf } from '@ottla/client/registry'
 import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/records'
 import { FormatError, splitSchemaId } from '@ottla/schemas'
+import { unambiguousText } from '@ottla/schemas/text'
 import type { CommandContext } from '../context.ts'
 import type { PrintableRecord } from '../format.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from './registry-access.ts'
@@ -64,7 +65,7 @@ export class RecordDecoder {
   async #load(path: string, subject: string): Promise<SchemaDecoder | string> {
     const registry = this.#registry
     const stored = await ifFound(fetchSchema(registry, path, subject)).catch(throwWithExitCode)
-    const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode)))
+    const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode), bytesJson))
     const decoder = found === null ? `the registry has no schema ${path}` : 'read' in found ? found : found.reason
     if (this.#decoders.size >= SCHEMAS_MAX) this.#decoders.clear()
     this.#decoders.set(keyOf(path, subject), decoder)
@@ -78,6 +79,11 @@ export class RecordDecoder {
     if (this.#warnings === WARNINGS_MAX) this.#warn('Further decoding failures will not be reported.\n')
     return null
   }
+}
+
+/** `ottla produce` must read the same bytes back. */
+function bytesJson(bytes: Buffer): string {
+  return JSON.stringify(unambiguousText(bytes))
 }
 
 /** In valid JSON, line breaks can only be whitespace. */

@@ -1,4 +1,4 @@
-/** Encodes the JSON keys and values for `ottla produce`, using the schemas specified in its options. */
+/** Encodes the JSON keys and values for `ottla produce`, with the schemas that its options or the topic choose. */
 import { isUtf8 } from 'node:buffer'
 import { errorMessageOf } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -6,21 +6,32 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import { contextPrefixOf, fetchSchema, type RegistryAddress, SchemaRegistry, schemaOf } from '@ottla/client/registry'
 import { InputError } from '@ottla/insight/record-json'
 import { protobufJsonConversion, type ValueEncoder, valueEncoder } from '@ottla/insight/records'
-import type { RegisteredSchema } from '@ottla/schemas'
-import { BYTES_FORMS, type BytesForm, type BytesOf, exportedForm, shownBytes } from '@ottla/schemas/text'
+import { FormatError, type RegisteredSchema, splitSchemaId } from '@ottla/schemas'
+import {
+  BYTES_FORMS,
+  type BytesForm,
+  type BytesOf,
+  type DateFormat,
+  numberTimes,
+  strictBytes,
+} from '@ottla/schemas/text'
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { type RegistryOptions, registryOf } from './registry-access.ts'
 import { idPath, parseSubjectVersion, throwWithExitCode, versionPath } from './subjects.ts'
+import type { Part } from './topic-schemas.ts'
 
 export interface EncodingOptions extends RegistryOptions {
-  readonly schema?: string
-  readonly keySchema?: string
+  readonly schema?: string | undefined
+  readonly keySchema?: string | undefined
   readonly message?: string
   readonly keyMessage?: string
   readonly protobufJson?: boolean
   readonly bytes?: BytesForm | undefined
+  readonly dateFormat?: DateFormat | undefined
   readonly csv?: boolean
+  /** The parts whose schema was found for the topic, and not named by the user. */
+  readonly found?: readonly Part[]
 }
 
 /** Encodes the key and value of a record, unless they are null. Rejects with InputError for invalid input. */
@@ -30,6 +41,7 @@ export interface RecordSchemas {
   readonly parts: ReadonlyMap<'key' | 'value', PartSchema>
   readonly topic: string
   readonly encode: RecordEncoder
+  readonly isEncoded: typeof isEncoded
 }
 
 export interface PartSchema extends ValueEncoder {
@@ -37,6 +49,8 @@ export interface PartSchema extends ValueEncoder {
   readonly schema: () => Promise<RegisteredSchema>
   /** The Protobuf message, or null for the first. */
   readonly message: string | null
+  /** Whether the user has not asked for the schema. Data that has a schema id is then a copy, and stays as it is. */
+  readonly isFound: boolean
   /** Converts a parsed value from ProtoJSON. */
   readonly convert: ((value: unknown) => unknown) | undefined
 }
@@ -49,7 +63,7 @@ export async function recordSchemas(
 ): Promise<RecordSchemas> {
   const registry = await registryOf(context, options)
   const parts = new Map<'key' | 'value', PartSchema>()
-  const bytesOf = bytesReader(context, options)
+  const timeOf = numberTimes(options.dateFormat)
   let hasProtobuf = false
   for (const [part, name, message] of [
     ['key', options.keySchema, options.keyMessage],
@@ -69,36 +83,46 @@ export async function recordSchemas(
     const own = { schema: () => schemaOf(registry, response).catch(throwWithExitCode), message: message ?? null }
     hasProtobuf ||= type === 'PROTOBUF'
     const convert = type === 'PROTOBUF' ? await protobufConversion(own, options) : undefined
-    const encoder = valueEncoder(formats, { id: Number(isId ? name : id), type, message, bytesOf })
-    parts.set(part, { ...own, ...encoder, convert })
+    const bytesOf = bytesReader(options.bytes, type)
+    const encoder = valueEncoder(formats, { id: Number(isId ? name : id), type, message, bytesOf, timeOf })
+    parts.set(part, { ...own, ...encoder, convert, isFound: options.found?.includes(part) === true })
   }
   if (options.protobufJson === true && !hasProtobuf) throw new UsageError('--protobuf-json needs a Protobuf schema')
-  return { parts, topic, encode: recordEncoder(topic, parts) }
+  return { parts, topic, encode: recordEncoder(topic, parts), isEncoded }
 }
 
-/**
- * Without --bytes, a JSON string such as `\\x01\\xFF` is text, because `ottla consume --decode` prints text that way.
- * It more likely comes from `ottla sql`, so it gets a warning.
- */
-function bytesReader({ streams }: CommandContext, { bytes }: EncodingOptions): BytesOf {
-  if (bytes !== undefined) return BYTES_FORMS[bytes]
-  let hasWarned = false
-  return (text) => {
-    if (!hasWarned && exportedForm(text) !== null) {
-      hasWarned = true
-      streams.writeError(
-        'Warning: A bytes field has escapes such as \\x01, which are stored as text. For an export of ottla sql, add --bytes escaped. For one of PostgreSQL, add --bytes hex\n',
-      )
-    }
-    return shownBytes(text)
+function bytesReader(form: BytesForm | undefined, schemaType: unknown): BytesOf {
+  if (form !== undefined) return BYTES_FORMS[form]
+  return (text) => strictBytes(text, schemaType === 'PROTOBUF' ? '--protobuf-json' : '--bytes base64')
+}
+
+/** Whether the bytes begin with a schema id, or the record has one for them in a header. */
+function isEncoded(bytes: Buffer, { part, record }: { part: Part; record: ProducerRecord }): boolean {
+  const headers = (record.headers ?? []).map(({ key, value }) => ({
+    key,
+    value: value === null ? null : Buffer.from(value),
+  }))
+  // This check avoids the cost of an exception for each line of JSON.
+  if (bytes[0]! > 1 && headers.length === 0) return false
+  try {
+    splitSchemaId(bytes, { part, headers })
+    return true
+  } catch (error) {
+    if (error instanceof FormatError) return false
+    throw error
   }
 }
 
 /** Rethrows an error of parsing or encoding as that of its input line. */
-export function throwEncodingError(error: unknown, { part, line }: { part: string; line: number }): never {
+export function throwEncodingError(
+  error: unknown,
+  { part, line, isFound }: { part: Part; line: number; isFound: boolean },
+): never {
   if (error instanceof SchemaRegistryError) throwWithExitCode(error)
   const problem = error instanceof SyntaxError ? 'is not JSON' : 'does not match its schema'
-  throw new InputError(line, `the ${part} ${problem}: ${errorMessageOf(error)}`)
+  const option = part === 'key' ? '--key-schema' : '--schema'
+  const advice = isFound ? `\nThe topic has a schema for its ${part}s. To send them without it, add ${option} none` : ''
+  throw new InputError(line, `the ${part} ${problem}: ${errorMessageOf(error)}${advice}`)
 }
 
 /** Returns undefined if the options do not say which kind of JSON it is. The encoder then tries both. */
@@ -116,15 +140,15 @@ function recordEncoder(topic: string, parts: RecordSchemas['parts']): RecordEnco
   return async (record, lineNumber) => {
     const headers = [...(record.headers ?? [])]
     const encoded = { ...record, headers }
-    for (const [part, { parse, convert = (value: unknown) => value, encode }] of parts) {
+    for (const [part, { parse, convert = (value: unknown) => value, encode, isFound }] of parts) {
       const json = record[part]
-      if (json == null) continue
+      if (json == null || (isFound && Buffer.isBuffer(json) && isEncoded(json, { part, record }))) continue
       if (typeof json !== 'string' && !isUtf8(json))
         throw new InputError(lineNumber, `the ${part} is not UTF-8: specify --encoding`)
       try {
         encoded[part] = await encode(convert(parse(json.toString())), { topic, part, headers })
       } catch (error) {
-        throwEncodingError(error, { part, line: lineNumber })
+        throwEncodingError(error, { part, line: lineNumber, isFound })
       }
     }
     return encoded

@@ -7,7 +7,7 @@ import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { SchemaRegistry } from '@ottla/client/registry'
 import { WrittenNumber } from '@ottla/schemas'
-import type { BytesOf } from '@ottla/schemas/text'
+import type { BytesOf, TimeOf } from '@ottla/schemas/text'
 import { isBase64, isValidBase64 } from '../record-json.ts'
 
 /**
@@ -32,6 +32,8 @@ interface JsonEncoderOptions {
   readonly convert?: ((value: unknown) => unknown) | undefined
   /** Replaces the default meaning of a string in a bytes field. */
   readonly bytesOf?: BytesOf | undefined
+  /** With `bytesOf`: reads a number in a field of dates or timestamps. */
+  readonly timeOf?: TimeOf | undefined
 }
 
 /** The two steps of a JsonEncoder, for a caller that builds values without JSON text. */
@@ -49,8 +51,8 @@ export function jsonEncoder(registry: SchemaRegistry, options: JsonEncoderOption
 }
 
 export function valueEncoder(registry: SchemaRegistry, options: Omit<JsonEncoderOptions, 'convert'>): ValueEncoder {
-  const { id, type, message, subject, bytesOf } = options
-  const input = bytesOf === undefined || type === 'JSON' ? 'json' : { bytesOf }
+  const { id, type, message, subject, bytesOf, timeOf } = options
+  const input = bytesOf === undefined || type === 'JSON' ? 'json' : { bytesOf, timeOf }
   const shared = { input, ...(subject !== undefined && { subject: () => subject }) } as const
   const protobuf = () => registry.protobuf(id, { ...shared, ...(message === undefined ? {} : { message }) })
   const format =

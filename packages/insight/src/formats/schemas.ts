@@ -197,7 +197,9 @@ export class Schemas {
 
   async #read(path: string, subject: string, schema: Promise<RegisteredSchema>): Promise<void> {
     const key = keyOf(path, subject)
-    const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(path, subject, error))
+    const found = await schema
+      .then((one) => decoderOf(one))
+      .catch((error: Error) => this.#failure(path, subject, error))
     this.#lookups.delete(key)
     if (found === null) return
     const untilMs = 'read' in found ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + PAUSE_MS
@@ -263,11 +265,15 @@ export function unreadable(reasonCode: ReasonCode, reason: string): Unreadable {
   return { reasonCode, reason }
 }
 
-export async function decoderOf({ type, text, references }: RegisteredSchema): Promise<SchemaDecoder | Unreadable> {
+/** `bytes` returns the JSON of a bytes field. */
+export async function decoderOf(
+  { type, text, references }: RegisteredSchema,
+  bytes = bytesJson,
+): Promise<SchemaDecoder | Unreadable> {
   try {
     if (type === 'JSON') return { as: 'json', read: await jsonDecoder(text) }
-    if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references) }
-    if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references)) }
+    if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references, bytes) }
+    if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references, bytes)) }
     return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
   } catch (error) {
     return unreadable('schema-unreadable', `The schema cannot be parsed: ${(error as Error).message}`)
@@ -306,11 +312,12 @@ async function jsonDecoder(schema: string): Promise<SchemaDecoder['read']> {
 export async function avroDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
+  bytes = bytesJson,
 ): Promise<SchemaDecoder['read']> {
   const { avroReader } = await import('@ottla/schemas/avro')
   const { parseAvro } = await import('@ottla/schemas/avro')
   const texts = references.map(({ text }) => text)
-  const read = avroReader(jsonMaker, parseAvro(schema, texts))
+  const read = avroReader({ ...jsonMaker, bytes }, parseAvro(schema, texts))
   return (bytes) => {
     const from = new ByteReader(bytes)
     const json = read(from)
@@ -322,11 +329,12 @@ export async function avroDecoder(
 export async function protobufDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
+  bytes = bytesJson,
 ): Promise<Required<Omit<SchemaDecoder, 'as'>>> {
   const { parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
   const { MessageReader } = await import('@ottla/schemas/protobuf')
   const parsed = parseProtobuf(schema, references)
-  const reader = new MessageReader(jsonMaker, { names: 'proto', showsEmpty: false })
+  const reader = new MessageReader({ ...jsonMaker, bytes }, { names: 'proto', showsEmpty: false })
   const typeOf = (body: ByteReader, head?: Buffer) =>
     readMessageType(parsed, head === undefined ? body : new ByteReader(head), body)
   return {

@@ -10,7 +10,7 @@ import { ByteWriter } from '../byte-writer.ts'
 import { decimalParts, isDecimalInput } from '../connect-types.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
 import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
-import { fromJson, type Input } from '../json-input.ts'
+import { fromJson, type Input, timeFromJson } from '../json-input.ts'
 import { unambiguous, wholeDecimalOf } from '../legacy/prefixed-decimal.ts'
 import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
@@ -76,9 +76,9 @@ class Compiler {
     }
   }
 
-  #converting({ kind, logical }: PrimitiveType | FixedType, write: Write): Write {
+  #converting(type: PrimitiveType | FixedType, write: Write): Write {
     const input = this.#input
-    return input !== 'values' && logical === null ? (to, value) => write(to, fromJson(kind, value, input)) : write
+    return input === 'values' ? write : (to, value) => write(to, jsonValue(type, value, input))
   }
 
   #record(type: RecordType): Write {
@@ -202,17 +202,23 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
   return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
 }
 
+function jsonValue(type: AvroType, value: unknown, input: Input): unknown {
+  const logical = 'logical' in type ? type.logical : null
+  if (logical === null) return fromJson(type.kind, value, input)
+  return logical.as === 'time' ? timeFromJson(logical.time, value, input) : value
+}
+
 /** A JSON form, such as text for bytes, selects a branch only if no branch takes the value as it is. */
 function withJsonForms(
   { branches }: UnionType,
   { branchOf, input }: { branchOf: (value: unknown) => number; input: Input },
 ): (value: unknown) => number {
-  const tests = branches.map((branch) => ({ kind: branch.kind, fits: testOf(branch) }))
+  const tests = branches.map((branch) => ({ branch, kind: branch.kind, fits: testOf(branch) }))
   // A double is preferred to a float, as in `branchChooser`.
   const order = tests.toSorted((a, b) => Number(a.kind === 'float') - Number(b.kind === 'float'))
   return (value) => {
     const index = branchOf(value)
-    return index >= 0 ? index : tests.indexOf(order.find(({ kind, fits }) => fits(fromJson(kind, value, input)))!)
+    return index >= 0 ? index : tests.indexOf(order.find(({ branch, fits }) => fits(jsonValue(branch, value, input)))!)
   }
 }
 

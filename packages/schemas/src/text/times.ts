@@ -6,7 +6,11 @@ import { BoundedMap, getOrInsert } from '@ottla/base'
 import { DAY_MS, formatIsoTime, parseIsoTime, readIsoTime, type WrittenTime } from '@ottla/base/time'
 import { TextError } from './text-error.ts'
 
-export type DateFormat = 'dmy' | 'mdy' | 'ymd' | 'unix' | 'unix-ms'
+/** The digits of a second that each format of Unix time counts. */
+export const UNIX_DIGITS = { unix: 0, 'unix-ms': 3, 'unix-us': 6, 'unix-ns': 9 } as const
+
+export type UnixFormat = keyof typeof UNIX_DIGITS
+export type DateFormat = 'dmy' | 'mdy' | 'ymd' | UnixFormat
 /** `any`: a date if the cell has no time of day, and otherwise an instant. */
 export type TimeKind = 'instant' | 'local' | 'date' | 'clock' | 'any'
 
@@ -88,10 +92,10 @@ export class TimeReader {
   #parse(cell: string): WrittenTime {
     const format = this.#format
     if (/^-?\d+(\.\d+)?$/.test(cell)) {
-      if (format === 'unix' || format === 'unix-ms') return unixTime(cell, format)
+      if (isUnixFormat(format)) return unixTime(cell, format)
       if (format === undefined || cell.length !== 8)
         throw new TextError(
-          'is a number. For a Unix time, add --date-format unix or unix-ms. For 20240301, add --date-format ymd. For a serial number of a spreadsheet, export the column as dates',
+          'is a number. For a Unix time, add --date-format unix, unix-ms, unix-us or unix-ns. For 20240301, add --date-format ymd. For a serial number of a spreadsheet, export the column as dates',
         )
     }
     const parts = DATE_TIME.exec(cell.replace(BASIC, '$1-$2-$3T$4:$5:$6'))?.groups
@@ -157,9 +161,13 @@ function offsetMsOf(text: string): number {
   return (sign === '-' ? -1 : 1) * ((Number(hours) * 60 + Number(minutes)) * MINUTE_MS + Number(seconds) * SECOND_MS)
 }
 
-function unixTime(cell: string, format: 'unix' | 'unix-ms'): WrittenTime {
+export function isUnixFormat(format: DateFormat | undefined): format is UnixFormat {
+  return format !== undefined && format in UNIX_DIGITS
+}
+
+function unixTime(cell: string, format: UnixFormat): WrittenTime {
   const [whole = '', written = ''] = cell.split('.')
-  const digits = written.length + (format === 'unix' ? 0 : 3)
+  const digits = written.length + UNIX_DIGITS[format]
   const [count, perSecond] = [BigInt(whole + written), 10n ** BigInt(digits)]
   const part = ((count % perSecond) + perSecond) % perSecond
   const wallMs = Number((count - part) / perSecond) * SECOND_MS

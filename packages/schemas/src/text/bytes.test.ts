@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { BYTES_FORMS, type BytesForm, strictBytes, unambiguousBlob, unambiguousText } from './bytes.ts'
+
+const read = (text: string): Buffer => strictBytes(text, '--bytes base64')
+
+test('a string with a second reading is rejected, and the option that the error names gives that reading', () => {
+  const cases: readonly (readonly [text: string, form: BytesForm, hex: string])[] = [
+    ['3q2+7w==', 'base64', 'deadbeef'],
+    ['AQI=', 'base64', '0102'],
+    ['-_-_', 'base64', 'fbffbf'],
+    ['dead', 'base64', '75e69d'],
+    ['dead', 'hex', 'dead'],
+    ['01FF02', 'hex', '01ff02'],
+    ['\\x01ff', 'hex', '01ff'],
+    ['\\x01\\xFFa', 'escaped', '01ff61'],
+    ['\\001\\377A', 'octal', '01ff41'],
+    ['a\\\\b', 'octal', '615c62'],
+  ]
+  for (const [text, form, hex] of cases) {
+    assert.throws(() => read(text), new RegExp(`--bytes raw or .*--bytes ${form}`), text)
+    assert.equal(BYTES_FORMS[form](text).toString('hex'), hex)
+  }
+  assert.throws(() => BYTES_FORMS.octal('\\9'), /escapes like \\377/)
+})
+
+test('a string with one reading is its text, or hex after 0x', () => {
+  for (const text of ['', 'hello', 'a b ', 'abc', 'AQJ=', 'AR==', 'é\\001', 'C:\\temp', 'Ab'])
+    assert.deepEqual(read(text), Buffer.from(text), text)
+  assert.deepEqual(read('0x01ff02'), Buffer.of(1, 255, 2))
+})
+
+test('all bytes are printed so that they are read back', () => {
+  const pieces = ['A', 'Q', 'ab', '=', '0x', '01', '\\', '\\x', '377', ' ', 'é', '\0']
+  fc.assert(
+    fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 6 }), (parts) => {
+      const bytes = Buffer.from(parts.join(''))
+      assert.deepEqual(read(unambiguousText(bytes)), bytes)
+    }),
+    { numRuns: 2_000 },
+  )
+  assert.equal(unambiguousText(Buffer.from('hello')), 'hello')
+  assert.deepEqual(['hello', '\\x00a', 'AQID'].map(unambiguousBlob), ['hello', '\\x00a', '\\x41\\x51\\x49\\x44'])
+})
