@@ -92,17 +92,19 @@ test('a registry that cannot be read stops the command, unless the cluster has n
   await produce(`${absent} --schema none`, 'b\n')
   assert.deepEqual(await linesOf('unknown'), ['b'])
 
-  await using broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'registry.token': 'secret' } })
-  const guarded = ottlaAt(broker.bootstrap)
+  await using own = await TestCluster.start({ settings: { 'registry.token': 'secret' } })
+  const guarded = ottlaAt(own.bootstrap)
   await guarded(['topic', 'create', 'orders'])
   assert.equal(await guarded(['produce', 'orders'], { file: 'a\n' }), '')
-  const response = await fetch(`http://${broker.bootstrap}/registry/subjects/orders-value/versions`, {
-    method: 'POST',
-    headers: { authorization: 'Bearer secret', 'content-type': 'application/json' },
-    body: JSON.stringify({ schema: '"string"' }),
-  })
-  assert.ok(response.ok, await response.text())
+  await guarded(['topic', 'create', '_schemas'])
   assert.match(await guarded(['produce', 'orders'], { file: 'a\n', code: 3 }), /401/)
+})
+
+test("a broker without a registry has no schemas, even if it stores another registry's topic", async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
+  const plain = ottlaAt(broker.bootstrap)
+  await plain(['topic', 'create', 'orders', '_schemas'])
+  assert.equal(await plain(['produce', 'orders'], { file: 'a\n' }), '')
 })
 
 test('a time in another unit than its field is stored only with the option that names its unit', async () => {

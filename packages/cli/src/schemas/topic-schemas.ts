@@ -42,6 +42,8 @@ export async function registeredParts(
     return parts.filter((_, i) => found[i] !== null)
   } catch (cause) {
     signal.throwIfAborted()
+    // This broker serves no registry.
+    if (registry.isAssumed && cause instanceof SchemaRegistryError && cause.status === 404) return []
     const [store] = registry.isAssumed ? await describeTopics(client, [SCHEMAS_TOPIC], { signal }) : []
     if (store?.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') return []
     const message = `Cannot find out whether "${topic}" has a schema: ${errorMessageOf(cause)}\n${REGISTRY_ADVICE}. To send records without a schema, add --schema none`
