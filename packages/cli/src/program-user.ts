@@ -16,12 +16,12 @@ export function addUser(program: Command, run: Runner): void {
   const user = brokerGroup(program, 'user', 'list, set and remove SCRAM credentials')
   const load = () => import('./commands/user.ts')
   const mechanism = (which: string) =>
-    new Option('-m, --mechanism <name>', `SCRAM mechanism; by default, the first that ${which}`).choices(MECHANISMS)
+    new Option('-m, --mechanism <name>', `SCRAM mechanism; by default, ${which}`).choices(MECHANISMS)
   brokerCommand(user, 'list', 'list the users')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
   brokerCommand(user, 'set <name>', 'create a user, or change its password, which is read from standard input')
-    .addOption(mechanism('the cluster has enabled'))
+    .addOption(mechanism('the first that the cluster has enabled'))
     .action((name, options) => run(async (context) => (await load()).set(context, name, options)))
   brokerCommand(user, 'settings <name>', 'print the client settings with which an application connects as this user')
     .addOption(new Option('--for <client>', 'the client library').choices(CLIENTS).default('java'))
@@ -31,7 +31,7 @@ export function addUser(program: Command, run: Runner): void {
     .action((name, options) =>
       run(async (context) => (await import('./commands/user-settings.ts')).settings(context, name, options)),
     )
-  brokerCommand(user, 'remove <name>', 'remove the password of a user')
-    .addOption(mechanism('the user has'))
+  brokerCommand(user, 'remove <name>', 'remove a user, and end its sessions')
+    .addOption(mechanism('all that the user has'))
     .action((name, options) => run(async (context) => (await load()).remove(context, name, options)))
 }

@@ -48,14 +48,13 @@ test(
 )
 
 test(
-  'user remove takes one mechanism of one user, by default one that the user has',
+  'user remove takes all mechanisms of one user, unless one is named',
   onTwoBrokers(async (fixture) => {
     for (const user of ['ann', 'bob'])
       for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)
         await setUserCredential(fixture.client, { user, mechanism, password: 'x' })
     for (const [line, code, left] of [
       ['remove bob --mechanism SCRAM-SHA-512', 0, 'ann:256 ann:512 bob:256'],
-      ['remove ann', 0, 'ann:512 bob:256'],
       ['remove ann', 0, 'bob:256'],
       ['remove ann', 4, 'bob:256'],
       ['set without-password', 2, 'bob:256'],

@@ -52,9 +52,15 @@ export async function remove(context: CommandContext, user: string, options: Mec
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const stored = async () => (await credentialsOf(client, user, { signal })).map((one) => one.mechanism)
-  const mechanism = options.mechanism ?? preferredMechanism(await stored())
-  throwFirst(errorsOf(await removeCredentials(client, [{ user, mechanism }], { signal })))
-  await print(context, `User ${user} can no longer authenticate with ${mechanism}\n`)
+  const found = options.mechanism === undefined ? await stored() : [options.mechanism]
+  // The mechanism of this connection goes last, because its removal ends the connection of a user who removes itself.
+  const own = context.clientSettings?.sasl?.mechanism.toUpperCase()
+  const sorted = found.toSorted((a, b) => Number(a === own) - Number(b === own))
+  // For an unknown user, the broker reports the error.
+  const mechanisms = sorted.length > 0 ? sorted : [preferredMechanism([])]
+  const credentials = mechanisms.map((mechanism) => ({ user, mechanism }))
+  throwFirst(errorsOf(await removeCredentials(client, credentials, { signal })))
+  await print(context, `User ${user} can no longer authenticate with ${mechanisms.join(' or ')}\n`)
 }
 
 /**
