@@ -44,7 +44,6 @@ const consumer = await kafka.consumer({
   group: 'billing',
   topics: ['invoices'],
   from: 'beginning',
-  drainTimeoutMs: 3000,
 })
 await Promise.all([
   consumer.forEach(async (record) => await bill(record, 1), {

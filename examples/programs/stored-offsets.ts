@@ -62,9 +62,7 @@ const consumer: GroupConsumer = await kafka.consumer({
   group: 'balances',
   topics: ['payments'],
   from: 'beginning',
-  isolation: 'read_committed',
   batchRecordsMax: 100,
-  drainTimeoutMs: 20_000,
   async onAssigned(partitions) {
     const [payments] = await admin.describeTopics(['payments'])
     for (const { topic, partition } of partitions) await seekToStored(topic, payments!.topicId, partition)

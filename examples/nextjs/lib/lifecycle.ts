@@ -20,7 +20,6 @@ async function consume(): Promise<void> {
         group: 'shipping',
         topics: ['orders'],
         from: 'beginning',
-        drainTimeoutMs: 20_000,
       })
       return await consumer.forEach(async (record) => await services.handle!(record), {
         attempts: Number.POSITIVE_INFINITY,

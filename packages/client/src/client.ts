@@ -128,6 +128,16 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   }
 }
 
+/** The records of a consumer whose offsets a transaction carries. */
+export interface TransactionInput {
+  /** Called before the commit. Throws ProtocolError if the records no longer count, because their handler was aborted. */
+  check(): void
+  /** Called as soon as the transaction has failed. No other commit may cover the records from then on. */
+  abort(): void
+  /** Called just before the application learns of the failure, so that a `seek` of its own precedes the redelivery. */
+  rewind(): void
+}
+
 /** A producer or group member that uses this client. */
 export interface ClientPart extends AsyncDisposable {
   readonly bufferedBytes?: number
@@ -161,6 +171,8 @@ export class Client {
   readonly adminRequestTimeoutMs: number | null
   /** The group members, and the producers that have something to finish, for `Kafka.close`. @internal */
   readonly parts = new Set<ClientPart>()
+  /** For each open transaction, a function that ties a consumer to it if the caller runs inside it. @internal */
+  readonly openTransactions = new Set<(input: TransactionInput) => void>()
   readonly #kerberos: KerberosSasl | undefined
 
   /** @internal */

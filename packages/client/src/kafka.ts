@@ -205,11 +205,10 @@ export class Kafka {
 
   /**
    * Shuts down gracefully: consumers and workers wait for their running handlers and leave their groups, producers
-   * flush, also the records of earlier calls of `send` and `queue.add`, and the connections close. The signals of jobs
-   * abort at once, and those of a group's handlers after `drainTimeoutMs`. Handlers can use the client until they end.
-   * Idempotent.
+   * flush, also the records of earlier calls of `send` and `queue.add`, and the connections close. Handlers can use the
+   * client until they end. Idempotent.
    *
-   * By default, a consumer waits `drainTimeoutMs` plus 5 s for its handlers, and a bulk consumer or a queue 20 s. With
+   * By default, a handler is aborted after its `drainTimeoutMs`, which is 20 s. With
    * `timeoutMs` or `signal`, all wait until that deadline, and the call resolves at most 2 s after it. Records that are
    * not delivered by then fail with DisposedError.
    */

@@ -47,7 +47,7 @@ test('a handler that never returns delays a disconnect only until the processing
     await application.time.sleep(1000)
     const beganMs = application.time.monotonicMs()
     await consumer.disconnect()
-    assert.ok(application.time.monotonicMs() - beganMs < 320_000)
+    assert.ok(application.time.monotonicMs() - beganMs < 325_000)
   }))
 
 for (const [end, isAwaited] of [

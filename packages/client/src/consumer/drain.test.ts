@@ -1,4 +1,4 @@
-/** Tests how long a stop lets running handlers continue, and that no commit of aborted work is silent. */
+/** Tests how long a stop lets running handlers continue, and that aborted work never counts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -26,13 +26,14 @@ async function member({ open }: Application, options: Partial<GroupConsumerOptio
 }
 
 for (const [options, abortSeconds, closeSeconds] of [
-  [{}, 0, 5],
-  [{ drainTimeoutMs: 5000 }, 5, 10],
-  [{ drainTimeoutMs: Number.POSITIVE_INFINITY, processingTimeoutMs: 30_000 }, 30, 35],
+  [{}, 20, 21],
+  [{ drainTimeoutMs: 5000 }, 5, 6],
+  [{ drainTimeoutMs: Number.POSITIVE_INFINITY, processingTimeoutMs: 30_000 }, 30, 31],
 ] as const) {
-  test(`close aborts a stuck handler after ${abortSeconds} s, and gives up on it after ${closeSeconds} s`, () =>
+  test(`close aborts a stuck handler after ${abortSeconds} s, and gives up on it after ${closeSeconds} s`, (t) =>
     runApplication(async (application) => {
       const { time } = application
+      const { mock } = t.mock.method(process, 'emitWarning', () => {})
       const { kafka, consumer } = await member(application, options)
       const begun = deferred<AbortSignal>()
       void consumer.forEach(async (_, { signal }) => {
@@ -46,6 +47,10 @@ for (const [options, abortSeconds, closeSeconds] of [
       signal.addEventListener('abort', note)
       await kafka.close().then(note)
       assert.deepEqual(seconds, [abortSeconds, closeSeconds])
+      assert.match(
+        mock.calls.map((call) => call.arguments.join(' ')).join(),
+        /^[^,]*"t-\d" has outlasted.*OTTLA_UNFINISHED_CALL$/,
+      )
     }))
 }
 
@@ -53,35 +58,43 @@ for (const [way, offset] of [
   ['forEach', 1],
   ['forEachBatch', 0],
 ] as const) {
-  test(`${way}: a handler that skips failed records loses none if its dependency closes together with the consumer`, () =>
+  test(`${way}: a handler that fails because its dependency closes with the consumer ends nothing, and loses nothing`, (t) =>
     runApplication(async (application) => {
       const { time, open } = application
+      const { mock } = t.mock.method(process, 'emitWarning', () => {})
       const target = open()
       const { kafka, consumer, committed } = await member(application)
-      const copy = async (_: unknown, { signal }: HandlerContext): Promise<void> => {
-        try {
-          await time.sleep(1000, { signal })
-          await target.send('copies', { value: 'v' })
-        } catch {
-          signal.throwIfAborted()
-        }
+      const copy = (): Promise<unknown> => time.sleep(1000).then(() => target.send('copies', { value: 'v' }))
+      const copyAll = async (batch: FetchedBatch): Promise<void> => {
+        for (const _ of batch.records()) await copy()
       }
-      const copyAll = async (batch: FetchedBatch, context: HandlerContext): Promise<void> => {
-        for (const record of batch.records()) await copy(record, context)
-      }
-      const options = { concurrency: 2 }
-      const reading = way === 'forEach' ? consumer.forEach(copy, options) : consumer.forEachBatch(copyAll, options)
+      const reading = way === 'forEach' ? consumer.forEach(copy) : consumer.forEachBatch(copyAll)
       await time.sleep(1500)
       await Promise.all([kafka.close(), target.close(), reading])
-      assert.equal((await application.records('copies')).length, 2)
-      assert.deepEqual(await committed(), [offset, offset])
+      assert.equal((await application.records('copies')).length, 1)
+      assert.deepEqual((await committed()).sort(), [0, offset])
+      assert.deepEqual(
+        mock.calls.map((call) => call.arguments.at(-1)),
+        ['OTTLA_FAILED_AT_STOP'],
+      )
     }))
 }
 
-test('close with a deadline leaves onRevoked the time to flush and commit', () =>
+test('a handler that closes its consumer and then throws makes forEach reject', (t) =>
+  runApplication(async (application) => {
+    t.mock.method(process, 'emitWarning', () => {})
+    const onRevoked = (): Promise<void> => consumer.commit()
+    const { consumer, committed } = await member(application, { autoCommit: false, onRevoked })
+    const reading = consumer.forEach(async () => await consumer.close().then(() => assert.fail('fatal')))
+    await assert.rejects(reading, /fatal/)
+    assert.deepEqual(await committed(), [0, 0])
+  }))
+
+test('close with a deadline leaves onRevoked the time to flush and commit', (t) =>
   runApplication(async (application) => {
     const { time } = application
-    const onRevoked = (): Promise<void> => time.sleep(2500).then(() => consumer.commit())
+    t.mock.method(process, 'emitWarning', () => {})
+    const onRevoked = (): Promise<void> => time.sleep(1500).then(() => consumer.commit())
     const { kafka, consumer, committed } = await member(application, { autoCommit: false, onRevoked })
     void consumer.forEach(async ({ offset }, { signal }) => await time.sleep(offset < 2 ? 0 : 60_000, { signal }), {
       concurrency: 2,
@@ -91,38 +104,55 @@ test('close with a deadline leaves onRevoked the time to flush and commit', () =
     assert.deepEqual(await committed(), [2, 2])
   }))
 
-for (const [options, count] of [
-  [{}, 0],
-  [{ drainTimeoutMs: 20_000 }, 3],
-] as const) {
-  test(`only a drain finishes the running handlers and the records that wait for their key: ${JSON.stringify(options)}`, () =>
-    runApplication(async (application) => {
-      const { time } = application
-      const { kafka, consumer, committed } = await member(application, options)
-      void consumer.forEach(async (_, { signal }) => await time.sleep(2000, { signal }), {
-        concurrency: { partitions: 2, keys: 3 },
-      })
-      await time.sleep(1000)
-      await kafka.close()
-      assert.deepEqual(await committed(), [count, count])
-    }))
-}
-
-test("a handler that the application's own shutdown cancels causes no dead letter", () =>
+test('close lets the running handlers finish, and the records that wait for their key', () =>
   runApplication(async (application) => {
     const { time } = application
-    const { kafka, consumer, committed, deadLetters } = await member(application)
-    const shutdown = new AbortController()
-    const reading = consumer.forEach(
-      async ({ offset }, { signal }) =>
-        await time.sleep(offset * 60_000, { signal: AbortSignal.any([signal, shutdown.signal]) }),
-      { deadLetters, concurrency: 2 },
+    const { kafka, consumer, committed } = await member(application)
+    void consumer.forEach(async (_, { signal }) => await time.sleep(2000, { signal }), {
+      concurrency: { partitions: 2, keys: 3 },
+    })
+    await time.sleep(1000)
+    await kafka.close()
+    assert.deepEqual(await committed(), [3, 3])
+  }))
+
+test('close commits finished work without waiting for a stuck handler', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { kafka, consumer, committed } = await member(application, { autoCommit: { everyMs: 1e6 } })
+    const stuck = deferred<void>()
+    void consumer.forEach(
+      async ({ partition, offset }) => offset === 1 && (await (partition === 0 ? stuck.promise : time.sleep(3000))),
+      { concurrency: 2 },
     )
     await time.sleep(1000)
-    shutdown.abort()
-    await Promise.all([kafka.close(), reading])
-    assert.deepEqual([await committed(), await application.records('dead')], [[1, 1], []])
+    const closing = kafka.close()
+    await time.sleep(1000)
+    assert.deepEqual(await committed(), [1, 1])
+    await time.sleep(2000)
+    assert.deepEqual(await committed(), [1, 2])
+    stuck.resolve()
+    await closing
+    assert.deepEqual(await committed(), [2, 2])
   }))
+
+for (const stop of ['close', 'the signal of forEach']) {
+  test(`a handler that the application's own shutdown cancels causes no dead letter: ${stop}`, (t) =>
+    runApplication(async (application) => {
+      const { time } = application
+      t.mock.method(process, 'emitWarning', () => {})
+      const { kafka, consumer, committed, deadLetters } = await member(application)
+      const shutdown = new AbortController()
+      const { signal } = shutdown
+      const options = { deadLetters, concurrency: 2, ...(stop !== 'close' && { signal }) }
+      const reading = consumer.forEach(async ({ offset }) => await time.sleep(offset * 60_000, { signal }), options)
+      await time.sleep(1000)
+      shutdown.abort()
+      if (stop !== 'close') await assert.rejects(reading, { name: 'AbortError' })
+      await Promise.all([kafka.close(), stop === 'close' && reading])
+      assert.deepEqual([await committed(), await application.records('dead')], [[1, 1], []])
+    }))
+}
 
 interface Call {
   readonly work: () => Promise<void>
@@ -147,9 +177,9 @@ const COMMITS: Record<string, (call: Call) => Promise<unknown>> = {
 
 for (const [name, handle] of Object.entries(COMMITS)) {
   for (const rethrows of [false, true]) {
-    test(`${name}: a handler that ${rethrows ? 'rethrows its abort commits nothing' : 'hides its abort is warned of the offsets'}`, (t) =>
+    test(`${name}: a handler that ${rethrows ? 'rethrows' : 'hides'} its abort commits nothing`, (t) =>
       runApplication(async (application) => {
-        const { mock } = t.mock.method(process, 'emitWarning', () => {})
+        t.mock.method(process, 'emitWarning', () => {})
         const later: NewOffset[] = []
         const onRevoked = (): Promise<void> => consumer.commit(later)
         const { kafka, consumer, committed } = await member(application, { autoCommit: false, onRevoked })
@@ -166,25 +196,29 @@ for (const [name, handle] of Object.entries(COMMITS)) {
         await application.time.sleep(3000)
         await kafka.close()
         await application.time.sleep(1000)
-        const warned = mock.calls.map(
-          (call) => /"(t-\d)".* offset 0 to 2 .*throwIfAborted/.exec(`${call.arguments[0]}`)?.[1],
+        assert.deepEqual(
+          (await committed()).filter((offset) => offset > 0),
+          [],
         )
-        assert.deepEqual(warned.sort(), rethrows ? [] : ['t-0', 't-1'])
-        assert.deepEqual(await committed(), rethrows ? [] : [3, 3])
       }))
   }
 }
 
-test('a handler that hides its abort is warned if it may have stored its offset elsewhere', (t) =>
+test('a handler cannot commit its records by their offsets after their partition was lost and assigned again', () =>
   runApplication(async (application) => {
-    const { mock } = t.mock.method(process, 'emitWarning', () => {})
-    const { kafka } = await member(application)
-    const onAssigned = (): Promise<void> => consumer.seek(1)
-    const consumer = await kafka.consumer({ ...GROUP, group: 'stored', onAssigned })
-    void consumer.forEachBatch((_, { signal }) => application.time.sleep(60_000, { signal }).catch(() => {}))
-    await application.time.sleep(10_000)
-    await kafka.close()
-    assert.match(`${mock.calls[0]?.arguments[0]}`, /aborted handler .* offset 1 to 2 /)
+    const { time, network } = application
+    const { consumer, committed } = await member(application, { autoCommit: false })
+    const outcome = deferred<unknown>()
+    void consumer.forEachBatch(async ({ topic, partition, nextOffset: offset }, { signal }) => {
+      network.cut('broker', 'process-0')
+      await time.sleep(60_000)
+      network.heal('broker', 'process-0')
+      while (!signal.aborted || consumer.assignment.length === 0) await time.sleep(1000)
+      outcome.resolve(await consumer.commit([{ topic, partition, offset }]).catch(String))
+      consumer.pause()
+    })
+    assert.match(`${await outcome.promise}`, /has lost "t-\d"/)
+    assert.deepEqual(await committed(), [])
   }))
 
 test('without autoCommit, a last dead letter is committed by the next commit of the application, and not before', (t) =>

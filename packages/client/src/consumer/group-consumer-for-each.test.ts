@@ -165,11 +165,15 @@ for (const isFailing of [true, false]) {
     const ended = isFailing ? assert.rejects(reading, (error) => error === FAILURE) : reading
     fixture.assignedOnce([1], 1)
     await fixture.time.run(10_000)
-    assert.deepEqual(fixture.happened(), [], 'the handler is still processing a record of the partition')
+    assert.deepEqual(
+      fixture.happened(),
+      ['commit 0@1 as 1'],
+      'the handler is still processing a record of the partition',
+    )
     if (isFailing) work.reject(FAILURE)
     else work.resolve()
     await fixture.time.run(1000)
-    assert.deepEqual(fixture.happened(), [`commit 0@${isFailing ? 1 : 2} as 1`, 'revoked 0', 'beat 1 with [1]'])
+    assert.deepEqual(fixture.happened(), [...(isFailing ? [] : ['commit 0@2 as 1']), 'revoked 0', 'beat 1 with [1]'])
     await settled(fixture.time, consumer.leave(), 1000)
     await ended
   })
@@ -215,14 +219,14 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
   })
 }
 
-test('forEach: leave() does not wait for a hung handler, or for the handler that called leave()', async () => {
+test('forEach: leave() gives up on a hung handler, and does not wait for the handler that called leave()', async () => {
   for (const isInside of [false, true]) {
     const fixture = await member({ autoCommit: { everyMs: 1e6 } })
     const leave = async (): Promise<void> => await fixture.consumer.leave()
     const reading = fixture.consumer.forEach(async () => await (isInside ? leave() : fixture.time.sleep(60_000)))
     const ended = reading
     await fixture.time.run(100)
-    if (!isInside) await settled(fixture.time, leave(), 5000)
+    if (!isInside) await settled(fixture.time, leave(), 21_000)
     await settled(fixture.time, ended, isInside ? 100 : 60_000)
     assert.equal(fixture.committed.get(0), 0)
     assert.deepEqual(fixture.happened().slice(-2), [isInside ? 'revoked 0' : 'lost 0', 'leave m'])

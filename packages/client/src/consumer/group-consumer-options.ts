@@ -53,9 +53,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly processingTimeoutMs?: number
   /**
-   * How long running handlers may continue before their signals abort, in ms, when their partition is revoked or the
-   * consumer stops. A rollout repeats no record whose handler finishes in this time. With `Infinity`, they get
-   * `processingTimeoutMs`. Await `close` before you close anything that the handlers use. Default: 0.
+   * How long `close` and `kafka.close` wait for running handlers before they abort them, in ms. With `Infinity`, they
+   * wait for `processingTimeoutMs`, as a rebalance always does. Default: 20,000.
    */
   readonly drainTimeoutMs?: number
   /**
@@ -75,8 +74,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly autoCommit?: { readonly everyMs: number } | false
   /**
-   * Called before any records from the newly assigned partitions are delivered. May also be called, after `onRevoked`,
-   * before the member repeats abandoned work in a partition that it keeps.
+   * Called before any records from the newly assigned partitions are delivered, and after the handlers of lost
+   * partitions have ended.
    */
   readonly onAssigned?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /**

@@ -2,8 +2,8 @@
  * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in
  * group/group-member.ts, and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is
- * committed. Only a commit counts once the application has been signaled to stop: see `accepts` in group/delivery.ts.
+ * A batch or record is processed when its handler has returned, when a loop requests the next one, or when the handler
+ * or the loop's body commits it. README.md has the rule for stops.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -171,15 +171,14 @@ export class GroupConsumer {
   /**
    * Whether the member's session is known to be alive. It is false before the member has joined, and from one session
    * timeout after its last successful heartbeat until the next one. Other members may then own its partitions, so no
-   * record is delivered. A long loop body can check this; a handler has `context.signal`. Once the application has seen
-   * it be false, the records in progress are delivered again, unless the application commits them, so it may leave them
-   * unfinished.
+   * record is delivered. A long loop body can check this; a handler has `context.signal`. If the application sees it be
+   * false while records are in progress, the member gives up its partitions and rejoins, so that the application may
+   * leave those records unfinished. For a health check, use `health`.
    */
   get isAssignmentCurrent(): boolean {
-    const { session, deliveries } = this.#member
-    if (session.isHeld) return true
+    if (this.#member.session.isHeld) return true
     // The application acts on this answer, even if a response that renews the lease is already waiting to be read.
-    deliveries.disown()
+    this.#member.giveUp()
     return false
   }
 
@@ -209,13 +208,13 @@ export class GroupConsumer {
    */
   async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
     warnOfUnknown(this.#client, 'GroupConsumer.ready', { options, known: SIGNAL })
-    if (this.#member.isCalling && this.#member.end === null) return
+    if ((this.#member.isCalling || this.#member.deliveries.hasLostWork) && this.#member.end === null) return
     await untilAssigned(this.#member, { ...options, activeTime: this.#client.activeTime, needsPositions: true })
   }
 
   /**
    * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has
-   * returned, unless the handler was signaled to stop: see `HandlerContext.signal`. If the handler throws, the call
+   * returned. A stop or a rebalance waits for the running handlers. If the handler throws, the call
    * rejects with that error, and the record is redelivered: to the next read on this consumer, after the other
    * partitions, or to the partition's next owner. The warning `OTTLA_HANDLER_FAILED` names that record. Other errors are
    * the same as for `batches`. The signal is checked between records. Resolves when the consumer has left because of
@@ -286,8 +285,8 @@ export class GroupConsumer {
   /**
    * Yields batches, in order within each partition, across rebalances. Rejects with a non-retriable error (the member
    * has then left the group, and the next call rejoins), with ProcessingTimeoutError, or with the signal's reason. Ends
-   * after `leave` or `kafka.close`; a later loop rejects with DisposedError. If the loop body throws, the batch is
-   * treated as processed when the application resumes reading, whereas `forEachBatch` would redeliver it.
+   * after `leave` or `kafka.close`; a later loop rejects with DisposedError. The batch at which the loop exits, by an
+   * error, `break` or `return`, is delivered again unless the body has committed it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     warnOfUnknown(this.#client, 'GroupConsumer.batches', { options, known: SIGNAL })
@@ -295,9 +294,7 @@ export class GroupConsumer {
   }
 
   /**
-   * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch. If the loop body
-   * throws, the record is treated as processed when the application resumes reading, whereas `forEach` would redeliver
-   * it.
+   * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     warnOfUnknown(this.#client, 'GroupConsumer.records', { options, known: SIGNAL })
@@ -367,18 +364,17 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits these offsets, or those of all processed records. Processed records include the record or batch that a loop
-   * has received. A running handler's record is included only if that handler is the caller, and never with
-   * `concurrency: { keys }`; `context.commit()` includes it explicitly. Rejects with ProtocolError, where
+   * Commits these offsets, or those of all processed records. A record or batch in progress is included only if its
+   * handler or loop body is the caller, and never with `concurrency: { keys }`; `context.commit()` includes it
+   * explicitly. Rejects with ProtocolError, where
    * UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member. Rejects with RangeError for a
    * negative offset.
    *
    * A revoked partition is included until `onRevoked` has returned. If that callback discards buffered output, it must
-   * do so after its last `await`, or a timer could commit past that output. In `onRevoked`, the record of a handler
-   * that has called `leave` is included, so call `leave` only after processing it.
+   * do so after its last `await`, or a timer could commit past that output.
    *
    * An explicit offset of a revoked partition is committed, as in Java, and can move the new owner's offset back. A
-   * changed offset of a lost partition makes the call reject, after it has committed the others. So drop such offsets
+   * changed offset of a lost partition, or one that covers aborted work, makes the call reject, after it has committed the others. So drop such offsets
    * in `onRevoked` and `onLost`.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
@@ -393,10 +389,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler
-   * of `forEach` or `forEachBatch`, so that no other member also receives the record in progress. If that wait times
-   * out, the handler's partition is reported as lost, not as revoked. Each step has a timeout of 5 seconds, and that
-   * wait `drainTimeoutMs` more. Idempotent. Within one of the consumer's callbacks, the call returns immediately, and
+   * Commits the processed records, unless autoCommit is false, and leaves the group. First waits up to
+   * `drainTimeoutMs` for the running handlers of `forEach` or `forEachBatch`, and then aborts them. The partition of a
+   * handler that has not ended a second later is reported as lost, not as revoked. The commit and the leave request
+   * each have a timeout of 5 seconds. Idempotent. Within one of the consumer's callbacks, the call returns immediately, and
    * the consumer leaves after the callback. Within a handler, the call does not wait for that handler, so call
    * `context.commit()` first if its record is processed.
    */
@@ -482,7 +478,8 @@ export class GroupConsumer {
     warnOfOptions(this.#client, 'forEach', options)
     const { signal, concurrency: requested = 1, ...ofRetries } = options
     const concurrency = checkedCount(typeof requested === 'number' ? requested : (requested.partitions ?? 1))
-    const retries = new Retries(this.#client, { ...ofRetries, group: this.#joining.options.group })
+    const { group } = this.#joining.options
+    const retries = new Retries(this.#client, { ...ofRetries, group, isClosing: () => this.#isClosed })
     const wasClosed = this.#isClosed
     const member = await this.#present()
     const { deliveries, fetcher } = member
@@ -520,16 +517,12 @@ export class GroupConsumer {
     }
   }
 
-  /**
-   * Wraps the loop to track each iteration's async context. This is expensive, so it is done only if `onRevoked` may
-   * run a transaction.
-   */
   #loop<Item extends ConsumerRecord | FetchedBatch>(
     items: AsyncGenerator<Item, void, void>,
   ): AsyncGenerator<Item, void, void> {
-    const { group, onRevoked, autoCommit } = this.#joining.options
+    const { group, autoCommit } = this.#joining.options
     const loop = this.#client.tracing?.loop(group, items) ?? items
-    return onRevoked !== undefined && autoCommit === false ? trackLoopBody(loop, () => this.#member.deliveries) : loop
+    return trackLoopBody(loop, { member: () => this.#member, isAutoCommitted: autoCommit !== false })
   }
 
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {

@@ -84,30 +84,30 @@ test('the context of a failed handler call does not commit the failed record', a
   await settled(fixture.time, fixture.consumer.leave(), 1000)
 })
 
-test("a revocation aborts the handler's signal without counting an attempt or dead-lettering the record", async () => {
+test('a revocation waits for the handler, whose failure then causes no dead letter', async () => {
   const fixture = await nextFixture()
   const consumer = await fixture.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
   const reading = consumer.forEach(
     async ({ partition, offset }, { signal }) => {
-      if (partition === 0 && offset === 1) await fixture.time.sleep(60_000, { signal })
+      if (partition === 0 && offset === 1) throw await fixture.time.sleep(60_000, { signal }).then(() => FAILURE)
     },
     { deadLetters },
   )
   await fixture.time.run(100)
   fixture.happened()
   fixture.assignedOnce([1, 2], 1)
+  await fixture.time.run(59_000)
+  assert.ok(!fixture.happened().includes('revoked 0'))
   await fixture.time.run(1500)
-  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
+  assert.deepEqual(fixture.happened(), ['revoked 0', 'beat 1 with [1,2]'])
+  assert.equal(fixture.committed.get(0), 1)
   await settled(fixture.time, Promise.all([consumer.leave(), reading]), 1000)
   assert.equal(fixture.committed.get(2), END)
 })
 
-for (const [waitsAfterwards, committed] of [
-  [false, 2],
-  [true, 1],
-] as const) {
-  test(`a handler that stops forEach itself ${waitsAfterwards ? 'is aborted if it goes on' : 'and returns has finished'}`, async () => {
+for (const waitsAfterwards of [false, true]) {
+  test(`a handler that stops forEach itself and ${waitsAfterwards ? 'goes on' : 'returns'} has finished`, async () => {
     const fixture = await classicFixture()
     const consumer = await fixture.join()
     const stop = new AbortController()
@@ -115,13 +115,13 @@ for (const [waitsAfterwards, committed] of [
       async ({ offset }, { signal }) => {
         await fixture.time.sleep(10, { signal })
         if (offset === 1) stop.abort(FAILURE)
-        if (waitsAfterwards) await fixture.time.sleep(10, { signal }).catch(() => {})
+        if (waitsAfterwards) await fixture.time.sleep(10, { signal })
       },
       { signal: stop.signal },
     )
     await assert.rejects(settled(fixture.time, reading, 1000), FAILURE)
     await settled(fixture.time, consumer.leave(), 1000)
-    assert.equal(fixture.committed.get(0), committed)
+    assert.equal(fixture.committed.get(0), 2)
   })
 }
 
@@ -136,41 +136,10 @@ test('a handler that outlasts drainTimeoutMs is aborted, and its partition is st
   fixture.happened()
   const leaving = consumer.leave()
   await fixture.time.run(7900)
-  assert.deepEqual(fixture.happened(), [])
+  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1'])
   await settled(fixture.time, leaving, 200)
-  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1', 'revoked 0', 'leave m'])
+  assert.deepEqual(fixture.happened(), ['revoked 0', 'leave m'])
 })
-
-for (const afterMs of [0, 3000]) {
-  test(`the group can revoke a partition during the ${afterMs === 0 ? 'first' : 'second'} callback that announces a repeat`, async () => {
-    const fixture = await nextFixture()
-    const calls: string[] = []
-    const slow = (what: string) => async (some: readonly { partition: number }[]) => {
-      calls.push(`${what} ${some.map(({ partition }) => partition)}`)
-      if (some.length === 1) await fixture.time.sleep(3000)
-    }
-    const consumer = await fixture.join({ onAssigned: slow('assigned'), onRevoked: slow('revoked') })
-    const stop = new AbortController()
-    const stopped = consumer.forEach(
-      async (_, { signal }) => await fixture.time.sleep(60_000, { signal }).catch(() => {}),
-      {
-        signal: stop.signal,
-      },
-    )
-    void stopped.catch(() => consumer.forEach(() => {}))
-    await fixture.time.run(100)
-    stop.abort()
-    await fixture.time.run(100 + afterMs)
-    fixture.assignedOnce([1, 2], 1)
-    await fixture.time.run(12_000)
-    assert.deepEqual(calls, ['assigned 0,1,2', 'revoked 0', 'assigned 0', 'revoked 0'])
-    assert.deepEqual(
-      consumer.assignment.map(({ partition }) => partition),
-      [1, 2],
-    )
-    await settled(fixture.time, consumer.leave(), 1000)
-  })
-}
 
 for (const from of ['context', 'consumer'] as const) {
   test(`with concurrency, sendOffsets(${from}) sends only the offset of the handler's partition`, async () => {

@@ -1,4 +1,4 @@
-/** Tests that work does not count once the application may have been asked to stop, unless it commits the work. */
+/** Tests work that outlasts the member's session, or a stop of `forEach`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
@@ -27,42 +27,51 @@ async function memberOfThree({ open, time, network }: Application, options: Part
   const kafka = open()
   await (await kafka.admin()).createTopics([{ name: 't' }, { name: 'out' }])
   await (await kafka.producer()).sendBatch('t', Array(3).fill({ value: 'v' }))
-  const onLost = (): void => assert.fail('The member keeps its partition')
-  const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning', onLost, ...options })
+  const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning', ...options })
   let hasLapsed = false
-  const lapse = async (): Promise<void> => {
+  const lapse = async ({ checks = false } = {}): Promise<void> => {
     if (hasLapsed) return
     hasLapsed = true
+    const isCurrent = (): boolean => (checks ? consumer.isAssignmentCurrent : consumer.health().isReady)
     network.cutOneWay('broker', 'process-0')
-    while (consumer.isAssignmentCurrent) await time.sleep(100)
+    while (isCurrent()) await time.sleep(100)
     network.heal('broker', 'process-0')
-    while (!consumer.isAssignmentCurrent) await time.sleep(100)
+    while (!isCurrent()) await time.sleep(100)
   }
   return { kafka, consumer, lapse }
 }
 
-for (const [isCommitted, expected] of [
-  [false, [0, 1, 1, 2]],
-  [true, [0, 1, 2]],
-] as const) {
-  test(`late work is ${isCommitted ? 'not repeated after an explicit commit' : 'repeated after a renewal'}`, async () => {
-    for (const isLoop of [false, true]) {
-      await runApplication(async (application) => {
-        const { consumer, lapse } = await memberOfThree(application)
-        const offsets: number[] = []
-        const handle = async ({ offset }: { offset: number }, source: { commit(): Promise<void> }): Promise<void> => {
-          offsets.push(offset)
-          if (offset === 1) await lapse()
-          if (offset === 1 && isCommitted) await source.commit()
-          if (offset === 2) await consumer.leave()
-        }
-        if (isLoop) for await (const record of consumer.records()) await handle(record, consumer)
-        else await consumer.forEach(handle)
-        assert.deepEqual(offsets, expected)
-      })
-    }
-  })
+for (const protocol of ['classic', 'consumer'] as const) {
+  for (const checks of [false, true]) {
+    test(`${protocol}: work during an outage ${checks ? 'comes again if the application has seen isAssignmentCurrent be false' : 'counts if the session survives'}`, async () => {
+      for (const isLoop of [false, true]) {
+        await runApplication(async (application) => {
+          const seen: unknown[] = []
+          const onLost = (): void => void seen.push('lost')
+          const { consumer, lapse } = await memberOfThree(application, { protocol, onLost })
+          const handle = async ({ offset }: { offset: number }): Promise<void> => {
+            seen.push(offset)
+            if (offset === 0) await consumer.commit()
+            if (offset === 1) await lapse({ checks })
+            if (offset === 2) await consumer.leave()
+          }
+          if (isLoop) for await (const record of consumer.records()) await handle(record)
+          else await consumer.forEach(handle)
+          assert.deepEqual(seen, checks ? [0, 1, 'lost', 1, 2] : [0, 1, 2])
+        })
+      }
+    })
+  }
 }
+
+test('an idle member keeps its partitions although the application has seen isAssignmentCurrent be false', () =>
+  runApplication(async (application) => {
+    const lost: unknown[] = []
+    const { consumer, lapse } = await memberOfThree(application, { onLost: (some) => void lost.push(some) })
+    await consumer.ready()
+    await lapse({ checks: true })
+    assert.deepEqual(lost, [])
+  }))
 
 test('a handler that throws after its lease has run out gets its record again, and no dead letter', () =>
   runApplication(async (application) => {
@@ -77,32 +86,26 @@ test('a handler that throws after its lease has run out gets its record again, a
   }))
 
 for (const size of [1, 3]) {
-  test(`late work has its effect once, in transactions of ${size} records`, () =>
-    runApplication(async (application) => {
-      const { consumer, lapse } = await memberOfThree(application, { autoCommit: false })
-      const producer = await application.open().producer({ transactionalId: 'copy' })
-      const errors: string[] = []
-      let buffered: number[] = []
-      for await (const { offset } of consumer.records()) {
-        buffered.push(offset)
-        if (offset === 1) await lapse()
-        if ((offset + 1) % size !== 0) continue
-        const offsets = buffered
-        buffered = []
-        try {
-          await producer.transaction(async (transaction) => {
-            for (const one of offsets) void transaction.send('out', { value: `${one}` })
+  for (const checks of [false, true]) {
+    test(`late work has its effect once, in transactions of ${size} records, ${checks ? 'with' : 'without'} a check`, () =>
+      runApplication(async (application) => {
+        const buffered: number[] = []
+        const onLost = (): void => void buffered.splice(0)
+        const { consumer, lapse } = await memberOfThree(application, { autoCommit: false, onLost })
+        const producer = await application.open().producer({ transactionalId: 'copy' })
+        for await (const { offset } of consumer.records()) {
+          buffered.push(offset)
+          if (offset === 1) await lapse({ checks })
+          if ((offset + 1) % size !== 0) continue
+          const committing = producer.transaction(async (transaction) => {
+            for (const one of buffered.splice(0)) void transaction.send('out', { value: `${one}` })
             await transaction.sendOffsets(consumer)
           })
-          if (offset === 2) break
-        } catch (error) {
-          errors.push(`${error}`)
-          await consumer.seek(offsets[0]!)
+          if (await committing.then(() => offset === 2).catch(() => assert.ok(checks))) break
         }
-      }
-      assert.equal((await application.records('out')).map(({ value }) => `${value}`).join(' '), '0 1 2')
-      assert.match(errors.join(), size === 1 ? /^$/ : /^[^,]*session may have expired while it processed "t-0"/)
-    }))
+        assert.equal((await application.records('out')).map(({ value }) => `${value}`).join(' '), '0 1 2')
+      }))
+  }
 }
 
 for (const way of ['a loop', 'a handler', 'concurrent handlers']) {
@@ -157,14 +160,12 @@ const STARTS = {
 interface Stop {
   readonly start: keyof typeof STARTS
   readonly conduct: 'finishes' | 'returns' | 'throws' | 'stores and throws'
-  /** Whether `onAssigned` discards the results. */
-  readonly resets?: boolean
   readonly options?: Partial<GroupConsumerOptions>
 }
 
 /** Stops `forEach` during the third of four records, and calls it again. Returns the offsets of the results. */
 async function resultsAfter({ open, time }: Application, stop: Stop & { topic: string }): Promise<string> {
-  const { topic, start, conduct, resets, options } = stop
+  const { topic, start, conduct, options } = stop
   await using kafka = open()
   await (await kafka.admin()).createTopics([{ name: topic }])
   const results: number[] = []
@@ -174,8 +175,8 @@ async function resultsAfter({ open, time }: Application, stop: Stop & { topic: s
     autoCommit: false,
     fetchWaitMs: 4000,
     async onAssigned(some) {
-      if (resets) results.length = 0
       const to = STARTS[start](results.length || undefined)
+      results.length = 0
       if (to !== undefined) await consumer.seek(to, some)
     },
     ...options,
@@ -203,49 +204,26 @@ async function resultsAfter({ open, time }: Application, stop: Stop & { topic: s
 }
 
 const ALL_STARTS = Object.keys(STARTS) as Stop['start'][]
-const ROWS = ['its row or 0', 'its row or the beginning'] as const
-const AUTO = { autoCommit: { everyMs: 1e6 } }
 
-for (const [starts, stop, expected] of [
-  [ALL_STARTS, { conduct: 'finishes' }, 'right'],
-  [ALL_STARTS, { conduct: 'throws' }, 'right'],
-  [['nothing', 'offset 0'], { conduct: 'finishes', resets: true }, 'right'],
-  [['nothing', 'offset 0'], { conduct: 'throws', resets: true, options: AUTO }, 'right'],
-  [['nothing', 'the end', 'its row'], { conduct: 'returns', options: AUTO }, 'right'],
-  [['its row', 'offset 0'], { conduct: 'finishes', options: AUTO }, 'right'],
-  [ROWS, { conduct: 'returns', options: { drainTimeoutMs: 2000 } }, 'right'],
-  [ROWS, { conduct: 'stores and throws', options: { drainTimeoutMs: 2000 } }, 'right'],
-  [['nothing'], { conduct: 'returns' }, 'warned'],
-  [['its row or the beginning'], { conduct: 'stores and throws' }, 'warned'],
-] as const) {
-  test(`when forEach is called again, each record has one result: ${JSON.stringify(stop)}`, (t) =>
-    runApplication(async (application) => {
-      const { mock } = t.mock.method(process, 'emitWarning', () => {})
-      for (const start of starts) {
-        const topic = start.replaceAll(' ', '-')
-        const results = await resultsAfter(application, { ...stop, start, topic })
-        if (expected === 'warned') {
-          assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 .*drainTimeoutMs/)
-          t.todo('An aborted handler can make a consumer skip or repeat records')
+for (const conduct of ['finishes', 'returns', 'throws', 'stores and throws'] as const) {
+  for (const options of [{}, { autoCommit: { everyMs: 1e6 } }]) {
+    test(`when forEach is called again, each record has one result: ${conduct}, ${JSON.stringify(options)}`, () =>
+      runApplication(async (application) => {
+        for (const start of ALL_STARTS) {
+          const results = await resultsAfter(application, {
+            conduct,
+            options,
+            start,
+            topic: start.replaceAll(' ', '-'),
+          })
+          assert.deepEqual([start, results], [start, '0,1,2,3'])
         }
-        assert.deepEqual([start, results], [start, '0,1,2,3'])
-      }
-    }))
+      }))
+  }
 }
 
-test('with automatic commits, a buffer that onAssigned resets survives a stop of forEach', (t) =>
+test('an application that always seeks to one offset continues after an outage that its session survives', () =>
   runApplication(async (application) => {
-    const { mock } = t.mock.method(process, 'emitWarning', () => {})
-    const stop = { start: 'nothing', conduct: 'finishes', resets: true, options: AUTO } as const
-    const results = await resultsAfter(application, { ...stop, topic: 't' })
-    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 2 /)
-    t.todo('An aborted handler can make a consumer skip or repeat records')
-    assert.match(results, /^0,1,2,(2,)?3$/)
-  }))
-
-test('an application that always seeks to one offset continues after an outage that its session survives', (t) =>
-  runApplication(async (application) => {
-    const { mock } = t.mock.method(process, 'emitWarning', () => {})
     const onAssigned = (): Promise<void> => consumer.seek(0)
     const { consumer, lapse } = await memberOfThree(application, { autoCommit: false, onAssigned })
     const results: number[] = []
@@ -255,23 +233,26 @@ test('an application that always seeks to one offset continues after an outage t
       results.push(offset)
       if (offset === 2) await consumer.leave()
     })
-    assert.match(`${mock.calls.at(-1)?.arguments[0]}`, /aborted handler of .* offset 1 /)
-    t.todo('An aborted handler can make a consumer skip or repeat records')
     assert.deepEqual(results, [0, 1, 2])
   }))
 
-for (const conduct of ['finishes', 'throws', 'returns']) {
-  test(`a transaction in onRevoked has the output and the offset of a handler that ${conduct} at its signal, or neither`, (t) =>
+for (const [drainTimeoutMs, conduct, expected] of [
+  [20_000, 'returns', '0,1'],
+  [3_500, 'throws', '0'],
+  [3_500, 'returns', ''],
+  [3_500, 'finishes', ''],
+] as const) {
+  test(`a transaction in onRevoked has the output and the offset of a handler, or neither: it ${conduct} at its signal, and has ${drainTimeoutMs} ms`, (t) =>
     runApplication(async (application) => {
       const producer = await application.open().producer({ transactionalId: 'copy' })
-      const { mock } = t.mock.method(process, 'emitWarning', () => {})
+      t.mock.method(process, 'emitWarning', () => {})
       const buffered: number[] = []
       const onRevoked = (): Promise<void> =>
         producer.transaction(async (transaction) => {
           for (const one of buffered) void transaction.send('out', { value: `${one}` })
           await transaction.sendOffsets(consumer)
         })
-      const { kafka, consumer } = await memberOfThree(application, { autoCommit: false, onRevoked })
+      const { kafka, consumer } = await memberOfThree(application, { autoCommit: false, onRevoked, drainTimeoutMs })
       void consumer.forEach(async ({ offset }, { signal }) => {
         signal.throwIfAborted()
         await application.time.sleep(4000, conduct === 'throws' ? { signal } : {})
@@ -283,10 +264,7 @@ for (const conduct of ['finishes', 'throws', 'returns']) {
       await consumer.leave()
       const output = (await application.records('out')).map(({ value }) => value)
       const [committed] = await (await kafka.admin()).listGroupOffsets('g')
-      assert.equal(`${output}`, conduct === 'finishes' ? '0,1' : '0')
-      assert.equal(mock.callCount(), conduct === 'throws' ? 0 : 1)
-      if (conduct === 'returns') t.todo('An aborted handler can make a consumer skip or repeat records')
-      assert.equal(committed?.offset, output.length)
+      assert.deepEqual([`${output}`, committed?.offset ?? 0], [expected, output.length])
     }))
 }
 

@@ -74,6 +74,17 @@ test('a topic that is created under a running consumer is read from its beginnin
   })
 })
 
+test('a topic that is created while its group is stopped is read from its beginning', (t) =>
+  runApplication(async (application) => {
+    const { admin, send, read } = await setUp(application)
+    await read({ topics: ['t', 'u'] })
+    await admin.createTopics([{ name: 'u' }])
+    await send('u', 0, 'a')
+    const values = await read({ topics: ['t', 'u'] })
+    t.todo('A stopped group misses the first records of a topic that is created meanwhile')
+    assert.deepEqual(values, ['a'])
+  }))
+
 test('a group skips nothing that has arrived after its first start, and reads nothing from before it', async () => {
   await eachSeed({ file: import.meta.url, count: IS_NIGHTLY ? 200 : 8 }, (seed) =>
     runApplication(async (application) => {

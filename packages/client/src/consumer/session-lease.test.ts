@@ -87,7 +87,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
       }))
   }
 
-  test(`${protocol}: the signal of a running handler aborts before the takeover`, () =>
+  test(`${protocol}: the signal of a running handler aborts when the member learns of the takeover`, () =>
     runApplication(async (application) => {
       const { consumer, join } = await firstMember(application, protocol)
       let reason: unknown
@@ -98,7 +98,10 @@ for (const protocol of ['classic', 'consumer'] as const) {
       await application.time.sleep(1000)
       application.network.cut('broker', 'process-0')
       await join(application.open())
-      assert.match(String(reason), /session may have expired/)
+      assert.equal(reason, undefined)
+      application.network.heal('broker', 'process-0')
+      await application.time.sleep(40_000)
+      assert.match(String(reason), /has lost the partition/)
     }))
 
   test(`${protocol}: an outage within the session timeout causes no pause, abort, rebalance or redelivery`, () =>

@@ -139,7 +139,7 @@ test('revoking a partition waits only for the handler of that partition', async 
   await fixture.time.run(100)
   fixture.assignedOnce([1, 2], 1)
   await fixture.time.run(5000)
-  assert.deepEqual(fixture.happened(), [])
+  assert.deepEqual(fixture.happened(), ['commit 0@1 as 1'])
   own.resolve()
   await fixture.time.run(1000)
   assert.deepEqual(fixture.happened(), ['commit 0@2 as 1', 'revoked 0', 'beat 1 with [1,2]'])

@@ -30,6 +30,7 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), o
   const consumer = await fixture.join({
     autoCommit: false,
     processingTimeoutMs: 20_000,
+    drainTimeoutMs: 5_000,
     onRevoked: () => onRevoked(flush),
     onLost,
   })
@@ -123,7 +124,7 @@ for (const cause of ['a rebalance', 'leave'] as const) {
     const attempt = () => settled(time, flush(), 100).catch((error: Error) => error.message)
     const outcomes = [await attempt(), await attempt()]
     assert.deepEqual(Object.fromEntries(id.offsets), {})
-    for (const outcome of outcomes) assert.match(String(outcome), /lost "t-0"/)
+    for (const outcome of outcomes) assert.match(String(outcome), /(lost|rewound) "t-0"/)
     await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
   })
 }
@@ -307,11 +308,10 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
       if (cause === 'the session timeout') script.heartbeat = 'UNKNOWN_MEMBER_ID'
       await time.run(40_000)
       assert.equal(collected.length, slowOffset + 1 + END)
-      const outcome = await settled(time, flush(), 1000).catch(String)
+      // The aborted transaction rewinds the partition, and a seek of the application does no harm.
+      const failing = flush().catch(async (error) => (slowOffset === 0 ? error : consumer.seek(0).then(() => error)))
+      assert.match(String(await settled(time, failing, 1000)), /lost "t-0"/)
       assert.deepEqual(id.committed, [])
-      assert.match(String(outcome), /lost "t-0"/)
-
-      await settled(time, consumer.seek(0), 100)
       await time.run(2000)
       await settled(time, flush(), 1000)
       assert.deepEqual([id.committed.length, id.offsets.get('g 0')], [END, END])
@@ -325,8 +325,7 @@ for (const way of ['a handler', 'a loop'] as const) {
     const { time, consumer, id, collected } = await collecting()
     consumer.pause(partitionsOf(1))
     const loop = async (): Promise<void> => {
-      for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) break
-      await consumer.leave()
+      for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) await consumer.leave()
     }
     const handle = async ({ offset }: { offset: number }): Promise<void> => {
       if (collected.push(`0:${offset}`) === 2) void consumer.leave()
@@ -338,7 +337,7 @@ for (const way of ['a handler', 'a loop'] as const) {
 
 for (const way of ['a transaction', 'consumer.commit()'] as const) {
   for (const first of ['a handler', 'other code'] as const) {
-    test(`${way} in onRevoked commits the records of all handlers that are awaiting leave() (first caller: ${first})`, async () => {
+    test(`${way} in onRevoked ${way === 'a transaction' ? 'commits' : 'omits'} the records of all handlers that are awaiting leave() (first caller: ${first})`, async () => {
       const fixture = await collecting((flush) => (way === 'a transaction' ? flush() : fixture.consumer.commit()))
       const { time, consumer, collected } = fixture
       const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
@@ -352,7 +351,7 @@ for (const way of ['a transaction', 'consumer.commit()'] as const) {
       await settled(time, reading, 20_000)
       if (way === 'a transaction')
         assert.deepEqual([fixture.id.committed.length, ...fixture.id.offsets.values()], [6, 3, 3])
-      else assert.deepEqual([...fixture.committed.values()], [3, 3])
+      else assert.deepEqual([...fixture.committed.values()], [2, 2])
     })
   }
 }
@@ -422,6 +421,7 @@ test("another producer's transaction does not overwrite an offset pending in a h
   const sent: string[] = []
   const other = consumer.commitInTransaction({
     given: undefined,
+    carry: () => {},
     send: async ({ offsets }) => void sent.push(...offsets.map(({ partition, offset }) => `${partition}@${offset}`)),
   })
   const pending = await settled(time, other, 100)

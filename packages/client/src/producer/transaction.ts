@@ -2,6 +2,7 @@
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
 import { asError, Notifier } from '@ottla/base'
+import type { TransactionInput } from '../client.ts'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import {
   checkOffsets,
@@ -30,6 +31,7 @@ export class Transaction {
   readonly #ended = new Notifier()
   /** The consumer offset commits that are pending in this transaction. */
   readonly #committing: PendingCommit[] = []
+  readonly #inputs = new Set<TransactionInput>()
   /** The number of calls that have neither succeeded nor failed yet. */
   #openCount = 0
   /** The number of records that are still being encoded. */
@@ -119,10 +121,12 @@ export class Transaction {
    *
    * The call rejects with ProtocolError if the consumer has lost the partition. In all these cases, the transaction fails.
    *
-   * For a consumer, the offsets include the current record of a `for await` loop, so call this method from the loop's body. Only
-   * `onRevoked` can send the offsets of a revoked partition. There they omit a record in progress, unless its body has called `leave`, but
-   * include the last record of a loop that has ended, even with an error: `seek` back to that record before you throw. The call also
-   * rejects if a `seek` has made its offsets stale.
+   * For a consumer, the offsets include the current record of a `for await` loop, so call this method from the loop's body. After a loop
+   * has exited at a record, it rejects with RangeError. Only `onRevoked` can send the offsets of a revoked partition. There they omit a
+   * record in progress, unless its handler or loop body has called `leave`. The call also rejects if a `seek` has made its offsets stale.
+   *
+   * If the transaction aborts, the consumer delivers the uncommitted records of these partitions again, unless the running handler or loop
+   * body commits them before it ends, for example by retrying the transaction. It does the same if a loop has read from it inside the transaction.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()
@@ -140,6 +144,16 @@ export class Transaction {
     return this.#failure
   }
 
+  /** Ties the records of a consumer to this transaction's outcome. @internal */
+  carry(input: TransactionInput): void {
+    this.#inputs.add(input)
+  }
+
+  /** Throws if a handler whose offsets were sent has been aborted. @internal */
+  checkInputs(): void {
+    for (const input of this.#inputs) input.check()
+  }
+
   /** Rejects further calls. @internal */
   close(): void {
     this.#isOver = true
@@ -150,6 +164,7 @@ export class Transaction {
     this.#isOver = true
     this.#isAbandoned = true
     for (const pending of this.#committing) pending.aborted()
+    for (const input of this.#inputs) input.abort()
   }
 
   /** Resolves when all records have been encoded and passed to the producer. @internal */
@@ -173,6 +188,12 @@ export class Transaction {
    */
   markCommitInDoubt(): void {
     for (const pending of this.#committing) pending.markCommitInDoubt()
+    for (const input of this.#inputs) input.abort()
+  }
+
+  /** Lets the consumers deliver the records of this failed transaction again. @internal */
+  rewindInputs(): void {
+    for (const input of this.#inputs) input.rewind()
   }
 
   #warnOfOptions(options: unknown): void {
@@ -194,9 +215,9 @@ export class Transaction {
     from: HandlerContext | OffsetSource | GroupOffsets,
     offsets?: readonly NewOffset[],
   ): Promise<void> {
-    if (this.#failure !== null) throw this.#failure
     const isMember = 'commitInTransaction' in from
     const send = async (group: GroupOffsets): Promise<void> => {
+      if (this.#failure !== null) throw this.#failure
       checkOffsets(group.offsets, group.group)
       // An empty list is not sent, because the coordinator would then have no transaction to commit.
       for (const some of splitByIdPresence(group.offsets)) {
@@ -206,7 +227,8 @@ export class Transaction {
       }
     }
     if (isMember) {
-      const pending = await from.commitInTransaction({ send, given: offsets && copied(offsets) })
+      const carry = (input: TransactionInput): void => this.carry(input)
+      const pending = await from.commitInTransaction({ send, carry, given: offsets && copied(offsets) })
       if (this.#isAbandoned) pending.aborted()
       else this.#committing.push(pending)
     } else if ('offsets' in from) await send({ ...from, offsets: copied(from.offsets) })

@@ -6,8 +6,8 @@
 
 import { asError } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
+import type { Client, TransactionInput } from '../client.ts'
 import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
-import type { Reporter } from '../ignored-options.ts'
 import { Transaction, type TransactionHost } from './transaction.ts'
 import type { TransactionProtocol } from './transaction-protocol.ts'
 
@@ -21,7 +21,7 @@ export interface TransactionRecords {
 }
 
 export interface TransactionsOptions {
-  readonly client: Reporter
+  readonly client: Client
   readonly protocol: TransactionProtocol
   readonly records: TransactionRecords
   /** The maximum number of queued transactions. Further calls fail with OverloadError. */
@@ -80,9 +80,26 @@ export class Transactions {
       take: records.take,
       commitOffsets: async (offsets, options) => await protocol.commitOffsets(offsets, options),
     })
-    const result = await this.#runCallback(transaction, act)
+    const { openTransactions } = this.#options.client
+    const carryIfInside = (input: TransactionInput): void => {
+      if (this.#inFunction.isInside) transaction.carry(input)
+    }
+    openTransactions.add(carryIfInside)
     try {
-      await protocol.commit()
+      const result = await this.#runCallback(transaction, act)
+      await this.#commit(transaction)
+      return result
+    } catch (error) {
+      transaction.rewindInputs()
+      throw error
+    } finally {
+      openTransactions.delete(carryIfInside)
+    }
+  }
+
+  async #commit(transaction: Transaction): Promise<void> {
+    try {
+      await this.#options.protocol.commit()
     } catch (error) {
       transaction.markCommitInDoubt()
       // After DeliveryTimeoutError, the transaction may have been committed. `#prepare` resolves the outcome.
@@ -90,7 +107,6 @@ export class Transactions {
       throw isOpen ? await this.#abort(transaction, error) : error
     }
     transaction.committed()
-    return result
   }
 
   /** Runs the transaction callback, and returns its result once all of its sends and offset commits have succeeded. */
@@ -101,6 +117,7 @@ export class Transactions {
       await transaction.complete()
       await Promise.all([this.#options.records.flush(), transaction.settled()])
       if (transaction.failure !== null) throw transaction.failure
+      transaction.checkInputs()
       return result
     } catch (error) {
       transaction.abandon()

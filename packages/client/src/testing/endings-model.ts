@@ -1,18 +1,16 @@
 /**
- * A model of a group's tables in ../consumer/README.md: a way of consuming and of committing, an ending that
- * begins during a seeded step, and what the application does about it. It judges only by what the application sees:
+ * A model of the rule for stops in ../consumer/README.md: a way of consuming and of committing, an ending that begins
+ * during a seeded step, and what the application does about it. It judges only by what the application sees:
  *
  * - Every committed record has been handled, and in the end every record is committed.
  * - A handled record comes again only for one of the stated causes, and only after that was announced.
- *
- * Both hold without exception for the `SAFE_CONDUCTS`. Other handlers meet the known issue, and must then be warned.
+ * - A signal aborts only at a lost partition, a seek or the deadline of `close`.
  */
 import assert from 'node:assert/strict'
 import { deferred, type Random, seededRandom } from '@ottla/base'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import type { GroupPartition } from '../consumer/group/membership.ts'
-import type { NewOffset } from '../consumer/group/offset-requests.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import type { Kafka } from '../kafka.ts'
 import type { Producer } from '../producer/producer.ts'
@@ -21,16 +19,17 @@ import type { Application } from './queue-fixture.ts'
 const PARTITIONS = [0, 1]
 const RECORD_COUNT = 8
 const SESSION_MS = 45_000
-/** The endings after which the same member reads again, and the handler may have been aborted. */
-const STOPS = ['stop', 'error of another handler']
+/** The endings in which the member gives up a running handler. */
+const ABORTING = ['overdue close', 'lost session', 'processing timeout', 'seek']
 
 const LOOPS = ['records', 'batches', 'small batches'] as const
 const HANDLERS = ['forEach', 'partitions', 'keys', 'forEachBatch', 'small forEachBatch'] as const
 const LOOP_CONDUCTS = ['ignores', 'checks', 'checks and commits'] as const
-/** The habit that the manual teaches: after an abort, throw, also in a `catch`. */
-const SAFE_CONDUCTS = ['throws', 'rethrows', 'rethrows and commits', 'rethrows and transacts'] as const
 const SIGNAL_CONDUCTS = [
-  ...SAFE_CONDUCTS,
+  'throws',
+  'rethrows',
+  'rethrows and commits',
+  'rethrows and transacts',
   'returns',
   'catches',
   'catches and commits',
@@ -43,22 +42,17 @@ const SIGNAL_CONDUCTS = [
  * a result. `buffered` flushes its results before each commit, and drops them in `onAssigned` and `onLost`.
  */
 const COMMITS = ['auto', 'manual', 'stored', 'buffered'] as const
-/** Outlasts the step that begins a `close` or one of the `STOPS`, but not an `overdue close`. */
-const AMPLE_DRAIN_MS = 2_500
-/** The options of the endings that are not `drained`. */
-const DRAINS: readonly { drainTimeoutMs?: number }[] = [{}, { drainTimeoutMs: 300 }, { drainTimeoutMs: AMPLE_DRAIN_MS }]
+/** Values of `drainTimeoutMs`. Each one outlasts the step of a `close`, and only the last that of an `overdue close`. */
+const DRAINS = [undefined, 12_000, Number.POSITIVE_INFINITY]
 
 /** How long the step that begins each ending goes on, in ms. */
 const STEP_MS = {
   pause: 1_000,
-  close: 1_000,
-  'drained close': 8_000,
-  'overdue close': 8_000,
-  stop: 1_000,
-  'drained stop': 1_000,
+  close: 8_000,
+  'overdue close': 25_000,
+  stop: 25_000,
   'error of another handler': 2_000,
-  revocation: 12_000,
-  'drained revocation': 12_000,
+  revocation: 25_000,
   outage: SESSION_MS - 200,
   'lost session': SESSION_MS + 12_000,
   'processing timeout': 15_000,
@@ -113,22 +107,16 @@ export class EndingsModel {
   readonly #name: string
   readonly #protocol: 'classic' | 'consumer'
   readonly #hasCallback: boolean
-  readonly #isSafe: boolean
-  readonly #drain: (typeof DRAINS)[number]
+  readonly #drain: { drainTimeoutMs?: number }
   readonly #known = PARTITIONS.map(() => new Map<number, Known>())
   readonly #everHandled = new Set<string>()
   readonly #members: Member[] = []
   readonly #wrong: string[] = []
-  readonly #warnings: readonly string[]
   #stepsLeft: number
   readonly #begun = deferred<{ member: Member; record: ConsumerRecord }>()
   #failsOnce = false
 
-  constructor(
-    application: Application,
-    { seed, warnings, ...cell }: Cell & { seed: number; warnings: readonly string[] },
-  ) {
-    this.#warnings = warnings
+  constructor(application: Application, { seed, ...cell }: Cell & { seed: number }) {
     this.#application = application
     this.#cell = cell
     this.#name = `${cell.way}.${cell.conduct}.${cell.commits}`.replaceAll(' ', '-')
@@ -136,10 +124,8 @@ export class EndingsModel {
     this.#protocol = this.#random.below(2) === 0 ? 'classic' : 'consumer'
     this.#hasCallback = this.#random.below(4) > 0 || cell.commits === 'stored'
     this.#stepsLeft = this.#random.below(RECORD_COUNT + 2)
-    this.#isSafe = SAFE_CONDUCTS.some((one) => one === cell.conduct)
-    this.#drain = cell.ending.startsWith('drained')
-      ? { drainTimeoutMs: this.#random.below(2) === 0 ? 20_000 : Number.POSITIVE_INFINITY }
-      : DRAINS[this.#random.below(DRAINS.length)]!
+    const drainTimeoutMs = DRAINS[this.#random.below(DRAINS.length - (cell.ending === 'overdue close' ? 1 : 0))]
+    this.#drain = drainTimeoutMs === undefined ? {} : { drainTimeoutMs }
   }
 
   async run(): Promise<void> {
@@ -165,8 +151,7 @@ export class EndingsModel {
           Array.from({ length: offset }, (_, at) => `${partition}:${at}`),
         )
         for (const record of committed)
-          if (!this.#everHandled.has(record) && (this.#isSafe || !this.#isKnownLoss(record)))
-            this.#wrong.push(`${record} is committed, but not handled`)
+          if (!this.#everHandled.has(record)) this.#wrong.push(`${record} is committed, but not handled`)
         assert.ok(
           this.#wrong.length === 0,
           `${JSON.stringify({ ...this.#cell, ...this.#drain })}, ${this.#protocol}: ${this.#wrong.join('; ')}`,
@@ -219,11 +204,10 @@ export class EndingsModel {
       onRevoked: async (some) => {
         this.#onRevoked(some)
         this.#flush(member)
-        if (commits !== 'auto') await consumer.commit(this.#processed(consumer, some))
+        if (commits !== 'auto') await consumer.commit()
       },
       onLost: (some) => {
-        if (!['lost session', 'processing timeout', 'overdue close'].includes(ending))
-          this.#wrong.push('a partition is lost')
+        if (!this.#mayAbort) this.#wrong.push('a partition is lost')
         this.#note(this.#recordsOf(some), { cause: 'lost' })
         drop(some)
       },
@@ -245,16 +229,6 @@ export class EndingsModel {
     })()
   }
 
-  /**
-   * Returns explicit offsets for a loop, because a plain commit would include the records that its body is still
-   * handling.
-   */
-  #processed({ assignment }: GroupConsumer, some: readonly GroupPartition[]): NewOffset[] | undefined {
-    if (!LOOPS.some((way) => way === this.#cell.way)) return undefined
-    const going = assignment.filter(({ partition }) => some.some((one) => one.partition === partition))
-    return going.flatMap(({ offset, ...where }) => (offset === null ? [] : [{ ...where, offset }]))
-  }
-
   async #commitIfIdle(member: Member): Promise<void> {
     if (member.isClosed || member.running.size > 0) return
     this.#flush(member)
@@ -265,9 +239,9 @@ export class EndingsModel {
     for (const { partition, offset } of buffer.splice(0)) this.#everHandled.add(`${partition}:${offset}`)
   }
 
-  /** One offset cannot express the records that were processed after an unprocessed one. A drain leaves no such gap. */
+  /** One offset cannot express the records that were processed after an unprocessed one. Only an abort leaves such a gap. */
   #onRevoked(some: readonly GroupPartition[]): void {
-    if (this.#cell.way !== 'keys' || this.#cell.ending.startsWith('drained')) return
+    if (this.#cell.way !== 'keys' || !this.#mayAbort) return
     for (const { partition } of some) {
       const known = this.#known[partition]!
       let gap = 0
@@ -301,7 +275,7 @@ export class EndingsModel {
     member: Member,
     { records, context }: { records: readonly ConsumerRecord[]; context?: HandlerContext },
   ): Promise<void> {
-    const { conduct, commits, ending } = this.#cell
+    const { conduct, commits } = this.#cell
     const known = records.map((record) => this.#delivered(record))
     if (this.#failsOnce) {
       this.#failsOnce = false
@@ -318,7 +292,7 @@ export class EndingsModel {
             /^(catches|rethrows)/.test(conduct) ? { signal: signal! } : {},
           )
         } catch {
-          if (this.#isSafe) signal!.throwIfAborted()
+          if (conduct.startsWith('rethrows')) signal!.throwIfAborted()
           break
         }
         if (conduct === 'throws') signal!.throwIfAborted()
@@ -333,37 +307,20 @@ export class EndingsModel {
         await member.producers[records[0]!.partition]!.transaction((transaction) => transaction.sendOffsets(context!))
       if (conduct.endsWith('commits')) await (context ?? member.consumer).commit().catch(() => {})
     } catch (error) {
-      for (const one of known) one.cause = 'thrown'
-      // A handler that throws expects its records again. After an outage, `onAssigned` is due as well, unless it could
-      // discard uncommitted results.
-      if (ending !== 'outage' || this.#holdsResults) for (const one of known) one.isAnnounced = true
+      // A handler that throws expects its records again.
+      for (const one of known) Object.assign(one, { cause: 'thrown', isAnnounced: true })
       throw error
     } finally {
       member.running.delete(records)
-      if (signal?.aborted && this.#endsInDrain) this.#wrong.push('a signal has aborted during a drain')
-      if (signal?.aborted && !declares) for (const one of known) one.cause = 'aborted'
+      if (signal?.aborted && !this.#mayAbort) this.#wrong.push('a signal has aborted')
+      if (context?.signal.aborted) for (const one of known) one.cause = 'aborted'
     }
   }
 
-  get #holdsResults(): boolean {
-    return this.#cell.commits === 'manual' || this.#cell.commits === 'buffered'
-  }
-
-  get #endsInDrain(): boolean {
-    const { ending } = this.#cell
-    if (this.#drain.drainTimeoutMs === AMPLE_DRAIN_MS) return ending === 'close' || STOPS.includes(ending)
-    return ending.startsWith('drained')
-  }
-
-  /** Whether the handler has hidden its abort in a way that the known issue describes, and a warning names the record. */
-  #isKnownLoss(record: string): boolean {
-    const { conduct, commits, ending } = this.#cell
-    if (!conduct.startsWith('catches and') && (commits === 'auto' || !STOPS.includes(ending))) return false
-    const [partition, offset] = record.split(':').map(Number)
-    return this.#warnings.some((warning) => {
-      const [, first, last] = /from offset (\d+) to (\d+)/.exec(warning) ?? []
-      return warning.includes(`"${this.#name}-${partition}"`) && Number(first) <= offset! && offset! <= Number(last)
-    })
+  /** An application that sees `isAssignmentCurrent` be false makes its member give up the partitions. */
+  get #mayAbort(): boolean {
+    const { ending, conduct } = this.#cell
+    return ABORTING.includes(ending) || (ending === 'outage' && conduct.startsWith('checks'))
   }
 
   #isCurrent({ consumer, running }: Member): boolean {
@@ -376,10 +333,7 @@ export class EndingsModel {
     const before = this.#known[partition]!.get(offset)
     if (before?.isHandled && before.cause === null)
       this.#wrong.push(`${partition}:${offset} comes again without a cause`)
-    const { commits, ending } = this.#cell
-    const mayOnlyWarn = this.#holdsResults || (commits === 'stored' && STOPS.includes(ending))
-    const isKnownRepeat = !this.#isSafe && mayOnlyWarn && this.#hasWarning('an aborted handler')
-    if (before?.isHandled && this.#hasCallback && !before.isAnnounced && !isKnownRepeat)
+    if (before?.isHandled && this.#hasCallback && !before.isAnnounced)
       this.#wrong.push(`${partition}:${offset} comes again unannounced (${before.cause})`)
     const known = { isHandled: false, cause: null, isAnnounced: false }
     this.#known[partition]!.set(offset, known)
@@ -417,10 +371,6 @@ export class EndingsModel {
     if (LOOPS.some((way) => way === this.#cell.way))
       this.#note([...member.running].flat(), { cause: 'closed in a loop' })
     await member.kafka.close()
-  }
-
-  #hasWarning(text: string): boolean {
-    return this.#warnings.some((one) => one.includes(`"${this.#name}"`) && one.includes(text))
   }
 
   #recordsOf(some: readonly GroupPartition[]): { partition: number; offset: number }[] {

@@ -43,11 +43,7 @@ export function drawSetup(trial: Trial) {
     seeks: trial.has('seek', 3),
     pauses: trial.has('pause'),
     leaves: trial.has('leave'),
-    /**
-     * Whether timers commit offsets. Disabled for a transactional loop, because a commit would include the records of
-     * the open transaction.
-     */
-    commitsInTimers: !(isLoop && isTransactional) && trial.has('timer-commits'),
+    commitsInTimers: trial.has('timer-commits'),
     hasSecondMember: trial.has('second-member'),
     losesResponses: trial.has('lost-responses'),
     /**
@@ -57,6 +53,6 @@ export function drawSetup(trial: Trial) {
     cutsOff: trial.has('cut-off', 4),
     fences: isTransactional && trial.has('fenced', 3),
     /** Handlers often outlast 20 ms, and sometimes 200 ms. */
-    drainTimeoutMs: trial.pick('drain', [0, 0, 0, 0, 20, 200, Number.POSITIVE_INFINITY]),
+    drainTimeoutMs: trial.pick('drain', [null, null, null, 0, 20, 200, Number.POSITIVE_INFINITY]),
   }
 }

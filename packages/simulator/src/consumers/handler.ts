@@ -98,8 +98,6 @@ export class Handler {
     const pass = this.#begin(records, setup.usesContext ? context : null)
     if (pass === null) return undefined
     const call = { records, pass, context: setup.usesContext ? context : null }
-    // In a consumer loop, a record is considered processed as soon as it is received.
-    if (setup.isLoop && setup.commits !== 'transactions') this.#processed(call)
     const running = random.below(5) > 0 ? this.#run(call) : undefined
     if (running === undefined) {
       this.#processed(call)
@@ -179,7 +177,7 @@ export class Handler {
     }
     if (setup.seeks && !setup.isLoop && member.strikes(12)) return await member.retryBySeek(call.records[0]!.partition)
     if (setup.commits === 'transactions') return await this.#transact(call)
-    if (!setup.isLoop && member.strikes(5)) throw new BadRecordError()
+    if (member.strikes(setup.isLoop ? 20 : 5)) throw new BadRecordError()
     const commits = random.below(setup.commits === 'manual' ? 2 : 10) === 0
     // With per-key concurrency, only a commit through the context includes the handler's record.
     if (commits && (call.context !== null || !member.isKeyed)) this.#committing(call)
@@ -194,12 +192,17 @@ export class Handler {
     const { records, context, pass } = call
     const { ledger, trial } = this.#options
     const member = this.#member
-    await this.#producers[records[0]!.partition]!.transaction(async (transaction) => {
+    const committing = this.#producers[records[0]!.partition]!.transaction(async (transaction) => {
       for (const record of records) void transaction.send(OUTPUT, { value: nameOf(record) })
       await transaction.sendOffsets(context ?? member.consumer)
       await member.act()
       if (member.strikes(this.#options.setup.isLoop ? 40 : 6)) throw new BadRecordError()
       this.#committing(call)
+    })
+    await committing.catch((error: unknown) => {
+      // The consumer also rewinds the uncommitted records that have no output.
+      for (const [partition, one] of member.passes) ledger.aborted(partition, one)
+      throw error
     })
     trial.count('transaction')
     for (const record of records) ledger.processed(record, { pass, hasOutput: true })

@@ -119,6 +119,23 @@ export class Ledger {
     pass.maybe.add(position.offset)
   }
 
+  /** Records that a transaction has aborted, after which the pass may repeat its uncommitted records without output. */
+  aborted(partition: number, pass: Pass): void {
+    // After a seek, the group's offset may be ahead of the pass, and uncommitted records may precede it.
+    const { seeks } = this.#setup
+    const committedOffset = seeks ? 0 : (this.#committed.get(partition) ?? 0)
+    const entries = this.#entries[partition]!
+    const repeats = (offset: number): boolean =>
+      offset >= committedOffset && entries.get(offset)?.mayLackOutput === true
+    for (const offset of pass.processed) if (repeats(offset) && pass.processed.delete(offset)) pass.maybe.add(offset)
+    while (seeks && pass.fromOffset !== null && pass.fromOffset > 0) {
+      const before = pass.fromOffset - 1
+      if (entries.has(before) && !repeats(before)) break
+      pass.maybe.add(before)
+      pass.fromOffset = before
+    }
+  }
+
   committed(position: PartitionOffset): void {
     const { partition, offset } = position
     this.expect(offset <= this.firstNew(partition), `committed too early: ${nameOf(position)}`)

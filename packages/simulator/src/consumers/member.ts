@@ -44,7 +44,7 @@ export class Member {
       heartbeatIntervalMs: 500,
       rebalanceTimeoutMs: 10_000,
       ...(setup.hasSmallBuffer ? { bufferBytesMax: 200 } : {}),
-      drainTimeoutMs: setup.drainTimeoutMs,
+      ...(setup.drainTimeoutMs !== null && { drainTimeoutMs: setup.drainTimeoutMs }),
       onAssigned: (topicPartitions) => {
         trial.log(`${host}: assigned ${topicPartitions.map(({ partition }) => partition)}`)
         for (const { partition } of topicPartitions) {
@@ -74,7 +74,7 @@ export class Member {
     if (!this.#hasLeft && !this.#reading.signal.aborted) return true
     const count = (this.#callsAfterStop.get(partition) ?? 0) + 1
     this.#callsAfterStop.set(partition, count)
-    return this.#isKeyed && this.#options.setup.drainTimeoutMs > 0 && count <= KEYS
+    return this.#isKeyed && count <= KEYS
   }
 
   get isKeyed(): boolean {
@@ -181,9 +181,7 @@ export class Member {
     // The consumer rejects transactions in combination with per-key concurrency.
     if (error instanceof RangeError && setup.commits === 'transactions') this.#isKeyed = false
     if (error instanceof ProducerFencedError) trial.count('fenced')
-    // A consumer loop must restart, because continuing would treat the record from the failed transaction as processed.
-    const mustRestart = error instanceof ProducerFencedError || (setup.isLoop && setup.commits === 'transactions')
-    await (mustRestart ? this.leave() : time.sleep(RETRY_MS))
+    await (error instanceof ProducerFencedError ? this.leave() : time.sleep(RETRY_MS))
   }
 
   async #pause(): Promise<void> {

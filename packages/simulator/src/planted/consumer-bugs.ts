@@ -4,7 +4,8 @@ import type { PlantedBug } from './plant.ts'
 const GROUP = 'client/src/consumer/group'
 const focus = 'consumers'
 const ENDINGS = 'packages/client/src/consumer/endings.model.test.ts'
-const RULE = 'this.#isDisowned || accessedSignal?.aborted === true'
+const FAILED_WORK = 'packages/client/src/consumer/failed-work.test.ts'
+const POSITIONS = 'packages/client/src/consumer/positions.test.ts'
 
 export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
@@ -74,31 +75,45 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     name: 'late-work-counts',
     focus: 'packages/client/src/consumer/late-work.test.ts',
     what: 'A handler that returns early because its session may have expired has its record committed',
-    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'false' }],
+    edits: [{ file: `${GROUP}/group-member.ts`, from: 'this.#membership.giveUp()', to: 'return' }],
   },
   {
-    name: 'returned-work-always-counts',
+    name: 'aborted-work-counts',
     focus: ENDINGS,
-    what: 'A handler that obeys its signal by returning has its record committed, as in 0.6.0',
-    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'false' }],
+    what: 'A handler that obeys its signal by returning has its record committed',
+    edits: [
+      { file: `${GROUP}/delivery.ts`, from: 'this.progress.cancel(this.lease)', to: 'this.progress.interrupt()' },
+    ],
   },
   {
-    name: 'only-the-lease-decides',
+    name: 'stop-aborts-handlers',
     focus: ENDINGS,
-    what: "Work counts unless the session's lease has run out, whatever the handler has seen, as in 0.7.0",
-    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: 'this.hasExpired' }],
+    what: 'A stop or a rebalance aborts the running handlers',
+    edits: [{ file: `${GROUP}/delivery.ts`, from: 'this.#isDraining = true', to: "this.abort('stop')" }],
   },
   {
-    name: 'finished-work-is-repeated',
+    name: 'outage-aborts-handlers',
     focus: ENDINGS,
-    what: 'A handler that has not accessed its signal gets its record again after an outage',
-    edits: [{ file: `${GROUP}/delivery.ts`, from: RULE, to: `this.hasExpired || ${RULE}` }],
+    what: 'An outage that the session survives aborts the running handlers',
+    edits: [{ file: `${GROUP}/delivery.ts`, from: 'this.#wasExpired = true', to: "this.abort('outage')" }],
   },
   {
-    name: 'goes-back-unannounced',
-    focus: ENDINGS,
-    what: 'A member repeats abandoned work without calling onAssigned',
-    edits: [{ file: `${GROUP}/deliveries.ts`, from: "owned.goingBack = hasExpired ? 'expired' : 'returned'", to: '' }],
+    name: 'failed-loop-counts',
+    focus,
+    what: 'The record at which a loop has thrown is committed',
+    edits: [{ file: `${GROUP}/deliveries.ts`, from: 'delivery.progress.discardYielded()', to: 'delivery.confirm()' }],
+  },
+  {
+    name: 'aborted-transaction-skips',
+    focus: FAILED_WORK,
+    what: 'A consumer continues after the records of an aborted transaction',
+    edits: [{ file: `${GROUP}/partition-progress.ts`, from: 'this.#needsRewind = true', to: '' }],
+  },
+  {
+    name: 'start-is-forgotten',
+    focus: POSITIONS,
+    what: 'A new group stores its start only when a partition is assigned',
+    edits: [{ file: `${GROUP}/group-start.ts`, from: 'await this.#store(starts, abort)', to: 'return' }],
   },
   {
     name: 'share-return-always-accepts',

@@ -10,10 +10,9 @@ import type { Client, ClientPart } from '../../client.ts'
 import { DisposedError, ProcessingTimeoutError, UsageError } from '../../errors.ts'
 import { warnOfOptions } from '../../ignored-options.ts'
 import { checkOptions, withDefaults } from '../../option-names.ts'
-import { errorText } from '../group/dead-letters.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
-import { warningsPrinted } from '../group/retries.ts'
+import { warningsPrinted, warnOfFailureAtStop } from '../group/retries.ts'
 import { GroupConsumer } from '../group-consumer.ts'
 import type { ConsumerHealth, PartitionLag } from '../probes.ts'
 import { BulkCommits } from './bulk-commits.ts'
@@ -26,7 +25,6 @@ const DEFAULTS = {
   recordsMax: 1_000,
   bytesMax: 8 * 1024 * 1024,
   waitMs: 1_000,
-  drainTimeoutMs: 20_000,
   processingTimeoutMs: PROCESSING_TIMEOUT_MS,
 }
 /** How often start positions and transaction markers are committed, and a failed commit is repeated, in ms. */
@@ -36,7 +34,6 @@ const SESSION_CHECK_MS = 100
 /** After this fraction of the processing timeout, a running call stops the intake, so that the timeout applies. */
 const INTAKE_TIME_SHARE = 1 / 8
 
-const FAILED_AT_STOP = 'a call has failed while the consumer was stopping, and its records will come again'
 const UNFINISHED_CALL =
   'a call has outlasted the wait of a stop or a rebalance, so its records will come again. Lower recordsMax, or raise ' +
   'drainTimeoutMs or rebalanceTimeoutMs. Within a handler, await consumer.close() instead of kafka.close()'
@@ -281,7 +278,7 @@ export class BulkConsumer {
     } catch (error) {
       if (!signal.aborted)
         return await retries.failed(bulk, { error, isExcused: call.isVoid || !this.#consumer.memberHealth.isReady })
-      this.#warn('OTTLA_FAILED_AT_STOP', `${FAILED_AT_STOP}: ${errorText(error)}`)
+      warnOfFailureAtStop(this.#client, { group: this.#options.group, error })
       return false
     }
   }
@@ -327,7 +324,7 @@ export class BulkConsumer {
     this.#isClosed = true
     this.#ending?.abort(new DisposedError('consumer'))
     const leaving = this.#consumer.leave()
-    const drainMs = drainTimeoutOf({ ...this.#options, ...this.#settings })
+    const drainMs = drainTimeoutOf(this.#options)
     const ended = this.#awaitCall(undefined)
     await (deadline ? unlessAborted(ended, deadline).catch(() => {}) : this.#within(drainMs, () => ended))
     this.#callOverdue.abort()

@@ -78,6 +78,11 @@ export class ClassicMembership implements Membership {
     return this.#member.run(signal).finally(() => this.#newTopics?.[Symbol.dispose]())
   }
 
+  giveUp(): void {
+    void this.#lose()
+    this.#member.rejoin()
+  }
+
   subscribe(topics: readonly string[]): void {
     this.#topics = new SubscribedTopics(this.#options.client, { topics })
     this.#member.rejoin()

@@ -105,6 +105,11 @@ export class ConsumerMembership implements Membership {
     }
   }
 
+  giveUp(): void {
+    void this.#lose()
+    this.#due.wake()
+  }
+
   subscribe(topics: readonly string[]): void {
     this.#subscription = { topics }
     this.#topics = new SubscribedTopics(this.#options.client, this.#subscription)
@@ -132,6 +137,7 @@ export class ConsumerMembership implements Membership {
     const { coordinator, lane, session } = this.#options
     const subscription = this.#subscription
     const { request, sentOwned } = this.#request()
+    const losses = this.#losses
     let sentMs = 0
     // The time is taken once the connection is open, which may have taken most of the session.
     const stamped = (): Request => {
@@ -152,6 +158,7 @@ export class ConsumerMembership implements Membership {
       if (!isRetriable(error)) throw error
       return this.#onFailure()
     }
+    if (losses !== this.#losses) return this.#onFailure()
     const error = errorName(response.errorCode)
     if (error !== 'NONE') return await this.#onError(error, response.errorMessage)
     this.#failures = 0
@@ -220,6 +227,7 @@ export class ConsumerMembership implements Membership {
       if (topic === null) this.#sendsFull = true
       else target.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }
+    if (this.#epoch === JOIN_GROUP_MEMBER_EPOCH) return
     this.#target = target
     if (!this.#isReconciling) void this.#reconcile()
   }

@@ -31,6 +31,13 @@ export interface Caller {
   received?: Delivery | null
 }
 
+/**
+ * The number of initial handler calls or loop iterations that always get their own async context, which costs as much
+ * as processing a small record. This is enough to detect most applications that use `consumer.commit()`. Later ones of
+ * an auto-committing consumer may lack it until the first `consumer.commit()`, which may then omit its record.
+ */
+export const EXCLUSIVE_CALLS_MIN = 10_000
+
 /** A call of `forEach` or `forEachBatch`, or a loop over records or batches. */
 export interface Reader {
   /** The number of partitions that the reader processes concurrently. */
@@ -61,13 +68,10 @@ export interface DeliveriesOptions {
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
   readonly session: SessionLease
-  readonly drainTimeoutMs: number
   readonly batchRecordsMax: number
   readonly blockingRecords: BlockingRecords
   /** Called with an error that is fatal to the member. */
   readonly onError: (error: Error) => void
-  /** Announces that the member goes back in the partition. Returns null if the delivery may continue without that. */
-  readonly announce: (owned: OwnedPartition) => Promise<void> | null
 }
 
 export class Deliveries {
@@ -81,8 +85,14 @@ export class Deliveries {
   readonly #timers: Timers
   /** Tracks the application's processing time while no reader is active. */
   #workOutsideReader = new Work()
-  /** The partition whose batch was only partly processed when a `for await` loop exited early. */
-  #left: OwnedPartition | null = null
+  /** The record or batch at which a loop has exited, until the next delivery. */
+  #loopExit: { readonly delivery: Delivery; readonly nextOffset: number } | null = null
+  /** The delivery of the loop body that has called `leave`. */
+  #leavingBody: Delivery | null = null
+  /** The partitions of aborted transactions that are not rewound yet. */
+  readonly #toRewind = new Set<OwnedPartition>()
+  /** Whether a partition was rewound since the last delivery began. */
+  #hasRewound = false
   /** The partition whose handler has ended the last reader with an error, until its next delivery. */
   #failed: OwnedPartition | null = null
   /** The handler calls that have called `leave`. */
@@ -93,7 +103,7 @@ export class Deliveries {
   #reader: Reader = NO_READER
 
   constructor(options: DeliveriesOptions) {
-    const { client, fetcher, partitions, session, drainTimeoutMs, batchRecordsMax } = options
+    const { client, fetcher, partitions, session, batchRecordsMax } = options
     this.#options = options
     this.#session = session
     this.#timers = client.ports.timers
@@ -103,15 +113,6 @@ export class Deliveries {
       session,
       activeTime: client.activeTime,
       batchRecordsMax,
-      drainTimeoutMs,
-      isCalledBy: (delivery) => this.ofCaller?.delivery === delivery,
-      onAbandoned: ({ owned, lease, hasExpired }, offset) => {
-        owned.goingBack = hasExpired ? 'expired' : 'returned'
-        // The handler may have stored its offset, which is a commit that the client does not see.
-        if (owned.hasOwnPosition) partitions.warnIfSkipped(owned, offset)
-        if (hasExpired) partitions.withAbandonedWork = owned
-        else if (!this.#reader.isKeyed) owned.progress.markReturned(lease, offset)
-      },
     }
   }
 
@@ -144,14 +145,38 @@ export class Deliveries {
     return Array.from(this.#current, ({ owned }) => owned)
   }
 
-  /** The deliveries that are still in progress although their partitions were lost. */
-  get lost(): Delivery[] {
-    return [...this.#current].filter(({ progress }) => progress.isLost)
+  /** The partitions in which the application may still report aborted work as finished. */
+  get aborted(): OwnedPartition[] {
+    const lost = this.inProgress.filter(({ progress }) => progress.isLost)
+    return [...lost, ...this.#partitions.all.filter(({ hasAbortedWork }) => hasAbortedWork)]
   }
 
-  /** Partitions with records that the application may still commit. */
-  get partitions(): OwnedPartition[] {
-    return this.#left === null ? this.inProgress : [...this.inProgress, this.#left]
+  /** Whether a delivery is still in progress although its partition was lost. */
+  get hasLostWork(): boolean {
+    return this.inProgress.some(({ progress }) => progress.isLost)
+  }
+
+  /** Resolves when no such delivery is left, or the signal has aborted. */
+  async lostWorkEnded(signal: AbortSignal): Promise<void> {
+    while (this.hasLostWork && !signal.aborted) await this.#deliveryEnded.wait({ signal }).catch(() => {})
+  }
+
+  /** The partition of a loop's current record, unless the loop's body has called `leave`. */
+  get ofBusyLoop(): OwnedPartition | null {
+    return this.ofLoop === this.#leavingBody ? null : (this.ofLoop?.owned ?? null)
+  }
+
+  /** The partition of the record at which a loop has exited, unless the application has committed or sought since. */
+  get ofExitedLoop(): OwnedPartition | null {
+    if (this.#loopExit === null) return null
+    const { delivery, nextOffset } = this.#loopExit
+    const { owned, generation } = delivery
+    return owned.progress.generation !== generation || owned.progress.isDeclared(nextOffset) ? null : owned
+  }
+
+  /** A partition that an aborted transaction has rewound, unless the application has read on since. */
+  get rewound(): OwnedPartition | undefined {
+    return this.#hasRewound ? this.#partitions.all.find(({ progress }) => progress.isRewound) : undefined
   }
 
   beginReading(reader: Reader): void {
@@ -173,37 +198,70 @@ export class Deliveries {
     return this.callers.value?.call ?? null
   }
 
-  /**
-   * Returns the running handler calls whose records are included in the caller's commit. For a handler, that is its own
-   * call. For a rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be
-   * used, because that context belongs to whichever code called `leave` first.
-   */
-  callsToCommit({ isInCallback }: { readonly isInCallback: boolean }): HandlerCall[] {
-    if (isInCallback) return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
+  /** The running handler call that is certain to be the caller, or null. */
+  get ofExactCaller(): HandlerCall | null {
     const caller = this.callers.value
-    return caller?.isExact === true && caller.call?.isRunning === true ? [caller.call] : []
+    return caller?.isExact === true && caller.call?.isRunning === true ? caller.call : null
+  }
+
+  /**
+   * The running handler calls that have called `leave`. A rebalance callback's async context cannot identify them,
+   * because that context belongs to whichever code called `leave` first.
+   */
+  get leavingCalls(): HandlerCall[] {
+    return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
+  }
+
+  /** Marks the record or batch of the calling handler or loop body as processed, because the caller commits. */
+  callerCommits(): void {
+    this.needsCallers = true
+    const call = this.ofExactCaller
+    const body = this.callers.value?.received
+    if (call?.isKeyed === false) call.markProcessed()
+    body?.confirm()
+    const delivery = call?.delivery ?? body
+    delivery?.progress.cancelRewind()
   }
 
   /** Records that `leave` was called from the current handler or loop body, if there is one. */
   callerLeaves(): void {
-    this.callers.value?.received?.confirm()
+    this.#leavingBody ??= this.callers.value?.received ?? null
     this.ofCaller?.leaves()
-    for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
+    const call = this.ofExactCaller
+    if (call !== null) this.#leavingCalls.add(call)
+  }
+
+  /**
+   * Delivers the uncommitted records of these partitions again, because their transaction was aborted. A handler or a
+   * loop body that is still running may retry the transaction, so the partitions are rewound when it has ended.
+   */
+  rewind(partitions: readonly OwnedPartition[]): void {
+    for (const owned of partitions) this.#toRewind.add(owned)
+    const retrying = [...this.#current].filter(
+      ({ owned }) => this.#reader.concurrency === 1 || this.#toRewind.has(owned),
+    )
+    for (const { progress } of retrying) progress.interrupt()
+    if (retrying.length === 0 || this.#reader.concurrency > 1) this.rewindIdle()
+  }
+
+  /** Rewinds the partitions of aborted transactions that have no delivery in progress. */
+  rewindIdle(): void {
+    for (const owned of this.#toRewind) {
+      if (this.inProgress.includes(owned)) continue
+      this.#toRewind.delete(owned)
+      owned.rewind()
+      this.#hasRewound = true
+    }
   }
 
   /** Stops all deliveries. Each delivery ends once its records in progress are finished. */
   drain(): void {
-    for (const delivery of this.#current) delivery.drain('the consumer is stopping')
+    for (const delivery of this.#current) delivery.drain()
   }
 
-  /** Aborts all deliveries, because other members may own their partitions. */
+  /** Begins no further record, because other members may own the partitions. */
   expire(): void {
     for (const delivery of this.#current) delivery.expire()
-  }
-
-  /** Abandons all work in progress, because the application has seen `isAssignmentCurrent` be false. */
-  disown(): void {
-    for (const delivery of this.#current) delivery.disown()
   }
 
   /**
@@ -234,15 +292,13 @@ export class Deliveries {
     this.#current.delete(delivery)
     this.#deliveryEnded.notifyAll()
     if (delivery.hasFailed && !delivery.isHalved && !isExhausted && delivery.pauseMs === 0) this.#failed = owned
-    if (!isExhausted && !this.#reader.callsHandlers) {
-      delivery.exitLoop()
-      this.#left = owned
-    }
+    if (!isExhausted && !this.#reader.callsHandlers) this.#exitLoop(delivery)
     // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that
     // will be redelivered.
-    if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
+    if (delivery.isGivenUp && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const hasRest = owned.progress.end(delivery.lease, { isExhausted })
     if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
+    this.rewindIdle()
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
     else if (isExhausted && !hasRest) this.#fetcher.memory.free(batch)
@@ -257,6 +313,14 @@ export class Deliveries {
     if (error !== null) this.#options.onError(error)
   }
 
+  /** A loop cannot distinguish a `break` from an error, so the record at which it exits is not processed. */
+  #exitLoop(delivery: Delivery): void {
+    delivery.checkSession()
+    const nextOffset = delivery.progress.yieldedOffset
+    if (nextOffset !== null) this.#loopExit = { delivery, nextOffset }
+    delivery.progress.discardYielded()
+  }
+
   /** Starts delivering a batch. Returns null if none of its records can be delivered now. */
   #begin(batch: FetchedBatch, { recordsMax, isWithinVisit = false }: Merging): Delivery | null {
     const owned = this.#partitions.get(batch)
@@ -267,14 +331,14 @@ export class Deliveries {
       void this.#releaseAfter(wait, batch)
       return null
     }
-    this.#partitions.discardReturned(owned)
     // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
     const due = isAlone ? batch : this.#fetcher.join(batch, recordsMax, { isWithinVisit })
     const delivery = Delivery.begin(owned, { batch: due, host: this.#host })
     if (delivery === null) this.#fetcher.release(batch)
     else {
-      this.#left = null
+      this.#loopExit = null
+      this.#hasRewound = false
       this.#current.add(delivery)
     }
     return delivery
@@ -282,14 +346,10 @@ export class Deliveries {
 
   /** Returns what the partition's next delivery must wait for, or null. */
   #waitBefore(owned: OwnedPartition): Promise<unknown> | null {
-    if (owned.lostWork?.hasEnded === false) return this.#deliveryEnded.wait()
-    const announcing = owned.goingBack !== null || owned.lostWork !== null ? this.#options.announce(owned) : null
-    if (announcing !== null) return announcing
-    owned.goingBack = null
     if (owned.progress.needsLookup) return this.#partitions.resolve(owned)
     if (owned !== this.#failed) return null
     this.#failed = null
-    // Another failure would abort the concurrent handlers again, so they finish their batches first.
+    // Another failure would stop the concurrent handlers again, so they finish their batches first.
     return this.#current.size === 0 ? null : Promise.all(this.inProgress.map((other) => other.released()))
   }
 

@@ -1,9 +1,9 @@
 /**
- * Delivers the records of one leased batch to the application, and decides whether the work on them counts as
- * processed: see `accepts`. partition-progress.ts tracks which records are processed.
+ * Delivers the records of one leased batch to the application, and aborts its handlers when their work no longer
+ * counts. partition-progress.ts tracks which records are processed.
  */
 import { Notifier } from '@ottla/base'
-import type { ActiveTime, Timer } from '@ottla/base/time'
+import type { ActiveTime } from '@ottla/base/time'
 import { BatchSlices, type ConsumerRecord, type FetchedBatch, type SingleRecords } from '../fetched-batch.ts'
 import type { Suspects } from './blocking-records.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -15,12 +15,7 @@ import type { SessionLease } from './session-lease.ts'
 export interface DeliveryHost {
   readonly session: SessionLease
   readonly activeTime: ActiveTime
-  readonly drainTimeoutMs: number
   readonly batchRecordsMax: number
-  /** Whether the calling code is a handler of this delivery. */
-  isCalledBy(delivery: Delivery): boolean
-  /** Called when a handler or a loop body has returned from work that does not count as processed. */
-  onAbandoned(delivery: Delivery, nextOffset: number): void
 }
 
 interface Parts {
@@ -47,9 +42,7 @@ export class Delivery extends Work {
   #isShown = false
   #isExhausted = false
   #wasExpired = false
-  /** Whether the application has seen `isAssignmentCurrent` be false. */
-  #isDisowned = false
-  #drainTimer: Timer | null = null
+  #isDraining = false
   #abortReason: Error | null = null
   /** The abort controllers of the running handler calls that have accessed their signal. */
   #controllers: Set<AbortController> | null = null
@@ -102,7 +95,7 @@ export class Delivery extends Work {
    */
   get admitsClaimed(): boolean {
     if (this.isOpen) return true
-    if (this.#drainTimer === null || this.isAborted) return false
+    if (!this.#isDraining || this.isAborted) return false
     return this.lease.state !== 'void' && !this.progress.isPaused && this.#session.admitsRecord()
   }
 
@@ -154,6 +147,16 @@ export class Delivery extends Work {
 
   get isShown(): boolean {
     return this.#isShown
+  }
+
+  /** Whether the reader is stopping, or the partition is being revoked. */
+  get isDraining(): boolean {
+    return this.#isDraining
+  }
+
+  /** Whether the member has aborted the work for another reason than a seek. */
+  get isGivenUp(): boolean {
+    return this.isAborted && this.generation === this.progress.generation
   }
 
   get isAborted(): boolean {
@@ -210,25 +213,9 @@ export class Delivery extends Work {
     this.#session.check()
   }
 
-  /**
-   * Decides whether the work that has just ended counts as processed, up to this offset. It does not if the application
-   * may have been signaled to stop, because returning early looks the same as finishing. An explicit commit is the
-   * application's own decision.
-   */
-  accepts(nextOffset: number, accessedSignal?: AbortSignal): boolean {
-    const isAbandoned = this.#isDisowned || accessedSignal?.aborted === true
-    // A void lease moves no offset, and the loss of a partition is reported separately.
-    if (!isAbandoned || this.lease.state === 'void' || this.progress.isDeclared(nextOffset)) return true
-    this.#host.onAbandoned(this, nextOffset)
-    return false
-  }
-
-  /**
-   * Marks the records yielded to the `for await` loop as processed, if `accepts` allows it. Called when the loop body
-   * has ended.
-   */
+  /** Marks the records yielded to the `for await` loop as processed. */
   confirm(): void {
-    if (this.#keepsYielded()) this.progress.confirmYielded()
+    if (this.lease.state !== 'void') this.progress.confirmYielded()
   }
 
   /** Like `confirm`, for a result of `nextBatch`. */
@@ -236,13 +223,7 @@ export class Delivery extends Work {
     this.checkSession()
     this.confirm()
     this.progressed()
-    if (this.progress.isDeclared(batch.nextOffset) || this.lease.state === 'void') this.finish(batch)
-  }
-
-  /** Called when a loop exits early. Its last records stay yielded, so that a commit or the next read includes them. */
-  exitLoop(): void {
-    this.checkSession()
-    this.#keepsYielded()
+    this.finish(batch)
   }
 
   /** Marks the previous record yielded to a `for await` loop as processed, and returns the next record. */
@@ -275,78 +256,42 @@ export class Delivery extends Work {
     this.#isExhausted = nextOffset === this.batch.nextOffset
   }
 
+  /** Begins no further record, because the session may have expired. The running handlers continue. */
   expire(): void {
     this.#wasExpired = true
-    this.abort("the member's session may have expired")
-  }
-
-  /** Called when the application has seen `isAssignmentCurrent` be false. */
-  disown(): void {
-    if (!this.#isDisowned) this.#noteAborted()
-    this.#isDisowned = true
-    this.expire()
-  }
-
-  /**
-   * Interrupts the delivery, and aborts it after `drainTimeoutMs`. For a planned stop, during which the member still
-   * owns the partition.
-   */
-  drain(why: string): void {
-    const { drainTimeoutMs } = this.#host
-    // A handler that stops its own consumer in its last statement has finished, so it may return first.
-    if (drainTimeoutMs === 0) return this.abort(why, { afterPromises: this.#host.isCalledBy(this) })
     this.progress.interrupt()
-    this.#drainTimer ??= this.#host.activeTime.after(drainTimeoutMs, () => this.abort(why))
   }
 
-  /** Interrupts the delivery, and aborts the signals of its running handlers. */
-  abort(why: string, { afterPromises = false } = {}): void {
+  /** Lets the running handlers finish, and begins no further record. */
+  drain(): void {
+    this.#isDraining = true
+    this.progress.interrupt()
+  }
+
+  /** Aborts the signals of the running handlers. Nothing that they do afterwards moves an offset. */
+  abort(why: string): void {
     if (this.#abortReason !== null) return
-    this.#drainTimer?.cancel()
-    this.progress.interrupt()
+    this.progress.cancel(this.lease)
     const { topic, partition } = this.owned
     this.#abortReason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')
     // The signals are aborted later, because their listeners are application code, which must not run in the middle of
     // a state change.
-    for (const controller of this.#controllers ?? []) {
-      if (afterPromises) this.#host.activeTime.soon(() => this.#signal(controller))
-      else void Promise.resolve().then(() => this.#signal(controller))
-    }
+    for (const controller of this.#controllers ?? [])
+      void Promise.resolve().then(() => controller.abort(this.#abortReason))
   }
 
   end(): void {
     this.#hasEnded = true
-    this.#drainTimer?.cancel()
   }
 
   /** Aborts the controller when the delivery is aborted, until `unwatch` is called. */
   watch(controller: AbortController): void {
     this.#controllers ??= new Set()
     this.#controllers.add(controller)
-    if (this.isAborted) this.#signal(controller)
+    if (this.isAborted) controller.abort(this.#abortReason)
   }
 
   unwatch(controller: AbortController): void {
     this.#controllers?.delete(controller)
-  }
-
-  #signal(controller: AbortController): void {
-    if (this.#controllers?.has(controller) === true) this.#noteAborted()
-    controller.abort(this.#abortReason)
-  }
-
-  #noteAborted(): void {
-    const firstOffset = this.progress.doneOffset ?? this.lease.fromOffset
-    if (this.lease.state !== 'void' && firstOffset <= this.#lastOffset)
-      this.owned.abortedWork = { firstOffset, lastOffset: this.#lastOffset }
-  }
-
-  /** Discards the yielded records if their work does not count. Returns whether the delivery still has some. */
-  #keepsYielded(): boolean {
-    const offset = this.progress.yieldedOffset
-    if (offset === null || this.lease.state === 'void') return false
-    if (this.accepts(offset)) return true
-    this.progress.discardYielded()
-    return false
   }
 }

@@ -8,7 +8,7 @@
 
 import { asError, deferred, isObject, randomUuid } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
-import { pause } from '@ottla/base/time'
+import { pause, type Timer } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { TIMER_MS_MAX, unlessAborted } from '../../abort.ts'
 import type { Client } from '../../client.ts'
@@ -41,7 +41,6 @@ import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
 import { PartitionEnds } from './partition-ends.ts'
-import type { PartitionProgress } from './partition-progress.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
 import { SessionLease } from './session-lease.ts'
@@ -51,9 +50,12 @@ export const SESSION_TIMEOUT_MS = 45_000
 const HEARTBEAT_INTERVAL_MS_MAX = 3_000
 export const PROCESSING_TIMEOUT_MS = 300_000
 const COMMIT_INTERVAL_MS = 5_000
-/** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
+/** How often finished work is committed while a stop or a revocation waits for a handler, in ms. */
+const DRAIN_COMMIT_INTERVAL_MS = 250
+const DRAIN_TIMEOUT_MS = 20_000
+/** The timeout for the last commit and for the leave request, in ms. */
 export const LEAVE_TIMEOUT_MS = 5_000
-/** How long handlers get to obey their signals if the deadline of `close` has ended their drain, in ms. */
+/** How long handlers get to obey their signals after the deadline of `close`, in ms. */
 const AFTER_DRAIN_MS = 1_000
 
 export interface GroupMemberOptions {
@@ -83,16 +85,14 @@ export class GroupMember implements CallHost {
   readonly #ending = new AbortController()
   readonly #running: Promise<void>
   readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
-  /** The calls of `#reassign` that are in progress. */
-  readonly #reassigning = new Set<Promise<void>>()
   #leaving: Promise<void> | null = null
   /** Resolves when the leaving member has finished its commits. No callback precedes that step. */
   readonly #committed = deferred<void>()
   #endReason: Error | null = null
   /** Whether a reader has received the member's fatal error. */
   #hasReportedError = false
-  /** Whether a handler has committed its own record outside a transaction. */
-  #commitsInHandlers = false
+  /** The number of times that the member has lost its assignment. */
+  #losses = 0
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, start, blockingRecords }: GroupMemberOptions) {
@@ -134,11 +134,9 @@ export class GroupMember implements CallHost {
       fetcher,
       partitions,
       session: this.session,
-      drainTimeoutMs: drainTimeoutOf(options),
       batchRecordsMax: options.batchRecordsMax ?? Number.POSITIVE_INFINITY,
       blockingRecords,
       onError: (error) => void this.#end(error),
-      announce: (owned) => this.#beforeRepeat(owned),
     })
     const { deliveries } = this
     this.#commits = new OffsetCommits({ client, coordinator, identity })
@@ -198,6 +196,11 @@ export class GroupMember implements CallHost {
     return this.#callbacks.isInside || this.deliveries.ofCaller !== null
   }
 
+  /** Loses all partitions and rejoins if there is work in progress, which the application may leave unfinished. */
+  giveUp(): void {
+    if (this.deliveries.inProgress.some(({ progress }) => !progress.isLost)) this.#membership.giveUp()
+  }
+
   subscribe(topics: readonly string[]): void {
     this.#membership.subscribe(topics)
   }
@@ -215,25 +218,16 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /**
-   * Commits the given offsets. By default, commits all processed records, the records yielded to a `for await` loop,
-   * and the calling handler's record.
-   */
+  /** Commits the given offsets. By default, commits all processed records, and that of the calling handler or loop body. */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) return await this.#commitGiven(offsets)
-    this.deliveries.needsCallers = true
-    const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
-    this.#commitsInHandlers ||= calls.length > 0
-    for (const call of calls) if (!call.isKeyed) call.markProcessed()
-    for (const { progress } of this.partitions.all) progress.confirmYielded()
+    if (!this.#callbacks.isInside) this.deliveries.callerCommits()
     await this.#commitTracked(this.partitions.uncommitted(), 'processed')
   }
 
-  async commitCall({ delivery: { owned }, isRunning, nextOffset }: HandlerCall): Promise<void> {
-    this.#commitsInHandlers = true
-    if (!this.partitions.has(owned)) throw lostError(this.#options.group, owned)
-    // The record counts from now on, even if an unfinished one with another key keeps it out of this commit.
-    if (isRunning) this.partitions.warnIfSkipped(owned, nextOffset)
+  async commitCall({ delivery: { owned, isGivenUp }, isRunning }: HandlerCall): Promise<void> {
+    if (isGivenUp || !this.partitions.has(owned)) throw lostError(this.#options.group, owned)
+    if (isRunning) owned.progress.cancelRewind()
     await this.#commitTracked(this.partitions.uncommitted([owned]), 'processed')
   }
 
@@ -268,7 +262,7 @@ export class GroupMember implements CallHost {
    * commits for other partitions.
    */
   async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
-    const { valid, stale } = this.partitions.classify(offsets, 'given')
+    const { valid, stale } = this.partitions.classify(offsets, { kind: 'given', aborted: this.deliveries.aborted })
     await this.#commitTracked(valid, 'given')
     if (stale[0] !== undefined) throw lostError(this.#options.group, stale[0])
   }
@@ -318,7 +312,6 @@ export class GroupMember implements CallHost {
   #host(): MembershipHost {
     return {
       revoke: async (partitions) => {
-        while (this.#reassigning.size > 0) await Promise.all(this.#reassigning)
         this.partitions.remove(await this.#revoke(this.partitions.find(partitions)))
       },
       lose: async () => await this.#lose(),
@@ -330,68 +323,21 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /** `kept` is the state of a partition that the member assigns to itself again. */
-  async #assign(partitions: readonly GroupPartition[], kept?: PartitionProgress): Promise<void> {
-    if (this.#leaving !== null) return
-    const added = this.partitions.add(partitions, kept?.isPaused)
+  async #assign(partitions: readonly GroupPartition[]): Promise<void> {
+    const losses = this.#losses
+    // As in Java, the callback follows the earlier work, so it sees the offsets that this work has stored.
+    if (this.#options.onAssigned !== undefined) await this.deliveries.lostWorkEnded(this.#ending.signal)
+    if (this.#leaving !== null || losses !== this.#losses) return
+    const added = this.partitions.add(partitions)
     this.#emit('assigned', partitions)
-    const { lost } = this.deliveries
     await this.#callbacks.call(this.#options.onAssigned, () => partitions)
-    for (const owned of added) {
-      owned.assignedAt = owned.latestSeek?.to ?? null
-      // In a kept partition, the group's offset, `from`, or a seek to the end or to a time could skip records.
-      const offset = owned.hasOwnPosition ? null : kept?.restartOffset
-      if (offset != null) void this.partitions.seek([owned], offset)
-    }
-    // Lost work may store its offset after the callback has read it. The callback cannot wait for that work, which may
-    // await `ready`.
-    for (const delivery of lost) {
-      const owned = this.partitions.get(delivery.owned)
-      if (owned?.hasOwnPosition === true && added.includes(owned)) owned.lostWork = delivery
-    }
     void this.partitions.begin(added)
-  }
-
-  /**
-   * Called before aborted work is delivered again. After a stop, an application that owns its position continues after
-   * the handlers that have returned, because it may hold their output, and its `onAssigned` may start over. That
-   * callback may also discard the output of every uncommitted record, so it is called only if it chooses the position
-   * itself, or if there are no such records.
-   */
-  #beforeRepeat(owned: OwnedPartition): Promise<void> | null {
-    const { autoCommit, onAssigned } = this.#options
-    const { assignedAt, goingBack, progress } = owned
-    if (owned.lostWork !== null) return this.#reassign(owned)
-    const ownsPosition = owned.hasOwnPosition || (autoCommit === false && !this.#commitsInHandlers)
-    if ((ownsPosition && this.partitions.confirmReturned(owned)) || onAssigned === undefined) return null
-    this.partitions.warnOfAborted(
-      owned,
-      `may have stored results, but offset ${progress.doneOffset} can be delivered again`,
-    )
-    const isCommitted = autoCommit !== false || !progress.hasUncommittedRecords
-    const canReassign =
-      assignedAt === null ? isCommitted && goingBack !== 'thrown' : owned.hasOwnPosition && goingBack === 'expired'
-    return canReassign ? this.#reassign(owned) : null
-  }
-
-  /**
-   * Announces that the member goes back in a partition that it keeps, so that an application that stores its own
-   * offsets can seek. The application sees what it would see in an eager rebalance, and the group sees nothing.
-   */
-  async #reassign(owned: OwnedPartition): Promise<void> {
-    const reassigning = this.#revoke([owned]).then(async () => {
-      if (!this.partitions.has(owned)) return
-      this.partitions.remove([owned])
-      await this.#assign([owned], owned.progress)
-    })
-    this.#reassigning.add(reassigning)
-    await reassigning.finally(() => this.#reassigning.delete(reassigning))
   }
 
   /** Returns the partitions that were not lost meanwhile. The caller removes them. */
   async #revoke(going: readonly OwnedPartition[]): Promise<OwnedPartition[]> {
     this.partitions.stop(going)
-    await Promise.all(going.map((owned) => owned.released()))
+    await this.#commitUntil(Promise.all(going.map((owned) => owned.released())), going)
     const left = going.filter(({ progress }) => !progress.isLost)
     if (left.length === 0) return left
     this.#emit('revoked', left)
@@ -408,6 +354,7 @@ export class GroupMember implements CallHost {
   }
 
   async #lose(): Promise<void> {
+    this.#losses++
     const lost = this.partitions.all
     this.#emit('lost', lost)
     this.#commits.lose()
@@ -423,6 +370,22 @@ export class GroupMember implements CallHost {
       // The offsets of partitions that are being revoked are committed by `#revoke`.
       if (!signal.aborted) await this.#commitOrReport(this.partitions.all.filter(({ progress }) => progress.isReadable))
     }
+  }
+
+  /** Commits finished work while a handler is awaited, because the process may be killed before that handler ends. */
+  async #commitUntil(finished: Promise<unknown>, going: readonly OwnedPartition[]): Promise<void> {
+    if (this.#options.autoCommit === false) return void (await finished)
+    const { timers } = this.#client.ports
+    let timer: Timer | null = null
+    const commitLater = (): Timer =>
+      timers.after(DRAIN_COMMIT_INTERVAL_MS, async () => {
+        await this.#commitOrReport(going.filter((owned) => !owned.isNotified))
+        if (timer !== null) timer = commitLater()
+      })
+    timer = commitLater()
+    await finished
+    timer.cancel()
+    timer = null
   }
 
   /**
@@ -477,7 +440,7 @@ export class GroupMember implements CallHost {
     this.#processing.stop()
     this.fetcher.fail(error)
     await this.fetcher[Symbol.asyncDispose]()
-    if (awaited.length > 0) await this.#awaitHandlers(awaited, deadline)
+    if (awaited.length > 0) await this.#commitUntil(this.#awaitHandlers(awaited, deadline), going)
     await this.#bounded(async (signal) => {
       try {
         if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
@@ -513,12 +476,21 @@ export class GroupMember implements CallHost {
   async #awaitHandlers(awaited: readonly Delivery[], deadline: AbortSignal | undefined): Promise<void> {
     const drainTimeoutMs = drainTimeoutOf(this.#options)
     const settled = Promise.all(awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()])))
-    if (deadline === undefined) return await this.#bounded(() => settled, drainTimeoutMs + LEAVE_TIMEOUT_MS)
-    await unlessAborted(settled, deadline).catch(async () => {
-      const draining = awaited.filter(({ hasEnded, isAborted }) => !hasEnded && !isAborted)
-      for (const delivery of draining) delivery.abort('the consumer is stopping')
-      if (draining.length > 0) await this.#bounded(() => settled, AFTER_DRAIN_MS)
-    })
+    if (deadline === undefined) await this.#bounded(() => settled, drainTimeoutMs)
+    else await unlessAborted(settled, deadline).catch(() => {})
+    const running = awaited.filter(({ hasEnded, isBlockedByLeave }) => !hasEnded && !isBlockedByLeave)
+    for (const delivery of running) {
+      delivery.owned.hasAbortedWork = true
+      delivery.abort('the deadline of close has passed')
+    }
+    if (running.length > 0) this.#warnOfUnfinished(running)
+    if (running.length > 0) await this.#bounded(() => settled, AFTER_DRAIN_MS)
+  }
+
+  #warnOfUnfinished(running: readonly Delivery[]): void {
+    const names = running.map(({ owned }) => `"${owned.topic}-${owned.partition}"`).join(', ')
+    const text = `a handler of ${names} has outlasted the deadline of close and was aborted, so its records will come again. Raise drainTimeoutMs if it needs longer`
+    this.#client.events.warn('OTTLA_UNFINISHED_CALL', `Group "${this.#options.group}": ${text}`)
   }
 
   /**
@@ -564,7 +536,7 @@ function commitIntervalOf(client: Client, autoCommit: unknown): number {
 }
 
 export function drainTimeoutOf({ drainTimeoutMs, processingTimeoutMs }: GroupConsumerOptions): number {
-  if (drainTimeoutMs !== Number.POSITIVE_INFINITY) return drainTimeoutMs ?? 0
+  if (drainTimeoutMs !== Number.POSITIVE_INFINITY) return drainTimeoutMs ?? DRAIN_TIMEOUT_MS
   // A leaving member still sends heartbeats, so without a limit a hung handler would hold its partitions indefinitely.
   return Math.min(processingTimeoutMs ?? PROCESSING_TIMEOUT_MS, DRAIN_MS_MAX)
 }

@@ -15,10 +15,9 @@ export interface HandlerContext {
   /** The attempt number, starting at 1. Only failures caused by the record increase it. */
   readonly attempt: number
   /**
-   * Aborts when the call should end early: the partition is revoked or lost, the member's session may have expired, the
-   * application has called `seek`, or `forEach` stops. For a revocation or a stop, it aborts after `drainTimeoutMs`.
-   * After an abort, throw, also in a `catch`: `signal.throwIfAborted()`. The record is then delivered again, unless the
-   * handler has committed it, and the attempt is not counted.
+   * Aborts when the call no longer counts: the member has lost the partition, the application has called `seek`, or
+   * the deadline of `close` has passed. The call then changes no offset, even if it returns or commits, and uses no
+   * attempt. A stop or a rebalance does not abort the signal, but waits for the call.
    */
   readonly signal: AbortSignal
   /**
@@ -50,7 +49,6 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   readonly #nextOffset: number
   #isRunning = true
   #isProcessed = false
-  #isAbandoned = false
   #isLeaving = false
   #controller: AbortController | null = null
 
@@ -95,13 +93,9 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#settings.isKeyed
   }
 
-  get isProcessed(): boolean {
-    return this.#isProcessed
-  }
-
-  /** Whether the handler has returned, but its work does not count as processed. */
-  get isAbandoned(): boolean {
-    return this.#isAbandoned
+  /** Whether the handler has called `leave`. */
+  get isLeaving(): boolean {
+    return this.#isLeaving
   }
 
   /** Whether the handler has accessed its signal, and the signal has aborted. */
@@ -120,7 +114,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   }
 
   async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
-    if (!this.#isRunning && !this.#isProcessed && !this.#isAbandoned)
+    if (!this.#isRunning && !this.#isProcessed)
       throw new UsageError(
         'Cannot send offsets to a transaction after the handler has failed: await the transaction in the handler',
       )
@@ -134,12 +128,6 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     const { progress, lease } = this.#delivery
     if (this.#settings.isKeyed) progress.processed(lease, this.#nextOffset - 1)
     else progress.processedBelow(lease, this.#nextOffset)
-  }
-
-  /** Called when the handler has returned. */
-  returned(): void {
-    if (this.#isProcessed || this.#delivery.accepts(this.#nextOffset, this.#controller?.signal)) this.markProcessed()
-    else this.#isAbandoned = true
   }
 
   /** Records that the handler has called `leave`. Idempotent. */

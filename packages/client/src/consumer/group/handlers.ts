@@ -1,19 +1,10 @@
 /** Invokes a `forEach` or `forEachBatch` handler sequentially for the records of one delivery. */
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
-import type { Caller, Deliveries } from './deliveries.ts'
+import { type Caller, type Deliveries, EXCLUSIVE_CALLS_MIN } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
 import { failedRecord, type Retries } from './retries.ts'
-
-/**
- * The number of initial handler calls that always get their own async context. This is enough to detect most
- * applications that use `consumer.commit()`.
- *
- * Later calls of an auto-committing consumer may share a context until its first `consumer.commit()`, which may then
- * omit its record.
- */
-const EXCLUSIVE_CALLS_MIN = 10_000
 
 export type Handler<Item> = (item: Item, context: HandlerContext) => unknown
 
@@ -64,9 +55,8 @@ export class Handlers {
           await waiting
         }
         call.end()
-        // One reading of the clock serves the end of this record and the start of the next.
+        call.markProcessed()
         next = yieldIfDue()
-        call.returned()
       } catch (error) {
         call.end()
         if (await retries.retryOrDeadLetter({ call, error, ...failedRecord(record) })) return
@@ -105,8 +95,8 @@ export class Handlers {
       await handler(batch, call)
       call.end()
       delivery.checkSession()
-      call.returned()
-      return call.isProcessed
+      call.markProcessed()
+      return true
     } catch (error) {
       call.end()
       // The handler may have committed a part of its batch.

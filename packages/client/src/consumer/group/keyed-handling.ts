@@ -103,7 +103,7 @@ export class KeyedHandling {
       try {
         await handler(record, call)
         turn = handlers.options.yieldIfDue()
-        call.returned()
+        call.markProcessed()
       } catch (error) {
         this.#failures.push({ call, error, ...failedRecord(record) })
         break

@@ -63,6 +63,8 @@ export interface Membership {
   readonly identity: MemberIdentity
   /** Maintains the group membership until the signal aborts or `fail` is called. Never rejects. */
   run(signal: AbortSignal): Promise<void>
+  /** Loses all partitions and rejoins, as if the group had removed the member. */
+  giveUp(): void
   /** Replaces the member's subscription. */
   subscribe(topics: readonly string[]): void
   /**

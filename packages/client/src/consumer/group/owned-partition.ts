@@ -15,7 +15,7 @@ import { PartitionProgress } from './partition-progress.ts'
 /** The delivery in progress: see delivery.ts. */
 interface Holder {
   abort(reason: string): void
-  drain(reason: string): void
+  drain(): void
 }
 
 export class OwnedPartition implements GroupPartition {
@@ -25,19 +25,8 @@ export class OwnedPartition implements GroupPartition {
   position: PartitionPosition | null = null
   /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: { readonly to: SeekTarget } | null = null
-  /** The target to which `onAssigned` has sought. */
-  assignedAt: SeekTarget | null = null
-  /**
-   * Why the next delivery repeats aborted work: the session's lease has expired, or a handler has returned or thrown at
-   * a stop.
-   */
-  goingBack: 'expired' | 'returned' | 'thrown' | null = null
-  /**
-   * A delivery from before the partition was lost, which was still in progress when `onAssigned` chose the position.
-   */
-  lostWork: { readonly hasEnded: boolean } | null = null
-  /** The records that the application was asked to leave unfinished, until they are delivered again or reported. */
-  abortedWork: { readonly firstOffset: number; readonly lastOffset: number } | null = null
+  /** Whether the deadline of `close` has aborted a handler, whose records no commit may cover. */
+  hasAbortedWork = false
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
   /** The id of the topic to which the progress refers. */
@@ -66,11 +55,6 @@ export class OwnedPartition implements GroupPartition {
     return this.#progress
   }
 
-  /** Whether `onAssigned` has chosen a position that does not depend on when it is called. */
-  get hasOwnPosition(): boolean {
-    return typeof this.assignedAt === 'number' || this.assignedAt === 'beginning'
-  }
-
   /**
    * Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position
    * to the fetcher.
@@ -92,7 +76,6 @@ export class OwnedPartition implements GroupPartition {
   /** Called when a delivery begins. */
   hold(delivery: Holder): void {
     this.#delivery = delivery
-    this.abortedWork = null
   }
 
   /** Called when the delivery has ended. */
@@ -127,21 +110,25 @@ export class OwnedPartition implements GroupPartition {
    * sets the offset to commit, because a handler that seeks back to its record has not processed that record.
    */
   seek(offset: number): void {
-    this.abortedWork = null
     if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
-    this.goingBack = null
     this.#delivery?.abort('the application has called seek')
     this.#endBackoff()
     this.#fetcher.moveTo(this.position, offset)
+  }
+
+  /** Delivers the uncommitted records again if their transaction was aborted. No delivery may be in progress. */
+  rewind(): void {
+    const offset = this.progress.rewind()
+    if (offset !== null && this.progress.isReadable) this.#fetcher.moveTo(this.position!, offset)
   }
 
   /** Stops delivering records. The caller then removes the position from the fetcher. */
   stop(): void {
     this.#catchUp()
     this.progress.stop()
-    this.#delivery?.drain('the partition is being revoked')
+    this.#delivery?.drain()
     this.#endBackoff()
   }
 

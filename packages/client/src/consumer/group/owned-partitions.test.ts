@@ -9,8 +9,8 @@ test('bounds the history of formerly owned partitions by evicting the oldest ent
   const large = offsetsOf('large', FORMER_PARTITIONS_MAX + 5)
   partitions.remove(partitions.add(large))
   partitions.remove([])
-  assert.equal(partitions.classify(large, 'transaction').stale.length, large.length)
+  assert.equal(partitions.classify(large, { kind: 'transaction', aborted: [] }).stale.length, large.length)
 
   partitions.remove(partitions.add(offsetsOf('small', 1)))
-  assert.deepEqual(partitions.classify(large, 'transaction').valid, large.slice(0, 5))
+  assert.deepEqual(partitions.classify(large, { kind: 'transaction', aborted: [] }).valid, large.slice(0, 5))
 })

@@ -47,8 +47,6 @@ export const FORMER_PARTITIONS_MAX = 10_000
 /** The first member of a new group has at most this epoch. */
 const FIRST_EPOCH_MAX = 2
 
-const ABORTED_HANDLER = 'OTTLA_ABORTED_HANDLER'
-
 /** The results of an offset lookup, by partition key. A partition without a committed offset has an offset of −1. */
 type Lookup = ReadonlyMap<string, CommittedOffset>
 
@@ -65,8 +63,6 @@ export class OwnedPartitions {
   #former = new Map<string, FormerPartition>()
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   handedOver: OwnedPartition | null = null
-  /** A partition in which work was abandoned. The application may still hold the output of that work. */
-  withAbandonedWork: OwnedPartition | null = null
   /** Whether newly assigned partitions start paused. */
   isPaused = false
   /** Notified when partitions are added, get their positions, or are removed. */
@@ -79,7 +75,6 @@ export class OwnedPartitions {
   /** Carries over state from the previous membership when the consumer rejoins the group after an error. */
   inherit(last: OwnedPartitions): void {
     this.handedOver = last.handedOver
-    this.withAbandonedWork = last.withAbandonedWork
     this.#former = last.#former
     if (last.isPaused) this.pause(null)
   }
@@ -105,9 +100,9 @@ export class OwnedPartitions {
   }
 
   /** Adds newly assigned partitions. They are not read until `begin` is called. */
-  add(topicPartitions: readonly GroupPartition[], isPaused = this.isPaused): OwnedPartition[] {
+  add(topicPartitions: readonly GroupPartition[]): OwnedPartition[] {
     const added = topicPartitions.map((topicPartition) => new OwnedPartition(topicPartition, this.#options.fetcher))
-    if (isPaused) for (const owned of added) owned.pause()
+    if (this.isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
@@ -164,46 +159,7 @@ export class OwnedPartitions {
 
   /** Records that the partitions are being handed over to other members. Call this after the last automatic commit. */
   handOver(going: readonly OwnedPartition[]): void {
-    this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
-  }
-
-  /**
-   * Counts the work from which an aborted handler has returned, because the application may hold its output. Returns
-   * whether there was any.
-   */
-  confirmReturned(owned: OwnedPartition): boolean {
-    if (!owned.progress.confirmReturned()) return false
-    owned.goingBack = null
-    this.warnIfSkipped(owned, owned.progress.doneOffset!)
-    return true
-  }
-
-  /**
-   * Called when the records below this offset count as processed. Warns if they include aborted work. There is no rate
-   * limit beyond one warning for each abort, because the user needs the offsets of every partition to recover.
-   */
-  warnIfSkipped(owned: OwnedPartition, nextOffset: number): void {
-    const { abortedWork } = owned
-    if (abortedWork === null || nextOffset <= abortedWork.firstOffset) return
-    owned.abortedWork = null
-    const { client, coordinator } = this.#options
-    const { firstOffset, lastOffset } = abortedWork
-    const outcome = `has returned or committed, so its records from offset ${firstOffset} to ${lastOffset} can count as processed even if it stopped early. If it had finished them, nothing is lost`
-    client.events.warn(ABORTED_HANDLER, `Group "${coordinator.key}": ${abortedText(owned, outcome)}`)
-  }
-
-  warnOfAborted(owned: OwnedPartition, outcome: string): void {
-    const { client, coordinator } = this.#options
-    client.events.warnOfGroup(ABORTED_HANDLER, {
-      group: coordinator.key,
-      nowMs: client.ports.clock.monotonicMs(),
-      message: () => abortedText(owned, outcome),
-    })
-  }
-
-  /** Called when no transaction can include the work from which an aborted handler has returned any more. */
-  discardReturned(owned: OwnedPartition): void {
-    if (owned.progress.discardReturned()) this.withAbandonedWork = owned
+    this.handedOver ??= going.find(({ progress }) => progress.hasUncommittedRecords || progress.isRewound) ?? null
   }
 
   /**
@@ -221,7 +177,6 @@ export class OwnedPartitions {
     if (gone.some((owned) => this.get(owned) === owned)) evictOldest(this.#former, FORMER_PARTITIONS_MAX)
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
-      this.discardReturned(owned)
       this.#byKey.delete(partitionKey(owned))
       const { isLost, group } = owned.progress
       this.#former.set(partitionKey(owned), { isLost, group })
@@ -230,9 +185,9 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Returns the offsets to commit for these partitions, excluding offsets that are part of an open transaction. */
+  /** Returns the offsets to commit for these partitions, excluding those of an open or aborted transaction. */
   uncommitted(partitions: readonly OwnedPartition[] = this.all): NewOffset[] {
-    const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0)
+    const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0 && !progress.needsRewind)
     return free.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
   }
 
@@ -240,12 +195,18 @@ export class OwnedPartitions {
    * Selects the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an
    * offset for a formerly owned partition would overwrite the progress of its new owner. Such an offset is omitted if
    * it was already committed, and is otherwise reported as `stale`, except for a late commit of a revoked partition
-   * outside a transaction, which at-least-once processing tolerates.
+   * outside a transaction, which at-least-once processing tolerates. An offset that covers aborted work is stale too.
    */
-  classify(given: readonly NewOffset[], kind: 'given' | 'transaction'): { valid: NewOffset[]; stale: NewOffset[] } {
+  classify(
+    given: readonly NewOffset[],
+    { kind, aborted }: { kind: 'given' | 'transaction'; aborted: readonly OwnedPartition[] },
+  ): { valid: NewOffset[]; stale: NewOffset[] } {
     const { valid = [], stale = [] } = Object.groupBy(given, (one) => {
       const former = this.#former.get(partitionKey(one))
-      if (former === undefined) return 'valid'
+      if (former === undefined) {
+        const isAborted = aborted.some((owned) => partitionKey(owned) === partitionKey(one))
+        return isAborted && one.offset > (this.get(one)?.progress.doneOffset ?? -1) ? 'stale' : 'valid'
+      }
       if (former.group.committedOffset === one.offset) return 'committed'
       return former.isLost || kind === 'transaction' ? 'stale' : 'valid'
     })
@@ -410,13 +371,6 @@ export class OwnedPartitions {
 function rotated(positions: readonly PartitionPosition[], epoch: number): PartitionPosition[] {
   const first = epoch <= FIRST_EPOCH_MAX || positions.length < 2 ? 0 : seededRandom(epoch).below(positions.length)
   return [...positions.slice(first), ...positions.slice(0, first)]
-}
-
-function abortedText({ topic, partition }: GroupPartition, outcome: string): string {
-  return (
-    `an aborted handler of "${topic}-${partition}" ${outcome}. To avoid the abort and this warning, set drainTimeoutMs ` +
-    'above your slowest handler. A handler that stops early must throw, also in a catch: signal.throwIfAborted()'
-  )
 }
 
 function needsStart(owned: OwnedPartition): boolean {

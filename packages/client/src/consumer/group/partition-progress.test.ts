@@ -230,8 +230,6 @@ for (const [rule, script, results, state] of [
   ['a batch at the offset does not', 'doubt 9, begin 5 9', [5], 'nothing, open'],
   ['a yielded record is committed only on request', 'begin 5 9, yield 6', [5], 'nothing, yielded 6@8, open, dirty'],
   ['a yielded record is processed when the loop continues', 'begin 5 9, yield 6, confirm', [5], '6@8, open, dirty'],
-  ['a yielded record is not delivered again', 'begin 5 9, yield 6, end, begin 5 9', [5, true, 6], '6@8, open, dirty'],
-  ['an exhausted batch confirms its yielded records', 'begin 5 9, yield 8, exhaust', [5, false], '9@8, dirty'],
   ['a pause interrupts the lease', 'begin 5 9, pause', [5], 'nothing, interrupted, paused'],
   ['a pause does not revive a void lease', 'begin 5 9, seek 5, pause, resume, process 7', [5], 'nothing, late'],
   ['a stop lets records in progress finish', 'begin 5 9, stop, process 6', [5], '6@8, interrupted, dirty, unreadable'],

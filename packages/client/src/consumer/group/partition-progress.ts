@@ -50,14 +50,17 @@ export class PartitionProgress {
   #leaderEpoch = -1
   /**
    * The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or
-   * commits.
+   * its body commits.
    */
   #yielded: StoredOffset | null = null
-  /** The offset after the work from which a handler has returned although a planned stop had aborted it. */
-  #returned: StoredOffset | null = null
   /** An offset that is equivalent to the committed offset, because there are no records between the two. */
   #cleanOffset: number | null = null
   #hasRest = false
+  #needsRewind = false
+  /** The records below this offset are finished whatever becomes of a transaction, as a dead letter is. */
+  #rewindOffsetMin = 0
+  /** The first unprocessed offset before a rewind, until the fetcher has returned records that are due again. */
+  #rewoundFrom: number | null = null
   /** The offsets in the current batch that are processed although an earlier record is still unprocessed. */
   readonly #processedAhead = new Set<number>()
 
@@ -99,19 +102,22 @@ export class PartitionProgress {
    * fetched first.
    */
   get needsLookup(): boolean {
-    return this.#hasRest && this.group.isInDoubt
+    return (this.#hasRest || this.#rewoundFrom !== null) && this.group.isInDoubt
+  }
+
+  /** Whether a transaction with this partition's offset was aborted, and `rewind` has not been called yet. */
+  get needsRewind(): boolean {
+    return this.#needsRewind
+  }
+
+  /** Whether the records of an aborted transaction are waiting to be delivered again. */
+  get isRewound(): boolean {
+    return this.#rewoundFrom !== null && (this.#doneOffset ?? 0) < this.#rewoundFrom
   }
 
   /** Whether any records that were processed, or yielded to a `for await` loop, are still uncommitted. */
   get hasUncommittedRecords(): boolean {
     return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
-  }
-
-  /**
-   * The offset of the first uncommitted record since the last seek, or null while the outcome of a commit is unknown.
-   */
-  get restartOffset(): number | null {
-    return this.group.isInDoubt || this.group.transactionCount > 0 ? null : this.#cleanOffset
   }
 
   /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */
@@ -139,9 +145,37 @@ export class PartitionProgress {
     this.#doneOffset = offset
     this.#leaderEpoch = -1
     this.#yielded = null
-    this.#returned = null
     this.#hasRest = false
+    this.#needsRewind = false
+    this.#rewindOffsetMin = 0
+    this.#rewoundFrom = null
     this.group.clearInDoubt()
+  }
+
+  transactionAborted(): void {
+    this.#needsRewind = true
+  }
+
+  /** Called when the processed records no longer depend on a transaction: at a plain commit, and after a dead letter. */
+  cancelRewind(): void {
+    this.#needsRewind = false
+    this.#rewindOffsetMin = this.#doneOffset ?? 0
+  }
+
+  /**
+   * Takes back the uncommitted records after an aborted transaction. Returns the offset from which they must be fetched
+   * again, or null if there are none. Unlike a seek, it keeps the generation, and with it the records' attempts.
+   */
+  rewind(): number | null {
+    const isDue = this.#needsRewind
+    this.#needsRewind = false
+    const offset = Math.max(this.#cleanOffset ?? Number.POSITIVE_INFINITY, this.#rewindOffsetMin)
+    if (!isDue || (this.#doneOffset ?? 0) <= offset) return null
+    this.#rewoundFrom = this.#doneOffset
+    this.#doneOffset = offset
+    this.#leaderEpoch = -1
+    this.#hasRest = false
+    return offset
   }
 
   /**
@@ -174,6 +208,11 @@ export class PartitionProgress {
     if (this.#lease !== null) this.#lease.state = 'void'
   }
 
+  /** Ends the lease's effect on the offsets. */
+  cancel(lease: Lease): void {
+    lease.state = 'void'
+  }
+
   /** Stops the current lease from delivering further records. */
   interrupt(): void {
     if (this.#lease?.state === 'open') this.#lease.state = 'interrupted'
@@ -182,11 +221,12 @@ export class PartitionProgress {
   /** Leases the next batch. Returns null if all its records are already processed. */
   begin(batch: Span): Lease | null {
     assert(this.#lease === null && this.isReadable && !this.#isPaused, 'Only an idle, readable partition may be leased')
-    const isRest = this.#hasRest
+    if (this.#isBelowRewound(batch.nextOffset)) return null
+    const isRepeat = this.#hasRest || this.#rewoundFrom !== null
+    if (!this.#hasRest) this.#processedAhead.clear()
     this.#hasRest = false
-    if (isRest) this.confirmYielded()
-    else this.#processedAhead.clear()
-    const fromOffset = isRest ? Math.max(batch.fromOffset, this.#doneOffset ?? 0) : batch.fromOffset
+    this.#rewoundFrom = null
+    const fromOffset = isRepeat ? Math.max(batch.fromOffset, this.#doneOffset ?? 0) : batch.fromOffset
     if (fromOffset >= batch.nextOffset) {
       this.#skipTo(batch.nextOffset)
       return null
@@ -196,6 +236,7 @@ export class PartitionProgress {
     if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
       this.#skipTo(fromOffset)
       this.group.dropFloor()
+      this.#rewindOffsetMin = 0
     }
     this.#lease = new Lease(fromOffset, batch)
     return this.#lease
@@ -208,10 +249,8 @@ export class PartitionProgress {
     lease.state = 'void'
     this.#lease = null
     if (isVoid) return false
-    if (isExhausted && lease.firstClaimed === lease.claimed.length) {
-      this.confirmYielded()
-      this.#skipTo(lease.nextOffset)
-    } else this.#hasRest = this.isReadable
+    if (isExhausted && lease.firstClaimed === lease.claimed.length) this.#skipTo(lease.nextOffset)
+    else this.#hasRest = this.isReadable
     return this.#hasRest
   }
 
@@ -240,29 +279,6 @@ export class PartitionProgress {
   /** Leaves the records yielded to a `for await` loop unprocessed. */
   discardYielded(): void {
     this.#yielded = null
-  }
-
-  markReturned({ leaderEpoch }: Lease, offset: number): void {
-    this.#returned = { offset, leaderEpoch }
-  }
-
-  /** Marks the returned work as processed. Returns whether there was any. */
-  confirmReturned(): boolean {
-    if (this.#returned === null) return false
-    this.#doneOffset = this.#returned.offset
-    this.#leaderEpoch = this.#returned.leaderEpoch
-    this.#returned = null
-    return true
-  }
-
-  /**
-   * Leaves the returned work unprocessed. Returns whether there was any that the application has not committed
-   * meanwhile.
-   */
-  discardReturned(): boolean {
-    const returned = this.#returned
-    this.#returned = null
-    return returned !== null && !this.isDeclared(returned.offset)
   }
 
   /**
@@ -305,7 +321,7 @@ export class PartitionProgress {
    * hidden from consumers, such as transaction markers, or no longer in the log.
    */
   drained({ offset, leaderEpoch }: StoredOffset): void {
-    if (this.#lease !== null || !this.isReadable) return
+    if (this.#lease !== null || !this.isReadable || this.#isBelowRewound(offset)) return
     this.#skipTo(offset)
     this.#leaderEpoch = leaderEpoch
   }
@@ -349,6 +365,11 @@ export class PartitionProgress {
   /** Like `uncommitted`, but includes the records yielded to a `for await` loop. */
   uncommittedWithYielded(): StoredOffset | null {
     return this.#yielded === null || this.isLost ? this.uncommitted() : this.#yielded
+  }
+
+  /** After a rewind, the fetcher also returns records that a retry of the transaction has committed meanwhile. */
+  #isBelowRewound(offset: number): boolean {
+    return this.#rewoundFrom !== null && offset < (this.#doneOffset ?? 0)
   }
 
   /** Advances past offsets that have no record to process. */

@@ -3,6 +3,7 @@
  * partition state at that moment. It does not affect a partition that was since revoked and reassigned, or the position
  * after a seek.
  */
+import type { TransactionInput } from '../../client.ts'
 import type { GroupOffsets, NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
@@ -20,6 +21,8 @@ export interface SendOffsets {
   readonly send: (group: GroupOffsets) => Promise<void>
   /** The offsets that the application passed explicitly. */
   readonly given: readonly NewOffset[] | undefined
+  /** Ties the consumer's records to the transaction's outcome, even if their offsets cannot be sent. */
+  readonly carry: (input: TransactionInput) => void
 }
 
 /** A source of offsets for a transaction: either a consumer or a handler context. */
@@ -35,12 +38,10 @@ interface Sent {
 }
 
 export class PendingCommit {
-  readonly #partitions: OwnedPartitions
   readonly #kind: CommitKind
   readonly #sent = new Map<NewOffset, Sent>()
 
   constructor(partitions: OwnedPartitions, { offsets, kind }: { offsets: readonly NewOffset[]; kind: CommitKind }) {
-    this.#partitions = partitions
     this.#kind = kind
     for (const offset of offsets) {
       const owned = partitions.get(offset)
@@ -49,7 +50,6 @@ export class PendingCommit {
       this.#sent.set(offset, { owned, progress, generation: progress.generation })
       progress.group.sending(offset.offset)
       if (kind === 'transaction') progress.group.transactionCount++
-      else partitions.warnIfSkipped(owned, offset.offset)
     }
   }
 
@@ -59,7 +59,6 @@ export class PendingCommit {
     for (const one of some) {
       const sent = this.#sent.get(one)
       const { offset, leaderEpoch = -1 } = one
-      if (sent !== undefined) this.#mayBeStored(sent, offset)
       sent?.progress.stored({ offset, leaderEpoch }, { generation: sent.generation, isDeclared })
       this.#complete(one)
     }
@@ -68,7 +67,6 @@ export class PendingCommit {
   /** Records that the commit has failed. The remaining offsets may still have been stored. */
   markCommitInDoubt(): void {
     for (const [{ offset }, sent] of this.#sent) {
-      this.#mayBeStored(sent, offset)
       sent.progress.markInDoubt(offset, sent)
     }
     this.aborted()
@@ -77,11 +75,6 @@ export class PendingCommit {
   /** Records that the remaining offsets were definitely not stored. Idempotent. */
   aborted(): void {
     for (const offset of this.#sent.keys()) this.#complete(offset)
-  }
-
-  /** A transaction is judged at its end, because a handler can be aborted, or throw, after it has sent its offsets. */
-  #mayBeStored({ owned }: Sent, offset: number): void {
-    if (this.#kind === 'transaction') this.#partitions.warnIfSkipped(owned, offset)
   }
 
   #complete(offset: NewOffset): void {

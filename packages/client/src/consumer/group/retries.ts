@@ -78,13 +78,18 @@ export class Retries {
   readonly #client: Client
   readonly #group: string
   readonly #options: RetryOptions
+  readonly #isClosing: () => boolean
   /** The failures of each partition. Created when a handler first fails. */
   #failures: WeakMap<PartitionProgress, Failures> | null = null
 
   /** Throws RangeError if `attempts` is invalid. */
-  constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
+  constructor(
+    client: Client,
+    { group, isClosing, ...options }: RetryOptions & { group: string; isClosing: () => boolean },
+  ) {
     this.#client = client
     this.#group = group
+    this.#isClosing = isClosing
     this.#options = checkedRetries(client, 'forEach', options)
   }
 
@@ -110,13 +115,12 @@ export class Retries {
     const { call, error, offset } = failed
     const { delivery } = call
     const { attempts = 1, deadLetters } = this.#options
-    if (call.wasAborted) {
-      // A handler that throws expects its record again, but it may have stored the offset before.
-      const { owned, hasExpired, lease } = delivery
-      if (lease.state !== 'void') owned.goingBack = hasExpired ? 'expired' : (owned.goingBack ?? 'thrown')
+    if (call.wasAborted) return true
+    delivery.hasFailed = true
+    if (this.#isClosing() && !call.isLeaving) {
+      warnOfFailureAtStop(this.#client, { group: this.#group, error })
       return true
     }
-    delivery.hasFailed = true
     const blame = blameOf(error)
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw this.#final(failed)
     // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another
@@ -124,7 +128,8 @@ export class Retries {
     if (delivery.lease.state === 'void') return true
     // A handler may throw because the session may have expired, which is no fault of the record.
     delivery.checkSession()
-    if (delivery.hasExpired) return true
+    // The same goes for a stop or a revocation, at which the application may have closed what the handler uses.
+    if (delivery.hasExpired || delivery.isDraining) return true
     const failures = this.#failuresOf(delivery)
     const count = ++getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is
@@ -151,6 +156,7 @@ export class Retries {
     const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(delivery.batch.header.attributes) }
     for (const record of records) await sendDeadLetter(this.#client, { record, failure, deadLetters })
     call.markProcessed()
+    delivery.progress.cancelRewind()
     return false
   }
 
@@ -202,6 +208,12 @@ export function finalError(
     `Group "${group}": the handler has failed at ${where}, so forEach rejects: ${errorText(error)}`
   events.warnAtTimes('OTTLA_HANDLER_FAILED', { key: `${group} ${where}`, nowMs: ports.clock.monotonicMs(), message })
   return error
+}
+
+/** A failure during a stop neither ends `forEach` nor uses an attempt, because the database may have been closed. */
+export function warnOfFailureAtStop({ events }: Client, { group, error }: { group: string; error: unknown }): void {
+  const text = `a call has failed while the consumer was stopping, and its records will come again: ${errorText(error)}`
+  events.warn('OTTLA_FAILED_AT_STOP', `Group "${group}": ${text}`)
 }
 
 /**

@@ -9,7 +9,7 @@
  */
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
-import type { Client } from '../../client.ts'
+import type { Client, TransactionInput } from '../../client.ts'
 import { UsageError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import type { Deliveries } from './deliveries.ts'
@@ -44,19 +44,28 @@ type Choose = (attempt: { readonly hasAllTopics: boolean }) => readonly (NewOffs
 
 export class TransactionOffsets {
   readonly #options: TransactionOffsetsOptions
+  readonly #allPartitions = this.#inputOf([], () => this.#options.partitions.all)
 
   constructor(options: TransactionOffsetsOptions) {
     this.#options = options
+  }
+
+  /**
+   * Called when a loop requests a record. If it runs inside a transaction, that has the record's output, also if it
+   * aborts before it has sent any offsets.
+   */
+  loopReads(): void {
+    for (const carry of this.#options.client.openTransactions) carry(this.#allPartitions)
   }
 
   /** Sends the offset of the record or batch that the handler is processing. */
   async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
     const { owned } = call.delivery
     this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
+    this.#carry(sending, { calls: [call], partitions: () => [owned] })
     if (sending.given === undefined) this.#checkNoneIsDiscarded([owned])
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
-      if (call.isAbandoned) throw this.#abandoned(owned)
       return [this.#offsetOf(call, sending)]
     })
   }
@@ -68,19 +77,20 @@ export class TransactionOffsets {
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
     const { partitions, deliveries, isInCallback } = this.#options
     const { reader } = deliveries
-    const calls = deliveries.callsToCommit({ isInCallback: isInCallback() })
-    const handler = isInCallback() ? undefined : calls[0]
-    if (handler !== undefined && reader.concurrency > 1) return await this.ofCall(handler, sending)
+    const handler = isInCallback() ? null : deliveries.ofExactCaller
+    const calls = handler === null ? (isInCallback() ? deliveries.leavingCalls : []) : [handler]
+    if (handler !== null && reader.concurrency > 1) return await this.ofCall(handler, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
-    if (handler === undefined && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
-    if (sending.given === undefined) this.#checkNoneIsDiscarded(partitions.all)
-    // A flush has the output of every handler that has returned, so leaving out an aborted one would double its output.
-    for (const owned of sending.given === undefined ? partitions.all : []) {
-      if (isInCallback() || !owned.isNotified) partitions.confirmReturned(owned)
-      else partitions.discardReturned(owned)
+    if (handler === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
+    this.#carry(sending, { calls, partitions: () => partitions.all })
+    // Only the handler or loop body whose transaction was aborted can still retry it.
+    if (isInCallback()) deliveries.rewindIdle()
+    if (sending.given === undefined) {
+      this.#checkNoneIsDiscarded(partitions.all)
+      this.#checkNoneComesAgain()
     }
     // A rebalance callback may run concurrently with the body of a `for await` loop, just as it may with a handler.
-    const inProgress = isInCallback() ? deliveries.inProgress : []
+    const ofBusyLoop = isInCallback() ? deliveries.ofBusyLoop : null
     const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
     // Another handler's open transaction, on another producer, may contain a later offset, which this transaction would
     // overwrite.
@@ -90,21 +100,19 @@ export class TransactionOffsets {
     // does not contain the output of those records.
     const atCall = partitions.all.map((owned) => ({
       owned,
-      offset: isSuperseded(owned) ? null : owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
+      offset: isSuperseded(owned) ? null : owned.uncommitted({ withHanded: owned !== ofBusyLoop }),
       generation: owned.progress.generation,
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
-      const { handedOver, withAbandonedWork } = partitions
+      const { handedOver } = partitions
       // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has
       // discarded the output.
-      const isRevoking = handedOver !== null && partitions.has(handedOver) && isInCallback()
-      const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : handedOver)
+      const isRevoking =
+        handedOver !== null && partitions.has(handedOver) && !handedOver.hasAbortedWork && isInCallback()
+      const gone = deliveries.inProgress.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : handedOver)
       partitions.handedOver = null
-      partitions.withAbandonedWork = null
       if (gone !== null) throw this.#lost(gone)
-      // The records of that work are redelivered, so the transaction could contain their output twice.
-      if (withAbandonedWork !== null) throw this.#abandoned(withAbandonedWork)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
         const call = callOf.get(owned)
@@ -121,9 +129,49 @@ export class TransactionOffsets {
    * offset once the call has ended.
    */
   #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
-    const { owned, generation } = call.delivery
+    const { owned, generation, isGivenUp } = call.delivery
+    if (isGivenUp) throw this.#lost(owned)
     if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
     return call.offset
+  }
+
+  #carry(
+    { carry, given }: SendOffsets,
+    { calls, partitions }: { calls: readonly HandlerCall[]; partitions: () => OwnedPartition[] },
+  ): void {
+    carry(this.#inputOf(calls, given === undefined ? partitions : () => this.#options.partitions.find(given)))
+  }
+
+  /** A handler can be aborted after it has sent its offsets, so the transaction checks that again before it commits. */
+  #inputOf(calls: readonly HandlerCall[], carried: () => OwnedPartition[]): TransactionInput {
+    const running = calls.filter(({ isRunning }) => isRunning).map(({ delivery }) => delivery)
+    return {
+      check: () => {
+        for (const { isGivenUp, owned } of running) if (isGivenUp) throw this.#lost(owned)
+      },
+      abort: () => {
+        for (const { progress } of carried()) progress.transactionAborted()
+      },
+      rewind: () => this.#options.deliveries.rewind(carried().filter(({ progress }) => progress.needsRewind)),
+    }
+  }
+
+  /** Rejects a transaction that may contain the output of records which are about to be delivered again. */
+  #checkNoneComesAgain(): void {
+    const { group, deliveries } = this.#options
+    const exited = deliveries.ofExitedLoop
+    if (exited !== null)
+      throw new UsageError(
+        `Cannot send offsets of group "${group}" to a transaction: a loop has exited at a record of "${exited.topic}-${exited.partition}", ` +
+          'which will be delivered again; call sendOffsets before you break, or pass explicit offsets',
+      )
+    const { rewound } = deliveries
+    if (rewound === undefined) return
+    throw groupError(
+      `commit offsets of group "${group}"`,
+      'ILLEGAL_GENERATION',
+      `an aborted transaction has rewound "${rewound.topic}-${rewound.partition}"; read its records again, or pass explicit offsets`,
+    )
   }
 
   #checkUsage({ isKeyed, given }: SendOffsets & { isKeyed: boolean }): void {
@@ -166,7 +214,7 @@ export class TransactionOffsets {
    * deleted, its partitions without processed records must not block the commit of the other partitions.
    */
   async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {
-    const { client, group, partitions, commits, identity, signal } = this.#options
+    const { client, group, partitions, deliveries, commits, identity, signal } = this.#options
     const { backoff, ports } = client
     let hasAllTopics = true
     for (let failures = 1; ; failures++) {
@@ -176,7 +224,7 @@ export class TransactionOffsets {
       const { memberId, epoch: generation, groupInstanceId } = identity()
       // The signal is checked as well, because a static member keeps its generation after it leaves.
       if (generation <= 0 || signal.aborted) throw this.#lost(null)
-      const { valid, stale } = partitions.classify(given ?? [], 'transaction')
+      const { valid, stale } = partitions.classify(given ?? [], { kind: 'transaction', aborted: deliveries.aborted })
       if (stale[0] !== undefined) throw this.#lost(stale[0])
       const offsets = given === undefined ? chosen.filter((one) => one !== null) : valid
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
@@ -205,14 +253,6 @@ export class TransactionOffsets {
       what,
       'ILLEGAL_GENERATION',
       `the position in "${topic}-${partition}" was reset before the offsets were sent`,
-    )
-  }
-
-  #abandoned({ topic, partition }: GroupPartition): ProtocolError {
-    return groupError(
-      `commit offsets of group "${this.#options.group}"`,
-      'ILLEGAL_GENERATION',
-      `the handler was aborted (see drainTimeoutMs) or the member's session may have expired while it processed "${topic}-${partition}", so those records are delivered again`,
     )
   }
 
