@@ -230,7 +230,7 @@ describe('a job queue', { concurrency: 4 }, () => {
       }
       const working = queue.work(handler, { attempts: 1 })
       assert.equal(await started.promise, 1)
-      await Promise.all([kafka.close(obeys ? {} : { timeoutMs: 20 }), working])
+      await Promise.all([kafka.close({ timeoutMs: 20 }), working])
     }
     assert.deepEqual(await fixture.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
   })
@@ -240,7 +240,7 @@ describe('a job queue', { concurrency: 4 }, () => {
     await fixture.queue.add('long')
     const { kafka, queue } = fixture.open()
     await queue.work(async ({ signal }) => {
-      void kafka.close()
+      void kafka.close({ timeoutMs: 20 })
       await aborted(signal)
     })
     await kafka.close()

@@ -47,7 +47,8 @@ async function startFixture(settings: Record<string, string> = {}) {
   const fail = async (count: number): Promise<void> => {
     let left = count
     const handler = (_: unknown, stop: () => void): never => {
-      if (--left === 0) stop()
+      // A failure during a stop would not count.
+      if (--left === 0) setImmediate(stop)
       throw new RangeError('No such mailbox')
     }
     await work(handler, { attempts: 1 })
@@ -110,7 +111,7 @@ test('a job that fails its last attempt is dead-lettered with its headers and th
   await fixture.queue.add('bad', { headers: [{ key: 'trace', value: '7' }] })
   const attempts: number[] = []
   const handler = ({ attempt }: Job<string>, stop: () => void): never => {
-    if (attempts.push(attempt) === 7) stop()
+    if (attempts.push(attempt) === 7) setImmediate(stop)
     throw new RangeError('No such mailbox')
   }
   await fixture.work(handler, { attempts: 7, backoff: NO_BACKOFF })
@@ -198,7 +199,7 @@ test('the broker writes a failed job to the dead-letter topic if the worker fail
   await fixture.queue.add('bad')
   await fixture.ottla('topic', 'alter', 'dlq.mails', '--set', 'max.message.bytes=1000')
   const handler = (_: unknown, stop: () => void): never => {
-    stop()
+    setImmediate(stop)
     throw new Error('long '.repeat(1000))
   }
   await fixture.work(handler, { attempts: 1 })

@@ -68,7 +68,7 @@ const FETCH = {
   onPartitionError: false,
 }
 
-const SHARE = { group: true, topics: true, recordsMax: true, autoCreateTopics: true }
+const SHARE = { group: true, topics: true, recordsMax: true, autoCreateTopics: true, drainTimeoutMs: true }
 const SHARE_FOR_EACH = { signal: true, concurrency: true, backoffMs: true }
 
 const ASSIGNED = { ...FETCH, assignments: true, addedPartitionsOf: true }
@@ -120,6 +120,7 @@ const QUEUE_WORK = {
   backoff: true,
   timeoutMs: true,
   rateLimit: true,
+  drainTimeoutMs: true,
   signal: true,
 }
 const QUEUE_RESULT = { ...WAIT, onProgress: true }

@@ -69,7 +69,9 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     drainTimeoutMs,
   },
   'BulkConsumer.join': { recordsMax: count, bytesMax: count, waitMs: duration, drainTimeoutMs },
+  'Queue.work': { drainTimeoutMs },
   'ShareConsumer.join': {
+    drainTimeoutMs,
     topics: texts,
     recordsMax: (value, options) => (numberOf(value) > INT32_MAX ? int32(value, options) : null),
   },

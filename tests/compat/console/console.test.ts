@@ -645,7 +645,7 @@ describe('the console', available, () => {
     const stopping = new AbortController()
     const fail = async ({ progress }: ActiveJob<string>): Promise<never> => {
       await progress({ percent: 40 })
-      stopping.abort()
+      setImmediate(() => stopping.abort())
       throw new Error('No such mailbox')
     }
     await assert.rejects(queue.work(fail, { attempts: 1, signal: stopping.signal }), { name: 'AbortError' })

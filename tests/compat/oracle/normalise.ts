@@ -144,6 +144,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   dueIndex: [null],
   finished: [null],
   groupSessionTimeoutMs: [-1],
+  repeatsLastDelivery: [false],
   hasNextBegun: [false, true],
   isExtensible: [false, true],
   readsAhead: [false, true],

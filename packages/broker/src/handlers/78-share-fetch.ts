@@ -105,9 +105,16 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     }))
     const rows = withAcknowledgements([...targets.failed, ...fetched.map(fetchedRow), ...emptyRows], results)
     parts.clients.of(context)?.readShared(rows)
-    const { lockMs: acquisitionLockTimeoutMs, deliveriesMax } = shareDelivery.settings(groupId)
+    const { lockMs: acquisitionLockTimeoutMs, deliveriesMax, hasDeadLetters } = shareDelivery.settings(groupId)
     const deliveryCountLimit = request.wantsDeliveryCountLimit ? deliveriesMax : -1
-    return { errorCode: 0, acquisitionLockTimeoutMs, deliveryCountLimit, ...replyOf(parts, context, rows) }
+    const repeatsLastDelivery = request.repeatsLastDelivery && hasDeadLetters !== true
+    return {
+      errorCode: 0,
+      acquisitionLockTimeoutMs,
+      deliveryCountLimit,
+      repeatsLastDelivery,
+      ...replyOf(parts, context, rows),
+    }
   }
   context.releaseAfterSend(operation.release)
   return respond()
@@ -173,6 +180,7 @@ function operationOf(
       recordsMax: request.maxRecords,
       rangeRecordsMax: request.batchSize,
       isExact: request.shareAcquireMode === RECORD_LIMIT,
+      repeatsLast: request.repeatsLastDelivery,
       closed,
     },
   )

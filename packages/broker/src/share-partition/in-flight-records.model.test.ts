@@ -80,7 +80,8 @@ class Fixture {
     if (!records.mayAcquire(this.#rules, this.#nowMs)) return
     const [recordsMax, isExact, memberId] = [1 + random.below(20), random.below(2) === 0, this.#anyMember()]
     const lockEndMs = this.#nowMs + LOCK_MS
-    const wanted = { memberId, lockEndMs, recordsMax, rangeRecordsMax: 10, isExact }
+    const repeatsLast = memberId === 'c'
+    const wanted = { memberId, lockEndMs, recordsMax, rangeRecordsMax: 10, isExact, repeatsLast }
     const end = records.readEnd(from, this.#nowMs)
     const batches = this.#read({ from, end })
     const acquired = records
@@ -92,7 +93,13 @@ class Fixture {
       assert.deepEqual([record.state, record.count + 1], ['free', deliveryCount])
       assert.ok(record.dueMs <= this.#nowMs, `${offset} is due`)
       assert.ok(deliveryCount <= this.#rules.deliveriesMax)
-      Object.assign(record, { state: 'held', count: deliveryCount, member: memberId, lockEndMs })
+      const isCounted = !repeatsLast || deliveryCount < this.#rules.deliveriesMax
+      Object.assign(record, {
+        state: 'held',
+        count: isCounted ? deliveryCount : record.count,
+        member: memberId,
+        lockEndMs,
+      })
     }
   }
 

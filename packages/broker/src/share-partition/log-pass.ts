@@ -95,9 +95,11 @@ export class LogPass {
       const count = acquirer.allow(before, { run, size: Math.min(last - first + 1, sizeMax) })
       if (count === 0) return false
       if (isIdle) this.#capacity -= count
-      const { memberId, lockEndMs } = acquirer.wanted
-      const deliveryCount = before + 1
-      acquirer.add({ first, last: first + count - 1, deliveryCount })
+      const { memberId, lockEndMs, repeatsLast } = acquirer.wanted
+      acquirer.add({ first, last: first + count - 1, deliveryCount: before + 1 })
+      // A last delivery that is not counted leaves the record available, however its lock ends.
+      const countMax = repeatsLast === true && rules.hasDeadLetters !== true ? rules.deliveriesMax - 1 : Infinity
+      const deliveryCount = Math.min(before + 1, countMax)
       this.#set(first + count - 1, { ...IDLE, state: 'acquired', deliveryCount, memberId, lockEndMs })
       return true
     })

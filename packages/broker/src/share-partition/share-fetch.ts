@@ -40,6 +40,7 @@ export interface ShareFetchRequest {
   readonly recordsMax: number
   readonly rangeRecordsMax: number
   readonly isExact: boolean
+  readonly repeatsLast?: boolean
   readonly closed: AbortSignal
 }
 
@@ -210,12 +211,12 @@ export class ShareFetchOperation {
   }
 
   #acquire(found: readonly Found[]): ShareFetchResult[] {
-    const { memberId, recordsMax, rangeRecordsMax, isExact } = this.#request
+    const { memberId, recordsMax, rangeRecordsMax, isExact, repeatsLast = false } = this.#request
     const results: ShareFetchResult[] = []
     let left = recordsMax
     for (const { from, offset, lease, batches, nowMs } of found) {
       if (left <= 0) break
-      const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact }
+      const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact, repeatsLast }
       const acquired = from.acquire({ from: offset, batches, nowMs }, wanted)
       if (batches.length > 0) lease.served?.(batches.at(-1)!.last + 1)
       if (acquired.length === 0) continue

@@ -168,14 +168,14 @@ test('does not deliver a record whose lock expired after a failed renewal', asyn
   await assert.rejects(settled(fixture.time, handled, 1_000), /enough/)
 })
 
-test('after a rejected renewal, only the record of a handler that has accessed its signal and not accepted is released', async () => {
+test('a rejected renewal aborts no handler, and their records are accepted while the locks last', async () => {
   await using fixture = await openFixture()
   const finished = deferred<void>()
   const stop = new AbortController()
   const handled = fixture.consumer.forEach(
     async (record) => {
       await finished.promise
-      if (record.offset > 0 && record.signal.aborted && record.offset === 2) record.accept()
+      record.signal.throwIfAborted()
     },
     { concurrency: 3, signal: stop.signal },
   )
@@ -185,7 +185,7 @@ test('after a rejected renewal, only the record of a handler that has accessed i
   finished.resolve()
   await assert.rejects(settled(fixture.time, handled, 1_000), /enough/)
   await fixture.time.run(1_000)
-  assert.match(fixture.requestLog.join(' '), /0-0 accept.*1-1 release.*2-2 accept/)
+  assert.deepEqual(fixture.requestLog, ['0-2 renew', '0-2 accept'])
   await fixture.respond(null)
 })
 
@@ -247,7 +247,8 @@ test('a commit after leaving the group does not hang', async () => {
   await using fixture = await openFixture()
   await fixture.next()
   await settled(fixture.time, fixture.consumer.leave(), 6_000)
-  await settled(fixture.time, fixture.consumer.commit(), 100)
+  // The broker has never responded to the release of the loop's record.
+  await assert.rejects(settled(fixture.time, fixture.consumer.commit(), 100), { name: 'DisposedError' })
 })
 
 test('disposing the client stops an active share consumer', async () => {

@@ -4,11 +4,12 @@
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
-import { isError } from '@ottla/base'
+import { isError, Notifier } from '@ottla/base'
+import { AsyncValue } from '@ottla/base/call-scope'
 import { exponentialBackoffMs, pause, type Timer } from '@ottla/base/time'
-import { withinLimits } from '../abort.ts'
+import { unlessAborted, withinLimits } from '../abort.ts'
 import { blameOf } from '../blame.ts'
-import type { Client } from '../client.ts'
+import type { Client, ClientPart } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
@@ -36,6 +37,11 @@ export interface ShareConsumerOptions {
    * many records as its handlers can start immediately, or within 20 ms if the handlers are fast.
    */
   readonly recordsMax?: number
+  /**
+   * How long `close` and `kafka.close` wait for running handlers, in ms, or Infinity. The signals of their records then
+   * abort, and the records go to other members. Default: 20,000.
+   */
+  readonly drainTimeoutMs?: number
 }
 
 export interface ShareForEachOptions {
@@ -51,7 +57,14 @@ export interface ShareForEachOptions {
   readonly backoffMs?: (deliveryCount: number) => number
 }
 
+/** The arguments of one call of `forEach`. */
+interface Handling extends Required<Pick<ShareForEachOptions, 'backoffMs' | 'signal'>> {
+  readonly handler: (record: ShareRecord) => unknown
+}
+
 const RECORDS_MAX = 100
+/** Kubernetes kills a pod after 30 s by default. */
+const DRAIN_TIMEOUT_MS = 20_000
 /** The timeout for pending requests to finish, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
 /**
@@ -67,6 +80,10 @@ const CATCH_UP_MS_MAX = 3_000
 const BACKOFF_MS = 500
 const BACKOFF_MS_MAX = 30_000
 
+const UNFINISHED_CALL =
+  'a handler has outlasted the wait of a stop, so its record will come again. Raise drainTimeoutMs, or the timeoutMs ' +
+  'of kafka.close(). A handler must not await kafka.close()'
+
 /**
  * A member of a share group. Several members may work on the records of one partition.
  *
@@ -77,6 +94,11 @@ const BACKOFF_MS_MAX = 30_000
 export class ShareConsumer {
   /** @internal A worker calls `next` itself, directly before the application's handler. */
   readonly share: EventLoopShare
+  /** @internal What `kafka.close` closes. Unlike `close`, it also waits if a handler has called it. */
+  readonly part: ClientPart = {
+    closeBy: (deadline) => this.#close(deadline),
+    [Symbol.asyncDispose]: () => this.#close(),
+  }
   readonly #client: Client
   readonly #options: ShareConsumerOptions
   readonly #isWorker: boolean
@@ -85,6 +107,15 @@ export class ShareConsumer {
   readonly #joined: Promise<void>
   readonly #stopping = new AbortController()
   readonly #cutting = new AbortController()
+  /** Aborted when the consumer stops waiting for its running handlers. */
+  readonly #abandoning = new AbortController()
+  /** The records whose handler is running. */
+  readonly #running = new Set<ShareRecord>()
+  readonly #handlerEnds = new Notifier()
+  /** The record whose handler the current code belongs to. Null in a worker, whose handlers cannot reach this object. */
+  readonly #caller: AsyncValue<ShareRecord> | null
+  /** The records that the bodies of loops have. */
+  readonly #yielded = new Set<ShareRecord>()
   readonly #ready: ReadyRecords
   readonly #priorities: TopicPriorities | null
   /** The failed records that are in retry backoff. Each is released when its backoff expires. */
@@ -133,6 +164,7 @@ export class ShareConsumer {
 
   private constructor(client: Client, options: ShareConsumerOptions, { isWorker }: { isWorker: boolean }) {
     this.#isWorker = isWorker
+    this.#caller = isWorker ? null : new AsyncValue()
     this.#client = client
     this.#options = options
     const { recordsMax = RECORDS_MAX } = options
@@ -154,7 +186,7 @@ export class ShareConsumer {
       },
       onEpoch: () => this.#refresh(),
     })
-    client.parts.add(this)
+    client.parts.add(this.part)
     this.#joined = this.#membership.run(this.#stopping.signal).catch((error: Error) => this.#fail(error))
   }
 
@@ -199,8 +231,8 @@ export class ShareConsumer {
    * Calls the handler for each record, and accepts the record when the handler returns. If the handler throws, the
    * event `record-released` reports the error, and the record is released after `backoffMs`. A handler may also call
    * `accept`, `release` or `reject` itself. The consumer renews the lock for as long as the handler runs. If the lock
-   * is lost anyway, `record.signal` aborts. The record of a handler that has accessed this signal is then released,
-   * even if the handler returns.
+   * is lost anyway, `record.signal` aborts, and the record comes again, even if the handler returns. A failure during a
+   * stop uses none of the record's deliveries.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError.
    * Rejects with the signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied`
@@ -222,19 +254,23 @@ export class ShareConsumer {
         const delivery = await this.#ready.next(signal)
         const turn = this.#isWorker ? null : this.share.next()
         if (turn !== null) await turn
-        if (turn !== null && (signal.aborted || this.hasEnded || delivery.held.isLost)) delivery.record.handBack()
-        else await this.#handle(delivery, { handler: traced, backoffMs })
+        if (this.hasEnded || (turn !== null && (signal.aborted || delivery.held.isLost))) delivery.record.handBack()
+        else await this.#handle(delivery, { handler: traced, backoffMs, signal })
       }
     })
     this.#forEachCount++
-    const [outcome] = await Promise.allSettled(workers)
+    const reason = await unlessAborted(Promise.allSettled(workers), this.#abandoning.signal).then(
+      ([outcome]): unknown => (outcome as PromiseRejectedResult).reason,
+      (error: unknown) => error,
+    )
     this.#forEachCount--
-    await this.#endReading((outcome as PromiseRejectedResult).reason, { wasLeaving })
+    await this.#endReading(reason, { wasLeaving })
   }
 
   /**
    * Yields records one at a time. The application must accept, release or reject each record before its lock expires.
-   * Terminates in the same way as `forEach`.
+   * A record at which the loop throws therefore comes again. Terminates in the same way as `forEach`, but `close` does
+   * not wait for the loop's body.
    */
   records({
     signal = new AbortController().signal,
@@ -254,7 +290,12 @@ export class ShareConsumer {
       const { record, held } = next
       held.isRenewed = false
       const startMs = this.#nowMs
-      yield record
+      this.#yielded.add(record)
+      try {
+        yield record
+      } finally {
+        this.#yielded.delete(record)
+      }
       this.#ready.prefetch.handled(this.#nowMs - startMs)
     }
   }
@@ -274,14 +315,15 @@ export class ShareConsumer {
   }
 
   /**
-   * Commits the acknowledgements, releases the other records, and leaves the group. Takes a few seconds at most.
-   * Idempotent. Let `forEach` finish first, or the records that handlers are still processing are redelivered to other
-   * members.
+   * Waits up to `drainTimeoutMs` for the running handlers, commits the acknowledgements, releases the other records,
+   * and leaves the group. No further handler begins. Idempotent. Within a handler, it returns at once, and the consumer
+   * leaves after that handler. A handler must not await `kafka.close`, which would wait for it.
    */
   async leave(): Promise<void> {
     warnOfUnknown(this.#client, 'ShareConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
-    this.#leaving ??= this.#leave()
-    await this.#leaving
+    const closing = this.#close()
+    const caller = this.#caller?.value
+    if (caller === undefined || !this.#running.has(caller)) await closing
   }
 
   /** Like `leave`. */
@@ -310,6 +352,25 @@ export class ShareConsumer {
     })
   }
 
+  /** @internal Aborts the handlers of these records, and hands the records back, unless they are acknowledged. */
+  abandon(records: Iterable<ShareRecord>): void {
+    const reason = new DisposedError('consumer')
+    const all = [...records]
+    if (all.some(({ isSettled }) => !isSettled)) this.#warn('OTTLA_UNFINISHED_CALL', UNFINISHED_CALL)
+    for (const record of all) record.abandon(reason)
+  }
+
+  /** @internal Waits for `work` until the deadline, or without one for `drainTimeoutMs`. Returns whether it has ended. */
+  async drains(work: Promise<unknown>, deadline: AbortSignal | undefined): Promise<boolean> {
+    const timeoutMs = this.#options.drainTimeoutMs ?? DRAIN_TIMEOUT_MS
+    const limit = deadline !== undefined ? { signal: deadline } : Number.isFinite(timeoutMs) ? { timeoutMs } : {}
+    const limits = { ...limit, timers: this.#client.activeTime, what: 'the running handlers' }
+    return await withinLimits(limits, () => Promise.allSettled([work])).then(
+      () => true,
+      () => false,
+    )
+  }
+
   async #tryToStart(signal: AbortSignal): Promise<boolean> {
     if (!this.#membership.hasJoined) return false
     if (this.#assigned.length === 0) return !this.#membership.hasTopics
@@ -322,8 +383,25 @@ export class ShareConsumer {
     return (await Promise.allSettled(opening)).every((one) => one.status === 'fulfilled' && one.value)
   }
 
+  async #close(deadline?: AbortSignal): Promise<void> {
+    this.#leaving ??= this.#leave()
+    if (this.#running.size > 0 && !(await this.drains(this.#handlersEnded(), deadline))) {
+      this.abandon(this.#running)
+      this.#running.clear()
+      this.#abandoning.abort(new DisposedError('consumer'))
+      this.#handlerEnds.notifyAll()
+    }
+    await this.#leaving
+  }
+
+  async #handlersEnded(): Promise<void> {
+    while (this.#running.size > 0) await this.#handlerEnds.wait()
+  }
+
   async #leave(): Promise<void> {
     this.#ready.fail(new DisposedError('consumer'))
+    // Meanwhile, the sessions renew the locks of running handlers, and send the acknowledgements of the others.
+    if (this.#running.size > 0) await this.#handlersEnded()
     this.#stopping.abort()
     const deadline = this.#client.activeTime.after(LEAVE_MS_MAX, () =>
       this.#cutting.abort(new DisposedError('consumer')),
@@ -334,13 +412,15 @@ export class ShareConsumer {
       this.#sessions.values().map(async ({ session, running }) => {
         await running
         for (const delivery of this.#backingOff.keys()) this.#endBackoff(delivery)
+        for (const record of this.#yielded) record.handBack()
         this.#ready.returnOlder(Number.POSITIVE_INFINITY)
         await session.end({ signal })
       }),
     )
     await this.#membership.leave({ signal }).catch(() => undefined)
     deadline.cancel()
-    this.#client.parts.delete(this)
+    this.#caller?.disable()
+    this.#client.parts.delete(this.part)
   }
 
   /** Rethrows the error that ended a reader, unless the error was caused by the application closing the consumer. */
@@ -353,7 +433,7 @@ export class ShareConsumer {
   #fail(error: Error): void {
     const isFirst = this.#ready.fail(error)
     // The client is disposed, so no request can succeed any more.
-    if (error instanceof DisposedError && !this.#stopping.signal.aborted) void this.leave()
+    if (error instanceof DisposedError && !this.#stopping.signal.aborted) void this.#close(AbortSignal.abort())
     else if (isFirst) this.#client.events.emit({ type: 'consumer-failed', group: this.#options.group, error })
   }
 
@@ -396,6 +476,7 @@ export class ShareConsumer {
       onMoved: () => this.#refresh(),
       onDenied: (topic) => this.#reportDenied(topic),
       onFailed: (records, error) => this.#reportFailed(records, error),
+      onRepeated: (held) => this.#warnOfRepeat(held),
     })
     const signals = { stop: this.#stopping.signal, cut: this.#cutting.signal }
     const running = session.run(signals).catch((error: Error) => {
@@ -417,6 +498,16 @@ export class ShareConsumer {
     this.#client.events.emit({ type: 'commit-failed', group: this.#options.group, error, records })
   }
 
+  #warnOfRepeat({ topicPartition: { topic, partition }, offset }: HeldRecord): void {
+    const advice = 'To skip such records, call reject(), or give the group a dead-letter topic'
+    const text = `offset ${offset} of "${topic}-${partition}" has reached the delivery limit, and is retried until it is accepted`
+    this.#warn('OTTLA_RETRYING', `${text}. ${advice}`)
+  }
+
+  #warn(code: string, text: string): void {
+    this.#client.events.warnOfGroup(code, { group: this.#options.group, nowMs: this.#nowMs, message: () => text })
+  }
+
   #refresh(): void {
     if (this.#isRefreshing || this.#stopping.signal.aborted) return
     this.#isRefreshing = true
@@ -431,30 +522,31 @@ export class ShareConsumer {
     })
   }
 
-  async #handle(
-    delivery: Delivery,
-    { handler, backoffMs }: { handler: (record: ShareRecord) => unknown; backoffMs: (deliveryCount: number) => number },
-  ): Promise<void> {
+  async #handle(delivery: Delivery, { handler, backoffMs, signal }: Handling): Promise<void> {
     const { record } = delivery
     const startMs = this.#nowMs
+    this.#running.add(record)
+    this.#caller?.enter(record)
     try {
       await handler(record)
-      // A queue's worker accesses the record's signal itself, and applies this rule to the signal of its job.
-      if (delivery.held.isAbandoned && !this.#isWorker) record.release()
-      else record.accept()
+      record.accept()
     } catch (cause) {
       const error = isError(cause) ? cause : new Error(messageOf(cause))
       const { topic, partition, offset } = record
       this.#client.events.emit({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
+      // The stop may have caused the failure, for example by closing a database pool.
+      if (signal.aborted || this.#leaving !== null) return record.handBack()
       const isRepeated = this.#isWorker && blameOf(cause) !== 'record' && !record.signal.aborted
       if (isRepeated) this.#retries.set(delivery, (this.#retries.get(delivery) ?? 0) + 1)
       const delayMs = this.#pauseMsOf(delivery, { backoffMs, isRepeated })
       // A retry always waits for a timer, because a handler that keeps failing would otherwise block the event loop.
-      if (delayMs > 0 || (isRepeated && !this.#stopping.signal.aborted)) {
+      if (delayMs > 0 || isRepeated) {
         const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
         this.#backingOff.set(delivery, { timer, endMs: this.#nowMs + delayMs, isRepeated })
       } else record.release()
     } finally {
+      this.#running.delete(record)
+      this.#handlerEnds.notifyAll()
       this.#ready.prefetch.handled(this.#nowMs - startMs)
     }
   }
@@ -469,7 +561,7 @@ export class ShareConsumer {
   ): number {
     const { record, held, session } = delivery
     const isLast = !isRepeated && record.deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
-    if (isLast || held.isSettled || held.isLost || this.#stopping.signal.aborted) return 0
+    if ((isLast && !held.isRepeatedLast) || held.isSettled || held.isLost) return 0
     try {
       if (isRepeated) return backoffMs(this.#retries.get(delivery)!)
       return this.#isWorker ? backoffMs(record.deliveryCount, record) : backoffMs(record.deliveryCount)

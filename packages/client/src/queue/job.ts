@@ -16,9 +16,9 @@ export interface Job<Value> {
   /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
   readonly attempt: number
   /**
-   * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then
-   * stop. If a handler has accessed this signal and ends after it has aborted, by returning or by throwing, the job is
-   * not finished and has no result. After `kafka.close`, the attempt is not counted.
+   * Aborts after `timeoutMs`, when the job's lock is lost, or at the deadline of `kafka.close`. The handler should then
+   * stop: whether it returns or throws, the job is not finished and has no result. An attempt that `kafka.close` has
+   * aborted is not counted.
    */
   readonly signal: AbortSignal
 }
@@ -74,7 +74,6 @@ export class DeliveredJob<Value> implements ActiveJob<Value> {
   readonly #report: (record: ShareRecord, progress: unknown) => Promise<void>
   /** Created lazily, because few handlers use the abort signal. */
   #controller: AbortController | null = null
-  #hasReadSignal = false
 
   constructor(
     record: ShareRecord,
@@ -107,23 +106,12 @@ export class DeliveredJob<Value> implements ActiveJob<Value> {
   }
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController()
-    if (!this.#hasReadSignal) {
-      const { signal } = this.#record
-      if (signal.aborted) this.abort(signal.reason)
-      else signal.addEventListener('abort', () => this.abort(signal.reason), { once: true })
-    }
-    this.#hasReadSignal = true
+    if (this.#controller !== null) return this.#controller.signal
+    this.#controller = new AbortController()
+    const { signal } = this.#record
+    if (signal.aborted) this.abort(signal.reason)
+    else signal.addEventListener('abort', () => this.abort(signal.reason), { once: true })
     return this.#controller.signal
-  }
-
-  /** Whether the handler has accessed its signal, and the signal has aborted. */
-  get isInterrupted(): boolean {
-    return this.#hasReadSignal && this.#controller!.signal.aborted
-  }
-
-  wasAbortedBy(reason: unknown): boolean {
-    return this.isInterrupted && this.#controller!.signal.reason === reason
   }
 
   abort(reason: unknown): void {

@@ -28,7 +28,12 @@ export interface WorkOptions {
    */
   readonly rateLimit?: RateLimit
   /**
-   * Drains the worker. It takes no more jobs, and `work` rejects with the signal's reason once the running handlers
+   * How long `kafka.close` waits for running handlers, in ms, or Infinity. Their signals then abort, and their jobs go
+   * to other workers. Default: 20,000.
+   */
+  readonly drainTimeoutMs?: number
+  /**
+   * Stops this worker. It takes no more jobs, and `work` rejects with the signal's reason once the running handlers
    * have finished.
    */
   readonly signal?: AbortSignal

@@ -56,8 +56,6 @@ type Decoding<Value> = DecodedRecord<unknown, Value>
 
 /** The maximum number of jobs per fetch, which only very fast handlers reach. See ShareConsumerOptions.recordsMax. */
 const RECORDS_MAX = 500
-/** How long `kafka.close` waits for running handlers by default. Kubernetes kills a pod after 30 s by default. */
-const CLOSE_MS_MAX = 20_000
 /** The longest backoff for which the worker keeps the job's lock. It exceeds the default backoff with its jitter. */
 const HELD_MS_MAX = 90_000
 /**
@@ -76,8 +74,8 @@ export class Worker<Value> {
   readonly #options: WorkOptions & { readonly attempts: number }
   readonly #handler: (job: DeliveredJob<Value>) => unknown
   readonly #consumer: ShareConsumer
-  /** The records that a handler slot is processing. The job is null until its handler is called. */
-  readonly #running = new Map<ShareRecord, DeliveredJob<Value> | null>()
+  /** The records that a handler slot is processing. */
+  readonly #running = new Set<ShareRecord>()
   /** The backoffs of the failed attempts that the consumer is about to hold. */
   readonly #backoffsMs = new WeakMap<ShareRecord, number>()
   /** The records whose handler has returned, and whose result is being stored. */
@@ -96,16 +94,17 @@ export class Worker<Value> {
   constructor(parts: WorkerParts<Value>, options: WorkOptions & { readonly attempts: number }) {
     const { connection, queue, topics, handler } = parts
     const { client } = connection
-    const { signal } = options
+    const { signal, drainTimeoutMs } = options
     this.#parts = parts
     this.#client = client
     this.#options = options
     this.#handler = client.tracing?.handler(queue, handler) ?? handler
     this.#stopping = AbortSignal.any([this.#closing.signal, this.#failing.signal, ...(signal ? [signal] : [])])
-    this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics, recordsMax: RECORDS_MAX })
-    // The consumer is removed from `client.parts`, because `kafka.close` must not make it leave the group while
-    // handlers are running.
-    client.parts.delete(this.#consumer)
+    const joining = { group: queue, topics, recordsMax: RECORDS_MAX, ...(drainTimeoutMs != null && { drainTimeoutMs }) }
+    this.#consumer = ShareConsumer.joinAsWorker(client, joining)
+    // The consumer is removed from `client.parts`, because `kafka.close` must not make it leave the group before
+    // the results and retries are stored.
+    client.parts.delete(this.#consumer.part)
     client.parts.add(this)
     this.ended = this.#run()
   }
@@ -114,20 +113,15 @@ export class Worker<Value> {
     return !this.#stopping.aborted && this.#consumer.isConfirmed
   }
 
-  async closeBy(deadline: AbortSignal): Promise<void> {
-    if (!this.#closing.signal.aborted) this.#closing.abort(new DisposedError('consumer'))
-    const { reason } = this.#closing.signal
-    for (const job of this.#running.values()) job?.abort(reason)
+  async closeBy(deadline?: AbortSignal): Promise<void> {
+    this.#closing.abort(new DisposedError('consumer'))
+    if (!(await this.#consumer.drains(this.ended, deadline))) this.#abandoning.abort(this.#closing.signal.reason)
     // An error is ignored here, because it is reported to the caller of `work`.
-    await unlessAborted(this.ended, deadline).catch(() => this.#abandoning.abort(reason))
     await this.ended.catch(() => {})
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const deadline = new AbortController()
-    const timer = this.#client.activeTime.after(CLOSE_MS_MAX, () => deadline.abort())
-    await this.closeBy(deadline.signal)
-    timer.cancel()
+    await this.closeBy()
   }
 
   async #run(): Promise<void> {
@@ -151,11 +145,11 @@ export class Worker<Value> {
       if (!closing.aborted || error !== closing.reason) throw error
     } finally {
       background.abort()
-      for (const record of this.#running.keys()) if (!this.#finishing.has(record)) record.handBack()
+      this.#consumer.abandon(this.#running.values().filter((record) => !this.#finishing.has(record)))
       const finished = this.#awaitResults()
       await this.#storeBackoffs()
       await finished
-      await this.#consumer.leave()
+      await this.#consumer.part.closeBy!(AbortSignal.abort())
       this.#client.parts.delete(this)
     }
   }
@@ -184,7 +178,7 @@ export class Worker<Value> {
    */
   async #handle(record: ShareRecord): Promise<void> {
     let isLast = attemptOf(record) >= this.#options.attempts
-    this.#running.set(record, null)
+    this.#running.add(record)
     try {
       const { error, value } = await this.#parts.decode(record)
       // A job that cannot be decoded is not retried, because it would fail again.
@@ -228,12 +222,9 @@ export class Worker<Value> {
     const { encodeResult } = this.#parts
     const { timeoutMs } = this.#options
     const job = new DeliveredJob(record, { value, report: this.#reportProgress })
-    this.#running.set(record, job)
     const result = await (timeoutMs === undefined ? this.#handler(job) : this.#callWithin(job, timeoutMs))
-    // A handler may obey its signal by returning early, so a return does not show that the job is done.
-    if (job.isInterrupted) throw job.signal.reason
-    // A handler that was abandoned at the deadline of `kafka.close` no longer speaks for its job.
-    if (record.isSettled) return
+    // A handler may obey its signal by returning early, so a return after an abort does not show that the job is done.
+    record.signal.throwIfAborted()
     if (encodeResult === null) return this.#checkResultKey(record)
     const stored = this.#storeResult(record, () => encodeResult(result ?? null))
     this.#finishing.set(record, stored)
@@ -294,10 +285,10 @@ export class Worker<Value> {
     // If the lock is lost, the broker redelivers the job to another worker, so this worker abandons the job.
     if (record.signal.aborted) throw error
     const isHopeless = isUnrecoverable(error)
-    if (!isHopeless && this.#running.get(record)?.wasAbortedBy(this.#closing.signal.reason)) return record.handBack()
     const blame = isHopeless ? 'record' : blameOf(error)
     if (blame === 'fatal') this.#failing.abort(error)
-    if (blame !== 'record') throw error
+    // The consumer hands back a job that fails during a stop. A job whose handler has finished must not run again.
+    if (blame !== 'record' || (this.#stopping.aborted && !this.#finishing.has(record))) throw error
     if (isLast || isHopeless) return await this.#deadLetter(record, error)
     const delayMs = this.#backoffMs(attemptOf(record))
     this.#backoffsMs.set(record, delayMs)

@@ -1,7 +1,6 @@
 /**
- * A model of the share group's table in ../consumer/README.md, like endings-model.ts. Every record must be
- * handled, and a handled record may come again only if its signal was accessed and has aborted, or if its member has
- * lost the lock or left.
+ * A model of the rule for stops in ../consumer/README.md, like endings-model.ts. Every record must be finished exactly
+ * once, whatever its handler does with the signal. A signal may abort only if its lock is lost, or at a deadline.
  */
 import assert from 'node:assert/strict'
 import { deferred, type Random, seededRandom } from '@ottla/base'
@@ -12,16 +11,18 @@ import type { Application } from './queue-fixture.ts'
 
 const RECORD_COUNT = 8
 const LOCK_MS = 15_000
-const CONDUCTS = ['ignores', 'returns', 'catches', 'throws', 'accepts'] as const
+const CONDUCTS = ['ignores', 'catches', 'throws', 'accepts'] as const
 
 /** How long the step that begins each ending goes on, in ms. */
 const STEP_MS = {
   renewal: LOCK_MS + 2_000,
   stop: 1_000,
   close: 1_000,
+  deadline: 5_000,
   'rejected renewal': LOCK_MS / 2,
   'lost lock': LOCK_MS + 2_000,
 }
+const DEADLINE_MS = 2_000
 export const SHARE_ENDINGS = Object.keys(STEP_MS) as (keyof typeof STEP_MS)[]
 
 interface Cell {
@@ -34,8 +35,9 @@ export function shareCellsOf(ending: Cell['ending']): Cell[] {
   const handlers = (['forEach', 'concurrent'] as const).flatMap((way) =>
     CONDUCTS.map((conduct) => ({ way, conduct, ending })),
   )
-  // A loop acknowledges its records itself, and its locks are not renewed.
-  return ending.endsWith('renewal') ? handlers : [...handlers, { way: 'records', conduct: 'accepts', ending }]
+  // A loop acknowledges its records itself. Its locks are not renewed, and `close` does not wait for its body.
+  const hasLoop = ending === 'stop' || ending === 'lost lock'
+  return hasLoop ? [...handlers, { way: 'records', conduct: 'accepts', ending }] : handlers
 }
 
 interface Member {
@@ -43,7 +45,7 @@ interface Member {
   readonly kafka: Kafka
   readonly consumer: ShareConsumer
   readonly stop: AbortController
-  /** Whether the member's acknowledgements can no longer arrive. */
+  /** Whether the member is cut off, so that its acknowledgements cannot arrive. */
   isGone: boolean
 }
 
@@ -57,6 +59,7 @@ export class ShareEndingsModel {
   /** The records whose work counts, by value. */
   readonly #finished = new Set<string>()
   readonly #repeated: string[] = []
+  readonly #aborted: string[] = []
   readonly #begun = deferred<void>()
   #stepsLeft: number
 
@@ -90,10 +93,11 @@ export class ShareEndingsModel {
     const first = await this.#start()
     await this.#begun.promise
     await time.sleep(50)
-    first.isGone = ending === 'close' || ending === 'lost lock'
+    first.isGone = ending === 'lost lock'
     if (ending === 'stop' || ending === 'lost lock') first.stop.abort()
     if (ending === 'lost lock') network.cut('broker', first.host)
     if (ending === 'close') await first.kafka.close()
+    if (ending === 'deadline') await first.kafka.close({ timeoutMs: DEADLINE_MS })
     await this.#start()
     await time.sleep(STEP_MS[ending] + 1_000)
     network.heal('broker', first.host)
@@ -101,10 +105,9 @@ export class ShareEndingsModel {
     await time.sleep(LOCK_MS + 1_000)
     await Promise.all(this.#members.map((member) => member.kafka.close()))
     const skipped = values.filter((value) => !this.#finished.has(value))
-    assert.ok(
-      skipped.length + this.#repeated.length === 0,
-      JSON.stringify({ ...this.#cell, skipped, repeated: this.#repeated }),
-    )
+    const outcome = { skipped, repeated: this.#repeated, aborted: this.#aborted.length > 0 }
+    const expected = { skipped: [], repeated: [], aborted: ending === 'deadline' || ending === 'lost lock' }
+    assert.deepEqual({ ...this.#cell, ...outcome }, { ...this.#cell, ...expected })
   }
 
   async #start(): Promise<Member> {
@@ -141,15 +144,15 @@ export class ShareEndingsModel {
     if (isSlow) this.#begun.resolve()
     // The ending begins between two of these steps' ends, so that no acknowledgement is in flight.
     const stepMs = isSlow ? STEP_MS[ending] : 200 * (1 + this.#random.below(3))
+    record.signal.addEventListener('abort', () => this.#aborted.push(value))
     try {
       await time.sleep(stepMs, conduct === 'catches' || conduct === 'throws' ? { signal: record.signal } : {})
     } catch (error) {
       if (conduct === 'throws') throw error
-      return
     }
-    const hasSeenAbort = conduct !== 'ignores' && record.signal.aborted
     if (conduct === 'accepts') record.accept()
-    else if (hasSeenAbort) return
+    // Nothing counts after an abort, so the record must come again.
+    if (record.signal.aborted) return
     if (!member.isGone) this.#finished.add(value)
   }
 }

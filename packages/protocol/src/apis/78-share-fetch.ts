@@ -28,6 +28,9 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     forgottenTopicsData: array({ topicId: uuid, partitions: array(int32) }),
     // An Ottla extension: requests `deliveryCountLimit` in the response.
     wantsDeliveryCountLimit: bool.tag(10_000, 1).default(false).ignorable(),
+    // An Ottla extension: unless the group has a dead-letter topic, the records of this fetch are not archived at the
+    // delivery limit. Their last delivery is repeated instead.
+    repeatsLastDelivery:     bool.tag(10_001, 1).default(false).ignorable(),
   },
   response: {
     throttleTimeMs:           int32.default(0),
@@ -37,6 +40,8 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     // An Ottla extension that is sent only if the client requests it. A broker that sends it also accepts acknowledge
     // type 100, which releases a record without increasing its delivery count.
     deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
+    // An Ottla extension: confirms that the request's `repeatsLastDelivery` applies.
+    repeatsLastDelivery:      bool.tag(10_001, 1).default(false).ignorable(),
     responses:                array({
       topicId:    uuid,
       partitions: array({

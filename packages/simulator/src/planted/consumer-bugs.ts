@@ -116,12 +116,6 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [{ file: `${GROUP}/group-start.ts`, from: 'await this.#store(starts, abort)', to: 'return' }],
   },
   {
-    name: 'share-return-always-accepts',
-    focus: ENDINGS,
-    what: "A share group's handler that obeys its signal by returning has its record accepted, as in 0.6.0 and 0.7.0",
-    edits: [{ file: 'client/src/consumer/share-consumer.ts', from: 'delivery.held.isAbandoned', to: 'false' }],
-  },
-  {
     name: 'keys-ignore-interrupt',
     focus,
     what: 'A record that is queued behind its key is still handled after a stop, or after a pause has skipped an earlier record',

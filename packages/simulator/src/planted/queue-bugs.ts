@@ -205,17 +205,17 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'A stopping worker releases an unfinished job, which counts as an attempt',
     edits: [
       {
-        file: 'client/src/queue/worker.ts',
-        from: 'this.#finishing.has(record)) record.handBack()',
-        to: 'this.#finishing.has(record)) record.release()',
+        file: 'client/src/consumer/share/share-record.ts',
+        from: '    this.handBack()\n',
+        to: '    this.release()\n',
       },
     ],
   },
   {
     name: 'closing-not-signalled',
     focus: 'queues',
-    what: 'Handlers are not told that their worker is closing',
-    edits: [{ file: 'client/src/queue/worker.ts', from: 'job?.abort(reason)', to: 'void job' }],
+    what: 'Handlers are not told that the deadline of close has passed',
+    edits: [{ file: 'client/src/consumer/share/share-record.ts', from: 'this.#held.abort(reason)', to: '' }],
   },
   {
     name: 'retry-loses-result-key',
@@ -284,26 +284,14 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'early-return-finishes-job',
-    focus: 'queues',
-    what: 'A job is finished although its handler has returned early because the worker is closing',
-    edits: [
-      {
-        file: 'client/src/queue/worker.ts',
-        from: 'if (job.isInterrupted)',
-        to: 'if (job.isInterrupted && record.signal.aborted)',
-      },
-    ],
-  },
-  {
     name: 'early-return-stores-result',
     focus: 'queues',
     what: 'The result of a handler that has returned early because its lock is lost is stored',
     edits: [
       {
         file: 'client/src/queue/worker.ts',
-        from: 'if (job.isInterrupted)',
-        to: 'if (job.isInterrupted && !record.signal.aborted)',
+        from: 'record.signal.throwIfAborted()',
+        to: 'if (record.isSettled) return',
       },
     ],
   },

@@ -82,6 +82,7 @@ test('reports a job that is archived with fewer deliveries than the delivery lim
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])
   assert.deepEqual(outcomeOf(historyOf(job([failed]), 10_000), { letter: USED_UP }), [])
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: null }), ['lost'])
+  assert.deepEqual(outcomeOf(historyOf(job([failed, failed]), 10_000), { letter: null }), ['lost'])
 })
 
 test('reports a job that is neither accepted nor dead-lettered, even after an outage', () => {

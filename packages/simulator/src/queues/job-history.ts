@@ -33,7 +33,8 @@ export interface Attempt {
   readonly startMs: number
   /** The time at which the handler returned, or Infinity while it is running. */
   endMs: number
-  outcome: 'running' | 'accepted' | 'released' | 'rejected' | 'killed'
+  /** A job that fails while its worker stops is `handed back`, which uses no delivery. */
+  outcome: 'running' | 'accepted' | 'released' | 'handed back' | 'rejected' | 'killed'
 }
 
 export interface Period {

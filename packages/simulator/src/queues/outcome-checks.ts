@@ -1,7 +1,7 @@
 /**
  * Checks the outcome of each job at the end of a run. Either a handler accepted it, or the group archived it after a
- * rejection or after it reached the delivery limit and every delivery reached a handler. An archived job has a dead
- * letter if the group has a dead-letter topic. Pure.
+ * rejection. With a dead-letter topic, an archived job has a dead letter, and a job is also archived after it reached the
+ * delivery limit and every delivery reached a handler. Pure.
  */
 import type { DeadRange } from '@ottla/broker/testing/internals.ts'
 import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
@@ -36,15 +36,15 @@ export function checkOutcomes(
 function checkOutcome(history: JobHistory, job: Job, state: FinalState): string | null {
   const { deliveriesMax, letters } = state
   const letter = letters?.get(job.id)
-  const name = `${jobName(job)}, after ${job.attempts.length} of ${deliveriesMax} attempts,`
+  const name = `${jobName(job)}, after ${countedAttempts(job)} of ${deliveriesMax} attempts,`
   const isDeleted = job.stored!.offset < state.logStartOffset(job)
   if (isDeleted && (letters === null ? state.isDeletionReported : letter?.cause === 'deleted')) return null
   // A dead letter without a value may belong to a job in a deleted topic with the same name, so it is not checked.
   if (letter !== undefined && letter.cause !== 'deleted')
     return checkLetter(history, { job, letter, deliveriesMax, name })
   if (hasOutcome(job, 'accepted')) return null
-  const isArchived = hasOutcome(job, 'rejected') || job.attempts.length >= deliveriesMax
-  if (letters === null && (isArchived || mayHaveLostDeliveries(history, job, Infinity))) return null
+  const isArchived = hasOutcome(job, 'rejected') || (letters !== null && countedAttempts(job) >= deliveriesMax)
+  if (letters === null && isArchived) return null
   if (!isArchived && isDeleted) {
     return `expired: ${name} was deleted from the log without a dead letter`
   }
@@ -65,8 +65,12 @@ function checkLetter(
   }
   if (mayHaveLostDeliveries(history, job, letter.atMs)) return null
   if (hasOutcome(job, 'accepted')) return `wrong dead letter: ${name} was accepted`
-  if (job.attempts.length > deliveriesMax) return `too many attempts: ${name} was archived`
-  return job.attempts.length < deliveriesMax ? `unseen deliveries: ${name} was archived` : null
+  if (countedAttempts(job) > deliveriesMax) return `too many attempts: ${name} was archived`
+  return countedAttempts(job) < deliveriesMax ? `unseen deliveries: ${name} was archived` : null
+}
+
+function countedAttempts({ attempts }: Job): number {
+  return attempts.filter(({ outcome }) => outcome !== 'handed back').length
 }
 
 /**

@@ -139,12 +139,17 @@ export class Worker {
     if (this.hasExited) return
     const job = this.#context.history.jobs[Number(record.value)]!
     const attempt = this.#begin(job, record)
-    const fails = job.attempts.length <= job.failures
+    const { deliveriesMax, hasDeadLetters } = this.#context.plan.group
+    // Without a dead-letter topic, a job that always fails ends only by a rejection.
+    const givesUp = !hasDeadLetters && job.failures >= deliveriesMax && job.attempts.length > deliveriesMax
+    const fails = job.attempts.length <= job.failures && !givesUp
+    const rejects = job.isInvalid || givesUp
     for (let leftMs = job.workMs; leftMs > 0 && !this.#context.draining.aborted; leftMs -= WORK_STEP_MS) {
       await timers.sleep(Math.min(leftMs, WORK_STEP_MS))
     }
     if (this.hasExited) return
-    this.#end(attempt, fails ? 'released' : job.isInvalid ? 'rejected' : 'accepted')
+    const failure = this.#stopping.signal.aborted ? 'handed back' : 'released'
+    this.#end(attempt, fails ? failure : rejects ? 'rejected' : 'accepted')
     const { cluster, history, anomalies } = this.#context
     const exists = cluster.image.topicsById.has(job.topicId)
     if (record.signal.aborted && exists && !history.isDisturbed(attempt.heldSinceMs, attempt.endMs)) {
@@ -152,7 +157,7 @@ export class Worker {
     }
     if (job.workMs > 0) this.#context.trial.log(`${this.name} has ${attempt.outcome} job ${job.id}`)
     if (fails) throw new Error('The job has failed')
-    if (job.isInvalid) record.reject()
+    if (rejects) record.reject()
   }
 
   #begin(job: Job, { deliveryCount }: ShareRecord): Attempt {

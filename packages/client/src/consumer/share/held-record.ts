@@ -23,11 +23,12 @@ export class HeldRecord {
   isRenewed = true
   /** Whether the record has been accepted, released or rejected. The acknowledgement may not have been sent yet. */
   isSettled = false
+  /** Whether this is the last delivery, and the broker repeats it after a release, instead of archiving the record. */
+  isRepeatedLast = false
   /** The reason why the lock was lost, or null. */
   loss: Error | null = null
   /** Created lazily, because few handlers use the abort signal. */
   #aborting: AbortController | null = null
-  #hasAccessedSignal = false
 
   constructor({ topicPartition, key, offset, lock }: Pick<HeldRecord, 'topicPartition' | 'key' | 'offset' | 'lock'>) {
     this.topicPartition = topicPartition
@@ -40,13 +41,7 @@ export class HeldRecord {
     return this.loss !== null
   }
 
-  /** Whether the signal has been accessed, and has aborted before the record was acknowledged. */
-  get isAbandoned(): boolean {
-    return this.#hasAccessedSignal && !this.isSettled && this.signal.aborted
-  }
-
   get signal(): AbortSignal {
-    this.#hasAccessedSignal = true
     this.#aborting ??= new AbortController()
     return this.#aborting.signal
   }

@@ -17,10 +17,14 @@ export interface HeldRecordsOptions {
    * The group redelivers these records.
    */
   readonly onFailed: (records: readonly HeldRecord[], error: Error) => void
+  /** Called when a record is released whose last delivery the broker repeats. */
+  readonly onRepeated: (held: HeldRecord) => void
 }
 
 /** The fraction of a lock's duration after which it is renewed. This leaves time to retry a failed renewal. */
 const RENEWED_AFTER = 1 / 3
+/** How long the release of a repeated last delivery waits, in ms, so that a record that always fails causes no busy loop. */
+const REPEAT_MS = 500
 
 /** These errors mean that the broker no longer leads the partition, or has dropped its locks. */
 export const PARTITION_LOST: ReadonlySet<ErrorName> = new Set([
@@ -39,6 +43,8 @@ export class HeldRecords {
   readonly #options: HeldRecordsOptions
   /** The acquired records, by partition key (`keyOf`) and offset. */
   readonly #held = new Map<string, Map<number, HeldRecord>>()
+  /** The releases that wait for REPEAT_MS, with the monotonic time at which each is due. */
+  readonly #postponed = new Map<HeldRecord, number>()
 
   constructor(options: HeldRecordsOptions) {
     this.#options = options
@@ -58,14 +64,24 @@ export class HeldRecords {
   acknowledge(held: HeldRecord, type: AcknowledgeType): void {
     if (held.isSettled || (held.isLost && type === 'renew')) return
     held.isSettled = type !== 'renew'
-    this.acknowledgements.add(held, type)
-    if (held.loss === null) this.#options.onUnsent()
-    else this.#end([held], held.loss)
+    if (type !== 'release' || !held.isRepeatedLast || held.isLost) return this.#queue(held, type)
+    this.#postponed.set(held, this.#options.clock.monotonicMs() + REPEAT_MS)
+    this.#options.onRepeated(held)
+  }
+
+  /** Queues the postponed releases that are due at this monotonic time. */
+  releaseDue(nowMs: number): void {
+    for (const [held, dueMs] of this.#postponed) {
+      if (dueMs > nowMs) return
+      this.#postponed.delete(held)
+      if (!held.isLost) this.#queue(held, 'release')
+    }
   }
 
   /** Requests the renewals that are due, and drops expired locks. Call it several times a second. */
   checkLocks({ renews }: { readonly renews: boolean }): void {
     const nowMs = this.#options.clock.monotonicMs()
+    this.releaseDue(nowMs)
     const expired: HeldRecord[] = []
     for (const held of this.#all().filter(({ isSettled }) => !isSettled)) {
       const { lockMs, endMs } = held.lock
@@ -95,21 +111,18 @@ export class HeldRecords {
     if (NOT_HELD.has(error.error)) {
       const isMixed = sent.some(({ held }) => held.lock !== sent[0]!.held.lock)
       if (isMixed) return this.retry(sent.map((one) => ({ ...one, isSuspect: true })))
-      if (sent.some(({ type }) => type === 'renew')) return this.notRenewable(sent, error)
+      if (sent.some(({ type }) => type === 'renew')) return this.notRenewable(sent)
     }
     this.failed(sent, error)
   }
 
   /**
    * Handles a rejected renewal. The error is ambiguous: either the locks are lost, or the group or broker does not
-   * allow renewals. The handlers are therefore aborted, but acknowledgements that they make before the lock expires are
-   * still sent.
+   * allow renewals. The handlers therefore continue until their locks expire, and the broker decides whether their
+   * acknowledgements count.
    */
-  notRenewable(sent: readonly Acknowledgement[], error: Error): void {
-    for (const { held } of sent.filter(({ type }) => type === 'renew')) {
-      held.renewalMs = Number.POSITIVE_INFINITY
-      held.abort(error)
-    }
+  notRenewable(sent: readonly Acknowledgement[]): void {
+    for (const { held } of sent.filter(({ type }) => type === 'renew')) held.renewalMs = Number.POSITIVE_INFINITY
     this.retry(sent.filter(({ type }) => type !== 'renew').map((one) => ({ ...one, isSuspect: true })))
   }
 
@@ -129,6 +142,12 @@ export class HeldRecords {
   /** Called when the broker has released the records of the partition with this key (`keyOf`), or of all partitions. */
   loseAll(error: Error, key?: string): void {
     this.#lose(key === undefined ? this.#all() : [...(this.#held.get(key)?.values() ?? [])], error)
+  }
+
+  #queue(held: HeldRecord, type: AcknowledgeType): void {
+    this.acknowledgements.add(held, type)
+    if (held.loss === null) this.#options.onUnsent()
+    else this.#end([held], held.loss)
   }
 
   #all(): HeldRecord[] {

@@ -44,8 +44,8 @@ export class ShareRecord implements ConsumerRecord {
   }
 
   /**
-   * Aborts when the record's lock is lost or cannot be renewed, for example after a restart of the broker. Another
-   * member may then get the record, so a long handler should stop.
+   * Aborts when the record's lock is lost, for example after a restart of the broker, or at the deadline of `close`.
+   * Another member then gets the record, and no acknowledgement of this delivery counts, so a long handler should stop.
    */
   get signal(): AbortSignal {
     return this.#held.signal
@@ -62,8 +62,9 @@ export class ShareRecord implements ConsumerRecord {
   }
 
   /**
-   * Releases the record for redelivery to any member. At the delivery limit, 5 by default, the group archives the
-   * record.
+   * Releases the record for redelivery to any member. At the delivery limit, 5 by default, the record goes to the
+   * group's dead-letter topic. Without such a topic, the last delivery is repeated, except that Apache Kafka archives
+   * the record.
    */
   release(): void {
     this.#records.acknowledge(this.#held, 'release')
@@ -72,6 +73,12 @@ export class ShareRecord implements ConsumerRecord {
   /** Like `release`, but Ottla's brokers do not count the delivery. @internal */
   handBack(): void {
     this.#records.acknowledge(this.#held, this.#records.takesUnprocessed ? 'unprocessed' : 'release')
+  }
+
+  /** Hands the record back, and aborts its signal. @internal */
+  abandon(reason: Error): void {
+    this.handBack()
+    this.#held.abort(reason)
   }
 
   /** Rejects the record as unprocessable. It is not redelivered. */

@@ -143,6 +143,7 @@ test('each decision is stored or reported as failed, a flush says which, and a h
       onRecords: (deliveries) => {
         for (const { held } of deliveries) handled.add(held)
       },
+      onRepeated: () => {},
       onFailed: (records) => {
         for (const held of records) {
           failed.add(held)

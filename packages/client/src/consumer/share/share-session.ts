@@ -41,7 +41,7 @@ export interface Delivery {
   readonly session: ShareSession
 }
 
-export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'> {
+export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed' | 'onRepeated'> {
   readonly client: Client
   readonly nodeId: number
   readonly groupId: string
@@ -116,7 +116,8 @@ export class ShareSession {
     const { connections, ports } = options.client
     this.#lane = connections.newLane('reader')
     this.#due = new WakeableSleep(ports.timers)
-    this.records = new HeldRecords({ clock: ports.clock, onUnsent: () => this.wake(), onFailed: options.onFailed })
+    const { onFailed, onRepeated } = options
+    this.records = new HeldRecords({ clock: ports.clock, onUnsent: () => this.wake(), onFailed, onRepeated })
   }
 
   wake(): void {
@@ -169,6 +170,7 @@ export class ShareSession {
    * Closes the session. Call it after `run` has ended. The broker releases all unacknowledged records to other members.
    */
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    this.records.releaseDue(Number.POSITIVE_INFINITY)
     try {
       while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
       if (this.#epoch > 0) await this.#acknowledge(FINAL_EPOCH, signal)
@@ -220,6 +222,7 @@ export class ShareSession {
       batchSize: Math.max(1, recordsMax),
       shareAcquireMode: RECORD_LIMIT,
       wantsDeliveryCountLimit: true,
+      repeatsLastDelivery: true,
       topics: topicsOf(added, sent),
       forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
     }
@@ -290,7 +293,7 @@ export class ShareSession {
 
   #failed(sent: readonly Acknowledgement[], error: Error): void {
     const isRenewal = sent.some(({ type }) => type === 'renew')
-    if (error instanceof UnsupportedVersionError && isRenewal) return this.records.notRenewable(sent, error)
+    if (error instanceof UnsupportedVersionError && isRenewal) return this.records.notRenewable(sent)
     this.#epoch = 0
     this.#failures++
     this.#options.priorities?.failed(this.#options.nodeId)
@@ -340,6 +343,7 @@ export class ShareSession {
         if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicPartition.topic)
         for (const { offset, deliveryCount, record } of acquiredOffsets(topicPartition, row)) {
           const held = new HeldRecord({ topicPartition, key, offset, lock })
+          held.isRepeatedLast = response.repeatsLastDelivery && deliveryCount >= response.deliveryCountLimit
           const { records } = this
           records.add(held)
           if (typeof record === 'string') records.acknowledge(held, record)

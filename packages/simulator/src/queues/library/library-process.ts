@@ -76,10 +76,9 @@ export class LibraryProcess {
     trial.log(`${this.name} stops gracefully`)
     trial.count('worker stopped')
     this.#stopping.abort()
-    const closed = this.#kafka?.close({ timeoutMs: CLOSE_MS })
+    await this.#kafka?.close({ timeoutMs: CLOSE_MS })
     for (const [{ name }, signal] of this.#running)
-      if (signal?.aborted === false) anomalies.push(`not signalled: ${name} runs on ${this.name}, which is closing`)
-    await closed
+      if (signal?.aborted === false) anomalies.push(`not signalled: ${name} runs on ${this.name}, which has closed`)
     this.#exit()
   }
 
@@ -171,7 +170,9 @@ export class LibraryProcess {
       throw error
     }
     const fails = kind === 'failing' || kind === 'hopeless' || (kind === 'flaky' && attempt === 1)
-    this.#end(run, fails ? 'failed' : 'done')
+    // Nothing counts after an abort, and a failure during a stop is no attempt.
+    const isVoid = job.signal.aborted || (fails && this.#stopping.signal.aborted)
+    this.#end(run, isVoid ? 'interrupted' : fails ? 'failed' : 'done')
     if (fails) throw kind === 'hopeless' ? new UnrecoverableError('Hopeless') : new Error('Failed')
     return name
   }
