@@ -73,7 +73,14 @@ const OTTLA_NAMES: Record<keyof OttlaOptions, boolean> = {
   backoff: true,
   deadLetters: true,
 }
-const RUN_NAMES = { autoCommit: true, autoCommitInterval: true, partitionsConsumedConcurrently: true }
+/** An option of kafkajs with the value false is valid, but the client does not need it. */
+const RUN_NAMES = {
+  autoCommit: true,
+  autoCommitInterval: true,
+  partitionsConsumedConcurrently: true,
+  autoCommitThreshold: false,
+  eachBatchAutoResolve: false,
+}
 
 /** The default number of attempts with a dead-letter topic. */
 const ATTEMPTS = 5
@@ -156,7 +163,7 @@ function warnOfIgnored(of: string, options: OttlaTransportOptions | undefined): 
     ottla: OTTLA_NAMES,
     run: RUN_NAMES,
     subscribe: { fromBeginning: true },
-    send: { acks: true, compression: true },
+    send: { acks: true, compression: true, timeout: false },
   }
   for (const [name, known] of Object.entries(parts))
     warnOfUnknown(null, `"${name}" of ${of}`, { options: options?.[name as keyof typeof parts], known })

@@ -13,7 +13,7 @@ import {
 import type { OffsetSource, PendingCommit } from '../consumer/group/pending-commit.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { UsageError } from '../errors.ts'
-import { NO_OPTIONS, type Reporter, warnOfUnknown } from '../ignored-options.ts'
+import { type Reporter, warnOfUnknown } from '../ignored-options.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import { type NewRecord, notAnArray, type ProducerRecord } from './producer-record.ts'
 
@@ -196,8 +196,12 @@ export class Transaction {
     for (const input of this.#inputs) input.rewind()
   }
 
+  /** A typed topic passes on the options of `producer.send`, which do not apply here. */
   #warnOfOptions(options: unknown): void {
-    warnOfUnknown(this.#host.client ?? null, 'A send in a transaction', { options, known: NO_OPTIONS })
+    warnOfUnknown(this.#host.client ?? null, 'A send in a transaction', {
+      options,
+      known: { signal: false, timeoutMs: false },
+    })
   }
 
   #take<T>(topic: string, records: readonly NewRecord[], report: Report<T>): Promise<T> {

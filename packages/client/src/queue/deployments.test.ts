@@ -75,7 +75,7 @@ scenario('a job that the broker rejects does not hold back the other schedules',
 })
 
 scenario('a job whose result is rejected runs once, and its caller learns why', async (fixture) => {
-  const results: Record<string, unknown> = { nan: { mean: Number.NaN }, bigint: 1n, large: 'x'.repeat(1_100_000) }
+  const results: Record<string, unknown> = { nan: { mean: Number.NaN }, set: new Set(), large: 'x'.repeat(1_100_000) }
   const queue = fixture.open().queue('mails', { ...TEXT, result: formats.json() })
   const runs: string[] = []
   void queue.work(({ value }) => results[runs[runs.push(value) - 1]!])

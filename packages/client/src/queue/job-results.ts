@@ -12,6 +12,7 @@ import type { Client } from '../client.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { JobFailedError } from '../errors.ts'
+import { parseJson } from '../exact-json.ts'
 import { listOffsets } from '../offsets.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { retryRequest } from '../retry.ts'
@@ -116,7 +117,7 @@ export class JobResults {
         changed.catch(() => {})
         const { report, record } = await retryRequest(client, () => this.#lookUp(key, signal), retries)
         if (report?.isCompleted) return record!
-        if (report !== seen && record !== null) onProgress?.(JSON.parse(String(record.value)))
+        if (report !== seen && record !== null) onProgress?.(parseJson(String(record.value)))
         seen = report
         await changed
       }

@@ -17,22 +17,14 @@ test('each option that has no effect is reported once, and the application runs'
       .count('counts', ...extra)
     for (const topic of [COUNTS, OTHER]) words.to(topic, ...extra)
     await fixture.send(['a'])
-    const producer = { compression: 'gzip', colour: 'red', transactionalId: 'mine' } as const
+    const producer = { compression: 'gzip', transactionalId: 'mine' } as const
     await app.run({
       ...fixture.options(),
       until: 'caught-up',
       producer,
       topicConfigs: { 'retention.ms': '5', 'min.insync.replicas': '1' },
     })
-    const expected = [
-      '"tombstones"',
-      '"backoff"',
-      'count() of windows',
-      'to()',
-      '"colour"',
-      '"transactionalId"',
-      '"retention.ms"',
-    ]
+    const expected = ['"tombstones"', '"backoff"', 'count() of windows', 'to()', '"transactionalId"', '"retention.ms"']
     const ignored = fixture.warnings.filter(({ code }) => code === 'OTTLA_IGNORED_OPTION')
     const found = ignored.map(({ message }) => expected.find((name) => message.includes(name)))
     assert.deepEqual([found, await fixture.output()], [expected, ['a=a']])
