@@ -15,7 +15,7 @@ export function addGateway(program: Command, run: Runner): void {
     .option('--read <topic>', 'allow reading and following this topic', collect)
     .option('--write <topic>', 'allow writing to this topic', collect)
     .option('--work <queue>', 'allow taking and acknowledging the jobs of this queue', collect)
-    .option('--subject <name>', 'name the holder, who then has their own idempotency keys')
+    .option('--subject <name>', 'name the holder, whose idempotency keys then outlast this token')
     .option('--expires-in <duration>', "the token's lifetime in ISO 8601, such as PT15M or P30D", 'PT1H')
     .option('--config-file <file>', "a properties file with gateway.jwt.secret, such as the broker's")
     .addHelpText('after', HELP)

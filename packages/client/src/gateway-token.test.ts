@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
-import { type GatewayGrant, gatewayToken, holderOf, isJwt, permits, verifyGatewayToken } from './gateway-token.ts'
+import { type GatewayGrant, gatewayToken, isJwt, permits, verifyGatewayToken } from './gateway-token.ts'
 
 const secret = 's'.repeat(32)
 const CLAIMS = { aud: 'ottla-gateway', exp: 100, scope: 'read:a' }
@@ -22,7 +22,7 @@ test('a token permits exactly the named operations and names', () => {
       .map((name) => `${operation} ${name}`),
   )
   assert.deepEqual(permitted, ['read orders', 'read user-7.a', 'work mails'])
-  assert.equal(permits({ scope: ['*', 'r*'], expiresMs: 0 }, ['read', 'orders']), false)
+  assert.equal(permits({ scope: ['*', 'r*'] }, ['read', 'orders']), false)
 })
 
 test('accepts a token of another library until it expires', () => {
@@ -30,7 +30,7 @@ test('accepts a token of another library until it expires', () => {
   assert.deepEqual(verifyGatewayToken(token, { secret, nowMs: 99_999 }), {
     scope: ['read:a'],
     expiresMs: 100_000,
-    subject: 'ann',
+    holder: 'sub ann',
   })
   assert.deepEqual(verifyGatewayToken(token, { secret, nowMs: 100_000 }), { problem: 'has expired' })
 })
@@ -77,8 +77,8 @@ for (const [entry, permitted, denied] of [
 }
 
 const NOW_SECONDS = 1_700_000_000
-const VALID = { ...CLAIMS, nbf: NOW_SECONDS, exp: NOW_SECONDS + 60, scope: 'read:a work:b' }
-const GRANT = { scope: ['read:a', 'work:b'], expiresMs: (NOW_SECONDS + 60) * 1000 }
+const VALID = { ...CLAIMS, nbf: NOW_SECONDS, exp: NOW_SECONDS + 60, scope: 'read:a work:b', sub: 'ann' }
+const GRANT = { scope: ['read:a', 'work:b'], holder: 'sub ann', expiresMs: (NOW_SECONDS + 60) * 1000 }
 const UNSIGNED = 'is not signed with HS256 and gateway.jwt.secret'
 const INCOMPLETE = 'lacks the claim "exp" or "scope"'
 const unreadable = `${signed(VALID).split('.')[0]}.AAAA`
@@ -109,18 +109,26 @@ for (const [rule, token, afterMs, problem] of [
   })
 }
 
-for (const [claims, holder] of [
-  [{ sub: 'ann' }, 'sub ann'],
-  [{ sub: 0 }, 'sub 0'],
-  [{ sub: '' }, 'scope read:a'],
-  [{ sub: { id: 1 } }, 'scope read:a'],
-  [{ scope: 'work:b read:a work:b' }, 'scope read:a work:b'],
+const holderOf = (token: string): string => (verifyGatewayToken(token, { secret, nowMs: 0 }) as GatewayGrant).holder
+
+for (const [sub, isNamed] of [
+  ['ann', true],
+  [0, true],
+  [undefined, false],
+  ['', false],
+  [{ id: 1 }, false],
 ] as const) {
-  test(`the holder of a token with ${JSON.stringify(claims)} is "${holder}"`, () => {
-    const grant = verifyGatewayToken(signed({ ...CLAIMS, ...claims }), { secret, nowMs: 0 })
-    assert.equal(holderOf(grant as GatewayGrant), holder)
+  test(`two tokens with the subject ${JSON.stringify(sub)} have ${isNamed ? 'one holder' : 'two holders'}`, () => {
+    const [first, again, renewed] = [100, 100, 200].map((exp) => holderOf(signed({ ...CLAIMS, sub, exp })))
+    assert.deepEqual([first === again, first === renewed], [true, isNamed])
   })
 }
+
+test('tokens that are issued together, with equal permissions and no subject, have different holders', (t) => {
+  t.mock.method(systemClock, 'wallMs', () => 0)
+  const issue = () => gatewayToken({ secret, expiresInMs: 60_000, write: ['votes'] })
+  assert.notEqual(holderOf(issue()), holderOf(issue()))
+})
 
 test('a JWT has three parts, of which the last may be empty', () => {
   assert.deepEqual(['ab.cd.ef', 'ab.cd.', 'ab.cd', '.cd.ef', 'a b.cd.ef'].filter(isJwt), ['ab.cd.ef', 'ab.cd.'])
@@ -128,9 +136,9 @@ test('a JWT has three parts, of which the last may be empty', () => {
 
 test('an issued token has the documented claims, and its lifetime is rounded up to whole seconds', (t) => {
   t.mock.method(systemClock, 'wallMs', () => NOW_SECONDS * 1000 + 600)
-  const token = gatewayToken({ secret, expiresInMs: 59_500, read: ['a'], write: ['*'], work: ['b.*'] })
+  const token = gatewayToken({ secret, expiresInMs: 59_500, read: ['a'], write: ['*'], work: ['b.*'], subject: 'ann' })
   const claims = { aud: 'ottla-gateway', iat: NOW_SECONDS, exp: NOW_SECONDS + 61, scope: 'read:a write:* work:b.*' }
-  assert.equal(token, signed(claims, { alg: 'HS256', typ: 'JWT' }))
+  assert.equal(token, signed({ ...claims, sub: 'ann' }, { alg: 'HS256', typ: 'JWT' }))
 })
 
 for (const change of [

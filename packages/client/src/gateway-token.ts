@@ -8,7 +8,8 @@
  * application with the same secret from being accepted.
  */
 
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
+import { randomUuid, systemRandom } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import { warnOfUnknown } from './ignored-options.ts'
 
@@ -34,8 +35,8 @@ export interface GatewayTokenOptions {
   /** The queues whose jobs the holder may take and acknowledge. */
   readonly work?: readonly string[]
   /**
-   * Names the holder, such as a user's id. Each holder has its own idempotency keys. Default: tokens with equal
-   * permissions share them.
+   * Names the holder, such as a user's id. The holder's idempotency keys then outlast a renewal of the token. Default:
+   * each token has its own.
    */
   readonly subject?: string
 }
@@ -46,8 +47,8 @@ export interface GatewayGrant {
   readonly scope: readonly string[]
   /** In ms since the Unix epoch. */
   readonly expiresMs: number
-  /** The claim `sub`, which names the holder. */
-  readonly subject?: string
+  /** Identifies the holder: by the claim `sub`, so that a renewed token has the same one, or else by the token's hash. */
+  readonly holder: string
 }
 
 /**
@@ -71,7 +72,14 @@ export function gatewayToken(options: GatewayTokenOptions): string {
   const times = { iat: Math.floor(nowMs / 1000), exp: Math.ceil((nowMs + expiresInMs) / 1000) }
   const signed = [
     { alg: 'HS256', typ: 'JWT' },
-    { aud: AUDIENCE, ...times, scope: scope.join(' '), sub: subject },
+    // Without an id, two holders whose tokens are issued in the same second would get the same one.
+    {
+      aud: AUDIENCE,
+      ...times,
+      scope: scope.join(' '),
+      sub: subject,
+      jti: subject === undefined ? randomUuid(systemRandom) : undefined,
+    },
   ]
     .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
     .join('.')
@@ -113,18 +121,14 @@ export function verifyGatewayToken(
   if (typeof nbf !== 'number' || nowMs < nbf * 1000) return { problem: 'is not valid yet' }
   // The claim should be a string, but some libraries pass a numeric user id through.
   const isNamed = (typeof sub === 'string' && sub !== '') || typeof sub === 'number'
-  return { scope: scope.split(' '), expiresMs: exp * 1000, ...(isNamed && { subject: `${sub}` }) }
+  const holder = isNamed ? `sub ${sub}` : `token ${createHash('sha256').update(token).digest('base64url')}`
+  return { scope: scope.split(' '), expiresMs: exp * 1000, holder }
 }
 
-/**
- * Identifies the holder of a token, so that a renewed token has the same holder: by its subject, or else by what it
- * permits.
- */
-export function holderOf({ subject, scope }: GatewayGrant): string {
-  return subject === undefined ? `scope ${[...new Set(scope)].sort().join(' ')}` : `sub ${subject}`
-}
-
-export function permits({ scope }: GatewayGrant, [operation, name]: readonly [GatewayOperation, string]): boolean {
+export function permits(
+  { scope }: Pick<GatewayGrant, 'scope'>,
+  [operation, name]: readonly [GatewayOperation, string],
+): boolean {
   const wanted = `${operation}:${name}`
   const matches = (entry: string): boolean =>
     entry === wanted || (entry.endsWith('*') && entry.includes(':') && wanted.startsWith(entry.slice(0, -1)))

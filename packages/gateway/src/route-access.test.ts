@@ -24,7 +24,7 @@ for (const [rule, settings, scope, expected] of [
     const check = accessCheck({ text, boolean: (name) => text(name) === 'true' })
     const allowed = ROUTES.flatMap(([name, route]) => {
       try {
-        check(route, { name: 'orders', grant: scope && { scope, expiresMs: Infinity } })
+        check(route, { name: 'orders', grant: scope && { scope, expiresMs: Infinity, holder: 'sub ann' } })
         return [name]
       } catch (error) {
         assert.ok(error instanceof HttpError && error.status === 403)

@@ -1,7 +1,6 @@
 /** The gateway service, which exposes records and job queues over HTTP. See README.md for the design. */
 import { httpRequest } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
-import { holderOf } from '@ottla/client/gateway-token'
 import { fieldsIn, Masks } from '@ottla/insight/records'
 import { type Caller, HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { CallerSchemas, type RegistryAccess } from './caller-schemas.ts'
@@ -64,7 +63,7 @@ function addRoutes(
         client,
         retainClient,
         user,
-        holder: grant && holderOf(grant),
+        holder: grant?.holder ?? null,
         beginChanges: env.beginChanges,
         signal,
         schemas: schemasOf(client, env),

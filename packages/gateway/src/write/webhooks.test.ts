@@ -23,7 +23,7 @@ function bearer(claims: object): { authorization: string } {
 const headerOf = ({ headers }: { headers: { key: string; value: string }[] }, name: string) =>
   headers.find(({ key }) => key === name)?.value
 
-test('an idempotency key belongs to the subject of a token, or else to its scope', async () => {
+test('an idempotency key belongs to the subject of a token, or else to that token', async () => {
   await using fixture = await gatewayFixture({ settings: { 'jwt.secret': SECRET } })
   const rows: [claims: object, offset: number][] = [
     [{ sub: 'ann' }, 0],
@@ -32,8 +32,9 @@ test('an idempotency key belongs to the subject of a token, or else to its scope
     [{ sub: 17 }, 2],
     [{}, 3],
     [{ scope: 'write:t read:a' }, 4],
-    [{ scope: 'read:a write:t', exp: 2 ** 34 }, 4],
-    [{ sub: 'write:t' }, 5],
+    [{ scope: 'write:t read:a', exp: 2 ** 34 }, 5],
+    [{ scope: 'write:t read:a', exp: 2 ** 34 }, 5],
+    [{ sub: 'write:t' }, 6],
   ]
   for (const [claims, offset] of rows) {
     const headers = { ...bearer(claims), 'idempotency-key': 'order-1' }
