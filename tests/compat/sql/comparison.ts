@@ -65,7 +65,7 @@ export async function compare(
   await duckdb.run(`set TimeZone = 'UTC';
     create view ORDERS as select *, 'c' || customer as _key, make_timestamptz((${START_MS} + 10 * id) * 1000) as _timestamp,
       id % ${PARTITIONS} as _partition, id // ${PARTITIONS} as _offset from read_ndjson('${file}');
-    create view LATEST as select max(id) as id, arg_max(total, id) as total from ORDERS group by _partition, _key`)
+    create view LATEST as select max(id) as id, arg_max(total, id) as total from ORDERS group by _key`)
   const seconds: Comparison['seconds'] = {}
   const expected = new Map<string, string>()
   for (const [name, query] of Object.entries(QUERIES)) {

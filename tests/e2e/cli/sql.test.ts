@@ -275,6 +275,7 @@ test('numbers in strings are ordered only if their text has the same order, or i
   const answers = {
     'select max(seats::int) from planes': '450',
     'select max(seats::varchar) from planes': '95',
+    'select min(cast(seats as text)) from planes': '450',
     'select max(try_cast(delay as int)) from planes': '8',
     'select max(zip) from planes': '80331',
     'select max(title) from planes': 'Heat',

@@ -18,6 +18,7 @@ export interface Comparison {
 type PlanNode = Readonly<Record<string, unknown>>
 
 const SORT: Comparison = { isOrder: true, others: [] }
+const TEXT_CAST = /^(: : (varchar|text|string)|as (varchar|text|string) \))$/i
 const ORDER_OPERATOR = /^COMPARE_(LESSTHAN|GREATERTHAN|(NOT_)?BETWEEN)/
 /** These functions order the values of their first argument, and those of the next pattern by their second. */
 const ORDERS_FIRST = /^(min|max|median|quantile(_disc)?|(list|array)_(reverse_)?sort|(list_|array_)?grade_up)$/
@@ -29,8 +30,8 @@ export async function plannedComparisons(
   { sql, tokens }: { readonly sql: string; readonly tokens: readonly Token[] },
 ): Promise<Comparison[] | null> {
   // A cast to text asks for the order of text, but keeps the collation. A detour removes it.
-  const casts = tokens.filter((_, i) => /^::(varchar|text|string)$/i.test(textOf(tokens.slice(i, i + 3), '')))
-  const probe = casts.reduceRight((text, { start }) => `${text.slice(0, start)}::blob${text.slice(start)}`, sql)
+  const casts = tokens.filter((_, i) => TEXT_CAST.test(textOf(tokens.slice(i, i + 3), ' ')))
+  const probe = casts.reduceRight((text, { start }) => `${text.slice(0, start)}::blob ${text.slice(start)}`, sql)
   const [row] = await database.rows(`select json_serialize_plan(${literal(probe)}, skip_null := true)`)
   const { plans } = JSON.parse(String(row![0]))
   return plans === undefined ? null : nodesIn(plans).flatMap(comparisonsOf)
