@@ -141,6 +141,19 @@ test("a producer's second batch does not overtake its rejected first batch", asy
   assert.deepEqual(results, ['NOT_LEADER_OR_FOLLOWER', 2, 3])
 })
 
+test('a batch behind a rejected one is not called out of order, unless it was sent after the rejection', async () => {
+  const { parts, rejectedBatches, append } = await leading()
+  const from = (baseSequence: number) => ({ ...OF_7, baseSequence })
+  append(from(0))
+  assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+  rejectedBatches.add({ ...sentOf(from(1))!, idleTime: { totalMs: (nowMs) => nowMs } }, 'NOT_ENOUGH_REPLICAS')
+  assert.equal(summary(append(from(2))), 'NOT_LEADER_OR_FOLLOWER')
+  assert.equal(summary(append({ ...from(2), producerEpoch: 4 })), 'INVALID_PRODUCER_EPOCH')
+  parts.time.advance(3001)
+  assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+  assert.deepEqual([summary(append(from(1))), summary(append(from(2)))], [3, 4])
+})
+
 /** Producer 7 has epoch 5, and its last marker came from coordinator epoch 3. */
 const MARKERS: [rule: string, isOpen: boolean, Partial<TransactionMarker>, ErrorName | null][] = [
   ['of the current epoch ends the transaction', true, {}, null],

@@ -151,7 +151,11 @@ export class LeaderAppends {
     }
     // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction
     // verification, then sequence validation.
-    if (sequence.kind === 'error') return rejectBatch(sequence.error)
+    if (sequence.kind === 'error') {
+      const isOutOfOrder = sequence.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+      const heldBack = isOutOfOrder ? this.#ports.rejectedBatches.holdBack(batch, at, this.#partition) : null
+      return heldBack ?? rejectBatch(sequence.error)
+    }
     if (overtaking !== null) return overtaking
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })

@@ -140,18 +140,25 @@ export class RejectedBatches {
    * rejection then.
    */
   admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
-    const { topicId, topicName, index, log } = partition
     this.#removeExpired()
     if (this.#earliest.size === 0) return null
-    const producerId = batchProducerId(batch, at)
-    const sent = { epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
-    const keys = [topicId, topicName].map((topic) => keyOf({ topic, index, producerId }))
-    const isOvertaking = keys.flatMap((key) => this.#find(key) ?? []).some((one) => this.#blocks(one, sent))
     // If the log has batches of the producer, its own sequence check has established the order.
-    if (isOvertaking && !log.producers.remembersBatchesOf(producerId))
-      return rejectBatch('NOT_LEADER_OR_FOLLOWER', OVERTAKES)
-    for (const key of keys) if (sent.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
+    const heldBack = this.holdBack(batch, at, partition)
+    if (heldBack !== null && !partition.log.producers.remembersBatchesOf(batchProducerId(batch, at))) return heldBack
+    const epoch = batchProducerEpoch(batch, at)
+    for (const key of keysOf(batch, at, partition))
+      if (epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
     return null
+  }
+
+  /**
+   * Returns the rejection of a batch that was in flight behind a rejected one, and otherwise null. It also replaces
+   * OUT_OF_ORDER_SEQUENCE_NUMBER, which is fatal for a retry of librdkafka before 2.3.
+   */
+  holdBack(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
+    const sent = { epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
+    const earlier = keysOf(batch, at, partition).flatMap((key) => this.#find(key) ?? [])
+    return earlier.some((one) => this.#blocks(one, sent)) ? rejectBatch('NOT_LEADER_OR_FOLLOWER', OVERTAKES) : null
   }
 
   /**
@@ -201,4 +208,10 @@ function isRetried({ recordCount }: SentBatch, error: ErrorName): boolean {
 
 function keyOf({ topic, index, producerId }: Pick<SentBatch, 'topic' | 'index' | 'producerId'>): string {
   return `${producerId} ${index} ${topic}`
+}
+
+/** A request names its topic by id or by name. */
+function keysOf(batch: Buffer, at: number, { topicId, topicName, index }: OrderedPartition): string[] {
+  const producerId = batchProducerId(batch, at)
+  return [topicId, topicName].map((topic) => keyOf({ topic, index, producerId }))
 }
