@@ -27,7 +27,6 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('audit.enable', 'false'),
   long('audit.retention.ms', '7776000000', { valid: { min: 3_600_000, also: [-1] } }),
   string('audit.topic.name', '__audit_log', { valid: { nonNull: true, nonEmpty: true } }),
-  boolean('auto.min.insync.replicas.enable', 'false'),
   // These settings configure the continuous balancer of `ottla start`.
   long('balancer.broker.failure.ms', '900000', { update: 'cluster-wide', min: 0, level: 1 }),
   long('balancer.disk.failure.ms', '-1', { update: 'cluster-wide', min: -1, level: 1 }),

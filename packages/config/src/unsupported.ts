@@ -99,6 +99,9 @@ const REMOVED: ReadonlySet<string> = new Set([
   ...['log.message.timestamp.difference.max.ms', 'offsets.commit.required.acks', 'reserved.broker.max.id'],
 ])
 
+/** A setting of earlier releases, whose effect is the default. A file that still has it must not stop a broker. */
+const OBSOLETE = 'auto.min.insync.replicas.enable'
+
 function isRemoved(key: string): boolean {
   return REMOVED.has(key) || /^(zookeeper|password\.encoder)\../.test(key)
 }
@@ -121,6 +124,7 @@ const OAUTH_SERVED =
 /** Returns why the setting is ignored with this value, or null if it takes effect. */
 export function reasonIgnored(key: string, value: string): string | null {
   if (isRemoved(key)) return 'Kafka has removed this setting'
+  if (key === OBSOLETE) return 'every new topic with three replicas gets min.insync.replicas=2'
   const [, ofListener] = /^listener\.name\..+?\.(ssl\..+)$/.exec(key) ?? []
   if (SASL_SERVED.test(key) || OAUTH_SERVED.test(key) || CONNECTIONS_SERVED.test(key)) return null
   if (KERBEROS_SERVED.test(key)) return null
@@ -161,7 +165,11 @@ export function reasonGroupSettingIgnored(key: string, value: string): string | 
  * listener prefix, or it was removed from Kafka.
  */
 export function isUnlistedKafkaSetting(key: string): boolean {
-  return isRemoved(key) || /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)
+  return (
+    isRemoved(key) ||
+    key === OBSOLETE ||
+    /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)
+  )
 }
 
 const JAVA_CLASS =

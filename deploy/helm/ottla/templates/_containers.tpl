@@ -69,11 +69,6 @@ that a new pod restarts no other. Takes the root context, the source of POD_NAME
 - name: OTTLA_COMMAND_CONFIG
   value: /mnt/shared/config/command.properties
 {{- end }}
-{{- if and (ge (int $v.brokers) 3) (eq (include "ottla.minInSync" $root) "1") }}
-{{- /* An older image ignores an unknown variable, but would reject an unknown setting. */}}
-- name: KAFKA_AUTO_MIN_INSYNC_REPLICAS_ENABLE
-  value: 'true'
-{{- end }}
 {{- with ($v.postgresql).urlSecret }}
 - name: METADATA_STORE
   valueFrom:

@@ -68,24 +68,20 @@ test('brokers on the same machine are counted once for the default replication f
   )
 })
 
-test('auto.min.insync.replicas.enable gives three replicas a minimum of 2, wherever the factor comes from', () => {
-  const settings = { 'auto.min.insync.replicas.enable': 'true', 'default.replication.factor': '3' }
-  assert.deepEqual(created(THREE, { settings }), [3, '2'])
-  assert.deepEqual(created(THREE, { settings, command: { replicationFactor: 3 } }), [3, '2'])
-  assert.deepEqual(created(THREE, { settings, command: { replicationFactor: 2 } }), [2, undefined])
-  assert.deepEqual(created(THREE, { settings: { ...settings, 'min.insync.replicas': '1' } }), [3, undefined])
+test('three replicas get a minimum of 2, wherever the factor comes from', () => {
+  assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '3' } }), [3, '2'])
+  assert.deepEqual(created(THREE, { command: { replicationFactor: 3 } }), [3, '2'])
+  assert.deepEqual(created(THREE, { command: { replicationFactor: 2 } }), [2, undefined])
+  const assignments = [{ index: 0, replicas: [1, 2, 3] }]
+  assert.deepEqual(created(THREE, { command: { partitionCount: -1, assignments } }), [3, '2'])
 })
 
 test('an explicitly configured value takes precedence over the computed default', () => {
   assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '1' } }), [1, undefined])
-  assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '3' } }), [3, undefined])
   assert.deepEqual(created(THREE, { settings: { 'min.insync.replicas': '1' } }), [3, undefined])
   assert.deepEqual(created(THREE, { command: { replicationFactor: 1 } }), [1, undefined])
-  assert.deepEqual(created(THREE, { command: { replicationFactor: 3 } }), [3, undefined])
   const configs = [{ name: 'min.insync.replicas', value: '1' }]
   assert.deepEqual(created(THREE, { command: { configs } }), [3, '1'])
-  const assignments = [{ index: 0, replicas: [1, 2, 3] }]
-  assert.deepEqual(created(THREE, { command: { partitionCount: -1, assignments } }), [3, undefined])
 })
 
 test('a topic that is created while a machine is restarting gets the full replication factor', () => {

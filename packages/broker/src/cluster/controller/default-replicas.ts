@@ -1,10 +1,9 @@
 /**
- * Pure functions that choose the replication factor of a new topic and the matching `min.insync.replicas`, if neither
- * the request nor `default.replication.factor` specifies a replication factor.
+ * Pure functions that choose the replication factor of a new topic, and the matching `min.insync.replicas`.
  *
- * Such a topic gets one replica per machine, up to three, so that no records are lost if one machine fails. Kafka's
- * default is one replica. Replicas on the same machine fail together, so several brokers on one machine are counted as
- * one.
+ * If neither the request nor `default.replication.factor` specifies a factor, a topic gets one replica per machine, up
+ * to three, so that no records are lost if one machine fails. Kafka's default is one replica. Replicas on the same
+ * machine fail together, so several brokers on one machine are counted as one.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -22,19 +21,12 @@ export function defaultReplicas(image: MetadataImage, config: BrokerConfig): num
 }
 
 /**
- * Returns the defaults of a topic with the default replication factor. Three replicas get `min.insync.replicas=2`,
- * because otherwise the last in-sync replica could hold the only copy of a record that was acknowledged with
- * `acks=all`. The value is stored with the topic, so that other topics are not affected. With
- * `auto.min.insync.replicas.enable`, this also applies if the factor was specified.
+ * Returns the defaults of a new topic. Three or more replicas get `min.insync.replicas=2`, because otherwise the last
+ * in-sync replica could hold the only copy of a record that was acknowledged with `acks=all`. The value is stored with
+ * the topic, so that other topics are not affected.
  */
-export function replicationDefaults(
-  config: BrokerConfig,
-  replicas: number,
-  { isChosen = false } = {},
-): ReadonlyMap<string, string> {
-  const isFactorGiven = isChosen || config.isSet(REPLICATION_FACTOR)
-  const isGiven = config.isSet(MIN_IN_SYNC) || (isFactorGiven && !config.boolean('auto.min.insync.replicas.enable'))
-  return new Map(isGiven || replicas < REPLICAS_MAX ? [] : [[MIN_IN_SYNC, '2']])
+export function replicationDefaults(config: BrokerConfig, replicas: number): ReadonlyMap<string, string> {
+  return new Map(config.isSet(MIN_IN_SYNC) || replicas < REPLICAS_MAX ? [] : [[MIN_IN_SYNC, '2']])
 }
 
 /**

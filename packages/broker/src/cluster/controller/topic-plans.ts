@@ -125,8 +125,7 @@ function planCreateTopic(
   const isManual = command.assignments.length > 0
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length
-  const isChosen = isManual || command.replicationFactor !== -1
-  const ofReplicas = replicationDefaults(context.config, replicationFactor, { isChosen })
+  const ofReplicas = replicationDefaults(context.config, replicationFactor)
   const defaults = storedDefaults(configs, new Map([...ofReplicas, ...requested]))
   const { topicId: id, leaderEpoch } = attachment ?? { topicId: context.newTopicId(), leaderEpoch: 0 }
   const rules = electionRules(image, context.config)({ id, configs, defaults })
