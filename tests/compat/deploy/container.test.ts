@@ -341,3 +341,25 @@ test("another image's data directory is used, unless the image's own has data", 
   writeFileSync(`${own}/meta.properties`, 'node.id=1\n')
   assert.equal(await start('/a', { KAFKA_CFG_LOG_DIRS: '/a' }), own, 'Release 0.6.0 ignored both variables')
 })
+
+test('no data directory is begun outside the volumes, whichever setting names it', async () => {
+  using directory = container()
+  const { env } = instead(directory, 'echo "$KAFKA_LOG_DIRS"')
+  const [own, layer, disk] = [directory.of('own'), directory.of('layer'), directory.of('a disk')]
+  for (const path of [own, layer]) mkdirSync(path)
+  const start = async (variables: object, points = [own, disk]): Promise<string> => {
+    const lines = points.map((point) => `1 1 8:1 / ${point.replace(' ', '\\040')} rw - ext4 /dev/sda1 rw`)
+    const places = { OTTLA_VOLUME: own, OTTLA_MOUNTS: directory.write('mounts', lines) }
+    return String((await run(SCRIPT, [], { env: { ...env, ...places, ...variables } })).output).trim()
+  }
+  assert.equal(await start({ KAFKA_LOG_DIRS: layer }), own)
+  assert.equal(await start({ KAFKA_LOG_DIR: layer }), own)
+  assert.equal(await start({ OTTLA_CONFIG: directory.write('named.properties', [`log.dirs=${layer}`]) }), own)
+  assert.equal(await start({ KAFKA_LOG_DIRS: `${layer}, ${disk}/a` }), `${disk}/a`)
+  assert.equal(await start({ KAFKA_LOG_DIRS: layer }, []), layer, 'There is no better place')
+  writeFileSync(`${own}/meta.properties`, 'node.id=1\n')
+  assert.equal(await start({ KAFKA_LOG_DIRS: layer }), own)
+  assert.equal(await start({ KAFKA_LOG_DIRS: disk }), disk)
+  writeFileSync(`${layer}/meta.properties`, 'node.id=1\n')
+  assert.equal(await start({ KAFKA_LOG_DIRS: layer }), layer)
+})
