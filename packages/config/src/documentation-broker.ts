@@ -24,8 +24,6 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Enables ACLs when set to org.apache.kafka.metadata.authorizer.StandardAuthorizer. Any other class is rejected.',
   'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
   'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
-  'auto.min.insync.replicas.enable':
-    'Whether a new topic with three or more replicas gets min.insync.replicas=2 as its own default even if its replication factor was specified. It has no effect if the brokers set min.insync.replicas.',
   'balancer.broker.failure.ms': 'How long a broker must be gone before the balancer recreates its replicas on others.',
   'balancer.disk.failure.ms':
     'How long a replica must be offline on a running broker, as on a failed disk, before the balancer recreates it on another. -1 means never.',
@@ -198,7 +196,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'offsets.commit.timeout.ms': 'How long the group coordinator waits for a write to be committed.',
   'offsets.retention.check.interval.ms': 'How often expired offsets are removed.',
   'offsets.retention.minutes':
-    'A committed offset expires when it is this old, and its group has been empty for as long or does not subscribe to its topic.',
+    'If set, a committed offset expires when it is this old, and its group has been empty for as long or does not subscribe to its topic. Otherwise a stopped group keeps its offsets while memory allows, and only leaves the metrics after this time.',
   'offsets.topic.compression.codec': 'The compression of __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.',
   'offsets.topic.num.partitions':
     'The number of partitions of __consumer_offsets. Do not change it once the topic exists.',

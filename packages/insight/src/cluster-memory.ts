@@ -177,9 +177,14 @@ class KnownGroups {
     return [...this.#groups.values()]
   }
 
-  /** Refreshes the list of groups. Their statistics are retained. */
+  /** Refreshes the list of groups, and retains their statistics. A dormant group is omitted, because it is no problem. */
   async list(client: Client, options: { signal?: AbortSignal } = {}): Promise<void> {
-    const listed = new Map((await withoutStats(client, options)).map((group) => [group.name, group]))
+    const [all, dormant] = await Promise.all([
+      withoutStats(client, options),
+      withoutStats(client, { ...options, states: ['Dormant'] }),
+    ])
+    const listed = new Map(all.map((group) => [group.name, group]))
+    for (const { name } of dormant) listed.delete(name)
     const isNew = ({ name }: GroupSummary): boolean => !this.#groups.has(name)
     const known = this.all.flatMap((group) => {
       const now = listed.get(group.name)

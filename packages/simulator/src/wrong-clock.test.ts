@@ -84,6 +84,7 @@ test('a sole broker keeps everything for an hour after a jump, also across a res
   const settings = {
     'log.cleaner.backoff.ms': '500',
     'offsets.retention.check.interval.ms': '1000',
+    'offsets.retention.minutes': '10080',
     'transaction.remove.expired.transaction.cleanup.interval.ms': '1000',
     'offsets.topic.replication.factor': '1',
     'transaction.state.log.replication.factor': '1',
@@ -141,7 +142,11 @@ for (const [what, configs] of [
 ] as const) {
   for (const replicas of [[3, 1, 2], [1]]) {
     test(`a leader among ${replicas.length} that is eight days behind, also across a restart, loses no ${what} or offsets`, async () => {
-      const settings = { 'offsets.retention.check.interval.ms': '1000', 'offsets.topic.num.partitions': '3' }
+      const settings = {
+        'offsets.retention.check.interval.ms': '1000',
+        'offsets.retention.minutes': '10080',
+        'offsets.topic.num.partitions': '3',
+      }
       await using w = await tieredFixture({ checksClocks: true, brokers: replicas.length, replicas, configs, settings })
       const { cluster, client } = w
       const [id, groups] = [replicas[0]!, ['a', 'b', 'c']]

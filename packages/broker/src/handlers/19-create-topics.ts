@@ -91,7 +91,7 @@ function reply(
   if (!context.authorize('describeConfigs', 'topic', name)) {
     return { ...created, topicConfigErrorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), configs: [] }
   }
-  const configs = topicEntries(outcome, parts.config()).map(({ key, value, source, readOnly }) => ({
+  const configs = topicEntries({ ...outcome, name }, parts.config()).map(({ key, value, source, readOnly }) => ({
     name: key.name,
     value,
     readOnly,

@@ -39,7 +39,10 @@ async function listed({ client, memory }: GroupAccess): Promise<GroupSummary[]> 
 }
 
 /** Lists all groups that the caller is authorized to describe, with name and state only. */
-export async function withoutStats(client: Client, options: { signal?: AbortSignal } = {}): Promise<GroupSummary[]> {
+export async function withoutStats(
+  client: Client,
+  options: { signal?: AbortSignal; states?: readonly string[] } = {},
+): Promise<GroupSummary[]> {
   const groups = await listGroups(client, { timeoutMs: RESPONSE_MS_MAX, ...options })
   return groups.map(({ groupId: name, state, type }) => {
     const protocol = PROTOCOLS.find((known) => known === type) ?? 'other'

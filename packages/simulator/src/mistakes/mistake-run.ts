@@ -42,6 +42,8 @@ const FREQUENT_TASKS = {
   'log.initial.task.delay.ms': '500',
   'log.retention.check.interval.ms': '500',
   'offsets.retention.check.interval.ms': '500',
+  // Without this setting, a wrong clock could not make offsets expire.
+  'offsets.retention.minutes': '10080',
   // A restarted broker soon leads again, so it is a leader while the mistake lasts.
   'leader.imbalance.check.interval.seconds': '1',
 }

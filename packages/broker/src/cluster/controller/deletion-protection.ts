@@ -3,7 +3,7 @@
  * before the topic's records can be deleted.
  */
 import { isTieringWanted, topicSettingsWith } from '@ottla/config'
-import type { TopicImage } from '@ottla/metadata'
+import { isInternalTopic, type TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 
 type Values = ReadonlyMap<string, string>
@@ -14,6 +14,14 @@ const RETENTION_SETTINGS = topicSettingsWith('protected')
 
 export function isProtected({ configs, defaults }: Settings): boolean {
   return (configs.get(SETTING) ?? defaults?.get(SETTING))?.trim().toLowerCase() === 'true'
+}
+
+/**
+ * Returns the topic's defaults, with the protection of Kafka's internal topics. It is not stored, so it also covers the
+ * topics of earlier releases. It guards only their deletion, because internal-topics.ts guards their settings.
+ */
+export function withInternalProtection({ name, defaults }: Pick<TopicImage, 'name' | 'defaults'>): Values | undefined {
+  return isInternalTopic(name) ? new Map([...(defaults ?? []), [SETTING, 'true']]) : defaults
 }
 
 export function protectionError(action: string): ProtocolError {

@@ -15,7 +15,7 @@ import {
 import { ProtocolError } from '@ottla/protocol'
 import { charge, type QuotaUsage } from '../commands/mutation-quota.ts'
 import { auditDeletionError } from './audit-topic.ts'
-import { isProtected, protectionError } from './deletion-protection.ts'
+import { isProtected, protectionError, withInternalProtection } from './deletion-protection.ts'
 import { attempt, type Plan, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
 
 /**
@@ -53,7 +53,8 @@ function tombstoneRemoval({ tombstones }: MetadataImage): ChangeSet[] {
 export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: QuotaUsage): Plan<null> | ProtocolError {
   const topic = image.topicsById.get(id)
   if (topic === undefined) return new ProtocolError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.')
-  if (isProtected(topic)) return protectionError(`delete "${topic.name}"`)
+  if (isProtected({ ...topic, defaults: withInternalProtection(topic) }))
+    return protectionError(`delete "${topic.name}"`)
   const ofAudit = auditDeletionError(image, topic)
   if (ofAudit !== null) return ofAudit
   return attempt(() => {

@@ -65,7 +65,7 @@ test('a group is listed if it matches both filters, whatever their case and surr
     [['stable'], ['streams'], []],
   ] as [string[], string[], string[]][]) {
     assert.deepEqual(
-      filterGroups(groups, { statesFilter, typesFilter }).map(({ groupId }) => groupId),
+      filterGroups(groups, { statesFilter, typesFilter }, () => false).map(({ groupId }) => groupId),
       ids,
     )
   }

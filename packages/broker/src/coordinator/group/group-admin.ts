@@ -18,17 +18,18 @@ export type DeletedGroup = ResponseInputOf<typeof DeleteGroups>['results'][numbe
 
 /**
  * Filters groups by state and type. An empty filter matches every group, and an unknown state or type matches no group.
+ * `Dormant` is an Ottla extension that only filters: the state of such a group is reported as `Empty`.
  */
 export function filterGroups(
   groups: readonly ListedGroup[],
   { statesFilter, typesFilter }: ListFilters,
+  isDormant: (groupId: string) => boolean,
 ): ListedGroup[] {
   const states = new Set(statesFilter.map(folded))
   const types = new Set(typesFilter.map(folded))
-  return groups.filter(
-    ({ groupState, groupType }) =>
-      (states.size === 0 || states.has(folded(groupState))) && (types.size === 0 || types.has(folded(groupType))),
-  )
+  const hasState = ({ groupId, groupState }: ListedGroup): boolean =>
+    states.size === 0 || states.has(folded(groupState)) || (states.has('dormant') && isDormant(groupId))
+  return groups.filter((group) => hasState(group) && (types.size === 0 || types.has(folded(group.groupType))))
 }
 
 /** Describes the group only if it is a classic group. */

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { type Step, step } from '../runtime/state-machine.ts'
+import { dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
 import type { OffsetAging } from './group.ts'
 import { Cleanup } from './group-cleanup.ts'
 import { groupTombstone } from './group-records.ts'
@@ -24,7 +26,14 @@ class Groups {
   readonly offsets = new GroupOffsets()
   deletionMs = START_MS
   retentionMs = RETENTION_MS
-  readonly cleanup = new Cleanup({
+  /** The budget for dormant offsets. Null if none are kept. */
+  bytesMax: number | null = null
+  readonly evicted: string[] = []
+  readonly cleanup: Cleanup = new Cleanup({
+    dormancy: {
+      firstKeptDay: () => (this.bytesMax === null ? null : firstKeptDay([this.cleanup.dormantBytes], this.bytesMax)),
+      evicted: (groupId) => void this.evicted.push(groupId),
+    },
     deletionMs: () => this.deletionMs,
     groups: this.groups,
     offsets: this.offsets,
@@ -60,8 +69,8 @@ class Groups {
     )
   }
 
-  pass(): Step {
-    return this.cleanup.nextPass().timers[0]!.fire(START_MS)
+  pass(nowMs = START_MS): Step {
+    return this.cleanup.nextPass().timers[0]!.fire(nowMs)
   }
 
   topicChanged(before: string | undefined, after: string | undefined, name = 't'): Step {
@@ -429,4 +438,71 @@ test('no offset expires or is deleted while a new regular expression is unresolv
     fixture.consumerHeartbeat({ memberEpoch: 1 })
   }
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
+})
+
+test('dormant offsets expire only beyond their budget, those of the oldest day first', () => {
+  const one = new Groups()
+  for (const days of [10, 30, 20, 0]) {
+    one.add(`g${days}`)
+    for (const partition of [0, 1]) one.commit(`g${days}`, { ageMs: days * DAY_MS, partition })
+  }
+  const keptWith = (bytesMax: number) => {
+    one.bytesMax = bytesMax
+    for (let passes = 0; passes < 3; passes++) one.run(one.pass())
+    return one.offsets.groupIds()
+  }
+  const groupBytes = 2048 + 2 * 'g10'.length + 2 * 200
+  assert.deepEqual(keptWith(3 * groupBytes), ['g10', 'g30', 'g20', 'g0'])
+  assert.deepEqual(keptWith(3 * groupBytes - 1), ['g10', 'g20', 'g0'])
+  assert.deepEqual(keptWith(0), ['g0'])
+  assert.deepEqual(one.evicted.toSorted(), ['g10', 'g20', 'g30'])
+})
+
+test('the budget of dormant offsets follows the memory limit, and covers all partitions of a broker', () => {
+  const MIB = 1024 * 1024
+  assert.deepEqual(
+    [512, 4096, 65_536].map((limit) => dormantBytesMax(limit * MIB) / MIB),
+    [16, 128, 128],
+  )
+  const usages = [new Map([[5, 10]]), new Map([[5, 10]]).set(7, 10)]
+  assert.deepEqual(
+    [30, 29, 9].map((bytesMax) => firstKeptDay(usages, bytesMax)),
+    [-Infinity, 6, 8],
+  )
+})
+
+test('an offset with a retention of its own is not kept beyond it', () => {
+  const one = new Groups()
+  one.bytesMax = Infinity
+  one.add('g')
+  one.commit('g', { ...OLD, expiresInMs: 0 })
+  one.run(one.pass())
+  assert.equal(one.offsets.countOf('g'), 0)
+})
+
+test('a group loses the dormant offsets of a topic after it has run for a whole day without that topic', () => {
+  const one = new Groups()
+  one.bytesMax = Infinity
+  one.commit('g', OLD)
+  const countAt = (days: number, isEmpty: boolean) => {
+    one.add('g', { isEmpty })
+    one.deletionMs = START_MS + days * DAY_MS
+    one.run(one.pass(one.deletionMs))
+    return [one.offsets.countOf('g'), one.cleanup.isDormant(one.groups.get('g')!, one.deletionMs)]
+  }
+  assert.deepEqual(
+    [countAt(0, false), countAt(0.9, true)],
+    [
+      [1, false],
+      [1, true],
+    ],
+  )
+  assert.deepEqual(
+    [countAt(1, false), countAt(1.5, false), countAt(2, false)],
+    [
+      [1, false],
+      [1, false],
+      [0, false],
+    ],
+  )
 })

@@ -3,11 +3,13 @@
  * done in slices, so that neither an event loop turn nor a batch grows with the number of groups. This file also tracks
  * what remains to be checked.
  */
-import type { DeletionTime } from '@ottla/base/time'
+import { DAY_MS, type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import type { ImageChange, MetadataImage } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import { STEP_BYTES_MAX, STEP_RECORDS_MAX } from '../runtime/step-records.ts'
+import { type BytesByDay, bytesOfOffset, dayOf } from './dormant-offsets.ts'
 import type { AnyGroup } from './groups-by-id.ts'
+import type { CommittedOffset } from './offset-table.ts'
 import type { GroupOffsets } from './offsets-of-groups.ts'
 
 /** The number of groups to check in one event loop turn. With few offsets each, that takes about a millisecond. */
@@ -28,17 +30,47 @@ export interface CleanupOptions {
   readonly checkIntervalMs: () => number
   /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
   readonly deletionMs?: (() => number) | undefined
+  /** Default: offsets expire after the retention. */
+  readonly dormancy?: Dormancy | undefined
   /** Returns the step that removes an empty group and cancels its timers. */
   readonly removal: (group: AnyGroup) => Step
+}
+
+/** The broker's side of dormant-offsets.ts. */
+export interface Dormancy {
+  /** See `firstKeptDay`. Null if offsets expire after the retention. */
+  firstKeptDay(): number | null
+  /** Called for each group that loses offsets to the budget. */
+  evicted(groupId: string): void
+}
+
+/** What one pass over all groups has found out about their dormant offsets. */
+interface DormantPass {
+  readonly firstKeptDay: number | null
+  readonly bytes: Map<number, number>
+  /** Since when each group with members has been seen with dormant offsets. */
+  readonly runningSinceMs: Map<string, number>
 }
 
 export class Cleanup {
   readonly #options: CleanupOptions
   /** Groups that the current pass has not checked yet. */
   #unseen: string[] = []
+  #pass = newPass(null)
+  #lastPass = this.#pass
 
   constructor(options: CleanupOptions) {
     this.#options = options
+  }
+
+  /** The dormant offsets that the last complete pass has kept. */
+  get dormantBytes(): BytesByDay {
+    return this.#lastPass.bytes
+  }
+
+  isDormant(group: AnyGroup, nowMs: number): boolean {
+    const { offsets, retentionMs, deletionMs } = this.#options
+    return offsets.isDormant(group, { nowMs, deletionMs: deletionMs?.(), retentionMs: retentionMs(group.groupId) })
   }
 
   /**
@@ -68,6 +100,7 @@ export class Cleanup {
 
   #beginPass(nowMs: number): Step {
     this.#unseen = [...this.#options.groups.keys()]
+    this.#pass = newPass(this.#options.dormancy?.firstKeptDay() ?? null)
     return this.#continuePass(nowMs)
   }
 
@@ -89,6 +122,7 @@ export class Cleanup {
         ends.push(step(end))
       }
     }
+    if (this.#unseen.length === 0) this.#lastPass = this.#pass
     const passed = step({ records: tombstones.records, rejected: () => this.nextPass() })
     return together([passed, ...ends, this.#unseen.length === 0 ? this.nextPass() : this.#nextSlice()])
   }
@@ -99,10 +133,36 @@ export class Cleanup {
 
   /** Adds tombstones for the group's expired offsets. Returns whether the group has no offsets left afterwards. */
   #expire(group: AnyGroup, tombstones: TombstoneBatch, time: DeletionTime): boolean {
-    const { offsets, retentionMs } = this.#options
-    const expired = offsets.expired(group, { ...time, retentionMs: retentionMs(group.groupId) })
-    const count = tombstones.take(expired)
-    return count === offsets.countOf(group.groupId) && !offsets.hasOpenTransaction(group.groupId)
+    const { offsets, retentionMs, dormancy } = this.#options
+    const { groupId } = group
+    const { firstKeptDay, bytes } = this.#pass
+    const owner = { id: groupId, offsets: offsets.countOf(groupId) }
+    const kept: [day: number, bytes: number][] = []
+    let isEvicted = false
+    const keeps = ({ metadata }: CommittedOffset, sinceMs: number): boolean => {
+      if (firstKeptDay === null || this.#hasLeftTopics(group, time)) return false
+      const fits = dayOf(sinceMs) >= firstKeptDay
+      if (fits) kept.push([dayOf(sinceMs), bytesOfOffset(metadata, owner)])
+      else isEvicted = true
+      return fits
+    }
+    const count = tombstones.take(offsets.expired(group, { ...time, retentionMs: retentionMs(groupId), keeps }))
+    // With a full batch, the group is visited again.
+    if (tombstones.isFull) return false
+    for (const [day, more] of kept) bytes.set(day, (bytes.get(day) ?? 0) + more)
+    if (isEvicted) dormancy!.evicted(groupId)
+    return count === owner.offsets && !offsets.hasOpenTransaction(groupId)
+  }
+
+  /**
+   * Whether the group has been running for a day without the topics of its dormant offsets. The members of a group that
+   * is only starting may not have subscribed to all its topics yet.
+   */
+  #hasLeftTopics(group: AnyGroup, time: DeletionTime): boolean {
+    if (group.isEmpty()) return false
+    const sinceMs = this.#lastPass.runningSinceMs.get(group.groupId) ?? time.nowMs
+    this.#pass.runningSinceMs.set(group.groupId, sinceMs)
+    return deletionMsOf(sinceMs, time) - sinceMs >= DAY_MS
   }
 
   /** Starts a pass over all groups that have offsets. It replaces any pass in progress. */
@@ -134,6 +194,10 @@ export class Cleanup {
   #expiryTimer(afterMs: number, fire: (nowMs: number) => Step): TimerStart {
     return { key: EXPIRY_KEY, afterMs, fire }
   }
+}
+
+function newPass(firstKeptDay: number | null): DormantPass {
+  return { firstKeptDay, bytes: new Map(), runningSinceMs: new Map() }
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
-import { errorName, ZERO_UUID } from '@ottla/protocol'
+import { errorName } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
@@ -10,6 +10,8 @@ import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { BrokerFixture, NOW_MS } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
 
@@ -84,16 +86,29 @@ test('offsets and members survive a restart of the broker', async () => {
   assert.equal(String(synced.assignment), 'a')
 })
 
-test('deleting __consumer_offsets removes all groups, and new groups can be created afterwards', async () => {
+test('deleting __consumer_offsets needs deletion.protection=false, removes all groups, and permits new ones', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
-  await fixture.createTopic(client, 't')
+  for (const name of ['t', 'other']) await fixture.createTopic(client, name)
   await loaded(fixture, client)
   await commit(client, 7)
+  const remove = async (topicNames: string[]) => {
+    const { responses } = await client.request(DeleteTopics, 5, { topicNames, timeoutMs: 1000 })
+    return Object.fromEntries(responses.map(({ name, errorCode }) => [name, errorName(errorCode)]))
+  }
+  assert.deepEqual(await remove(['__consumer_offsets', 'other']), {
+    __consumer_offsets: 'POLICY_VIOLATION',
+    other: 'NONE',
+  })
   assert.equal(await listed(client), 'g Empty')
-  const topics = [{ name: '__consumer_offsets', topicId: ZERO_UUID }]
-  const deleted = await client.request(DeleteTopics, 6, { topics, timeoutMs: 1000 })
-  assert.equal(deleted.responses[0]!.errorCode, 0)
+  const resource = { resourceType: 2, resourceName: '__consumer_offsets' }
+  const { results } = await client.request(DescribeConfigs, 4, {
+    resources: [{ ...resource, configurationKeys: ['deletion.protection'] }],
+  })
+  assert.equal(results[0]!.configs[0]!.value, 'true')
+  const configs = [{ name: 'deletion.protection', configOperation: 0, value: 'false' }]
+  await client.request(IncrementalAlterConfigs, 1, { resources: [{ ...resource, configs }], validateOnly: false })
+  assert.deepEqual(await remove(['__consumer_offsets']), { __consumer_offsets: 'NONE' })
   assert.equal(await fetched(client), 'NOT_COORDINATOR')
   await loaded(fixture, client)
   assert.deepEqual([await listed(client), await fetched(client)], ['', -1])
@@ -123,9 +138,35 @@ test('an offset commit times out if its disk write stalls, and takes effect once
   assert.equal(await fetched(client), 7)
 })
 
+const FREQUENT_CHECKS = {
+  'offsets.topic.num.partitions': '1',
+  'offsets.retention.check.interval.ms': '1000',
+  'connections.max.idle.ms': '-1',
+}
+
+test('a stopped group keeps its offsets for months, and is dormant from the eighth day to its next commit', async () => {
+  await using fixture = await BrokerFixture.start({ settings: FREQUENT_CHECKS })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await loaded(fixture, client)
+  await commit(client, 7)
+  const stateAfter = async (days: number) => {
+    fixture.time.jumpWall(days * DAY_MS)
+    await fixture.time.run(3_000)
+    const count = async (statesFilter: string[]) =>
+      (await client.request(ListGroups, 4, { statesFilter })).groups.length
+    return { offset: await fetched(client), empty: await count(['Empty']), dormant: await count(['Dormant']) }
+  }
+  assert.deepEqual(await stateAfter(6), { offset: 7, empty: 1, dormant: 0 })
+  assert.deepEqual(await stateAfter(2), { offset: 7, empty: 1, dormant: 1 })
+  assert.deepEqual(await stateAfter(400), { offset: 7, empty: 1, dormant: 1 })
+  await commit(client, 8)
+  assert.deepEqual(await stateAfter(0), { offset: 8, empty: 1, dormant: 0 })
+})
+
 test('offsets outlast a jump of the clock until the deletion time follows it', async () => {
   await using fixture = await BrokerFixture.start({
-    settings: { 'offsets.topic.num.partitions': '1', 'offsets.retention.check.interval.ms': '1000' },
+    settings: { ...FREQUENT_CHECKS, 'offsets.retention.minutes': '10080' },
   })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')

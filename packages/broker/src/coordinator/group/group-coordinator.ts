@@ -4,12 +4,14 @@
  */
 
 import { type LimitUse, type Random, randomUuid, SampledLimit } from '@ottla/base'
-import { deletionMs } from '@ottla/base/time'
+import { type Clock, deletionMs } from '@ottla/base/time'
 import { codecOf } from '@ottla/protocol/records'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import { ALL_PENDING_IDS_MAX } from './classic/join-group.ts'
+import { dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
 import type { ListedGroup } from './group.ts'
 import type { ListFilters } from './group-admin.ts'
+import type { Dormancy } from './group-cleanup.ts'
 import { GroupMachine, type GroupProgress } from './group-machine.ts'
 import { type GroupSettings, GroupSettingsReader } from './group-settings.ts'
 import type { Initialization } from './share/share-group-context.ts'
@@ -20,11 +22,13 @@ export const OFFSETS_TOPIC = '__consumer_offsets'
 export class GroupCoordinator extends Coordinator<GroupMachine> {
   /** The broker's settings, with the group's own overrides applied. */
   readonly settings: (groupId: string) => GroupSettings
+  readonly #clock: Clock
   readonly #allPendingIds: SampledLimit
 
   constructor(
     parts: CoordinatorParts & {
       readonly random: Random
+      readonly memoryBytesMax: () => number
       /** Asks the share coordinator to initialize share-partition states for a share group. */
       readonly initializeShares: (initialization: Initialization) => void
     },
@@ -41,6 +45,18 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     const environment = { image, settings, newUuid: () => javaUuid(random), allPendingIds }
     const expiryCheckIntervalMs = () => config().int('offsets.retention.check.interval.ms')
     const staleRequests = new StaleRequests()
+    const dormancy: Dormancy = {
+      firstKeptDay: () => {
+        if (config().isSet('offsets.retention.minutes')) return null
+        const usages = Array.from(this.machines(), ({ dormantBytes }) => dormantBytes)
+        return firstKeptDay(usages, dormantBytesMax(parts.memoryBytesMax()))
+      },
+      evicted: (group) =>
+        parts.logger.warn(
+          'The offsets of stopped groups exceed their share of the memory, so those of this group expire. It has not used them for over a week. Delete the groups that you do not need, or set offsets.retention.minutes',
+          { event: 'group.offsets-evicted', group },
+        ),
+    }
     super({
       ...parts,
       topicName: OFFSETS_TOPIC,
@@ -50,6 +66,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
           expiryCheckIntervalMs,
           initializeShares,
           staleRequests,
+          dormancy,
           deletionMs: () => deletionMs(parts.clock),
         }),
       settings: () => ({
@@ -59,6 +76,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
       }),
     })
     this.settings = settings
+    this.#clock = parts.clock
     this.#allPendingIds = allPendingIds
   }
 
@@ -84,7 +102,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
 
   /** Yields the committed offsets of each group that is loaded on this broker, for metrics. */
   *progress(): Generator<GroupProgress> {
-    for (const machine of this.machines()) yield* machine.progress()
+    for (const machine of this.machines()) yield* machine.progress(this.#clock.wallMs())
   }
 
   /** Whether KIP-848 is enabled by both the broker configuration and the finalized features. */
@@ -104,7 +122,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
 
   /** Lists the groups in the partitions that this broker leads. */
   list(filters: ListFilters): Promise<ListedGroup[]> {
-    return this.readAll((machine) => machine.list(filters))
+    return this.readAll((machine) => machine.list(filters, this.#clock.wallMs()))
   }
 }
 

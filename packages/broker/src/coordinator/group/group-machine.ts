@@ -46,6 +46,7 @@ import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { ConsumerHeartbeatCall } from './consumer/consumer-heartbeat.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'
 import { upgrade } from './consumer/upgrade-group.ts'
+import type { BytesByDay } from './dormant-offsets.ts'
 import type { GroupEnvironment, ListedGroup, MachineEnvironment } from './group.ts'
 import {
   type DeletedGroup,
@@ -57,7 +58,7 @@ import {
   filterGroups,
   type ListFilters,
 } from './group-admin.ts'
-import { Cleanup } from './group-cleanup.ts'
+import { Cleanup, type Dormancy } from './group-cleanup.ts'
 import { decodeGroupRecord } from './group-records.ts'
 import { type AnyGroup, Groups } from './groups-by-id.ts'
 import { withErrorResponse } from './member-checks.ts'
@@ -99,6 +100,7 @@ export interface GroupMachineOptions {
   readonly expiryCheckIntervalMs: () => number
   /** See `CleanupOptions`. */
   readonly deletionMs?: () => number
+  readonly dormancy?: Dormancy
   /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
   /**
@@ -135,6 +137,7 @@ export class GroupMachine implements Machine {
       retentionMs: (groupId) => environment.settings(groupId).offsetsRetentionMs,
       checkIntervalMs: options.expiryCheckIntervalMs,
       deletionMs: options.deletionMs,
+      dormancy: options.dormancy,
     })
   }
 
@@ -147,8 +150,14 @@ export class GroupMachine implements Machine {
     return this.#offsets.count
   }
 
-  *progress(): Generator<GroupProgress> {
+  get dormantBytes(): BytesByDay {
+    return this.#cleanup.dormantBytes
+  }
+
+  /** Omits dormant groups, so that an abandoned group stops firing alerts. */
+  *progress(nowMs: number): Generator<GroupProgress> {
     for (const [groupId, group] of this.#groups.all) {
+      if (this.#cleanup.isDormant(group, nowMs)) continue
       const subscribed = group.kind === 'share' || group.isEmpty() ? [] : (group.subscribedTopics() ?? [])
       yield {
         groupId,
@@ -334,9 +343,13 @@ export class GroupMachine implements Machine {
     return deleteOffsets(this.#owner, request, ticket)
   }
 
-  list(filters: ListFilters): StateRead<ListedGroup[]> {
+  list(filters: ListFilters, nowMs: number): StateRead<ListedGroup[]> {
     const { reply, requiredHighWatermark } = this.#groups.list()
-    return { reply: filterGroups(reply, filters), requiredHighWatermark }
+    const isDormant = (groupId: string): boolean => {
+      const group = this.#groups.get(groupId)
+      return group !== undefined && this.#cleanup.isDormant(group, nowMs)
+    }
+    return { reply: filterGroups(reply, filters, isDormant), requiredHighWatermark }
   }
 
   describe(groupId: string, apiVersion: number): StateRead<DescribedGroup> {

@@ -16,7 +16,7 @@ import type { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import type { CoordinatorRecord, RecordOrigin, TransactionEnd } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
-import type { CommitCheck, CommittedTopic, Group } from './group.ts'
+import type { CommitCheck, CommittedTopic, Group, OffsetAging } from './group.ts'
 import { type GroupRecordOf, groupRecord, groupTombstone } from './group-records.ts'
 import { type CommittedOffset, OffsetTable, type TopicOffsets } from './offset-table.ts'
 
@@ -56,6 +56,10 @@ export interface OffsetsReading {
   /** The last committed values of offsets that uncommitted records have changed, or null to read the current values. */
   readonly before: OffsetsBefore | null
   readonly requiredHighWatermark: number
+}
+
+interface RetentionTime extends DeletionTime {
+  readonly retentionMs: number
 }
 
 const NO_PRODUCER = -1
@@ -301,25 +305,32 @@ export class GroupOffsets {
 
   /**
    * Yields tombstones for expired offsets. An offset does not expire while a live member subscribes to its topic, or
-   * while an open transaction may change it.
+   * while an open transaction may change it. `keeps` decides on each offset that has outlasted the broker's retention.
    */
   *expired(
     group: Group,
-    { retentionMs, ...time }: DeletionTime & { retentionMs: number },
+    { keeps, ...age }: RetentionTime & { readonly keeps?: (committed: CommittedOffset, sinceMs: number) => boolean },
   ): Generator<CoordinatorRecord> {
     const aging = group.offsetAging()
     if (aging === 'kept') return
     for (const [topic, partitions] of this.#committed.topicsOf(group.groupId) ?? []) {
       if (isSubscribed(group, topic)) continue
       for (const [partition, committed] of partitions) {
-        const { commitTimestampMs, expireTimestampMs } = committed
-        const fromMs = aging === 'from commit' ? commitTimestampMs : Math.max(commitTimestampMs, aging.fromMs)
-        const nowMs = deletionMsOf(expireTimestampMs === -1 ? fromMs : commitTimestampMs, time)
-        const isOld = expireTimestampMs === -1 ? nowMs - fromMs >= retentionMs : nowMs >= expireTimestampMs
-        if (!isOld || this.isUnstable(group.groupId, topic, partition)) continue
+        const sinceMs = unusedSinceMs(committed, aging)
+        if (!isOverdue(committed, sinceMs, age) || this.isUnstable(group.groupId, topic, partition)) continue
+        if (committed.expireTimestampMs === -1 && keeps?.(committed, sinceMs)) continue
         yield groupTombstone('offsetCommit', { group: group.groupId, topic, partition })
       }
     }
+  }
+
+  /** Whether the group has no members, and all its offsets have outlasted the retention. Kafka would remove it. */
+  isDormant(group: Group, age: RetentionTime): boolean {
+    const aging = group.offsetAging()
+    const topics = this.#committed.topicsOf(group.groupId)
+    if (aging === 'kept' || topics === undefined || !group.isEmpty()) return false
+    const isOld = (committed: CommittedOffset): boolean => isOverdue(committed, unusedSinceMs(committed, aging), age)
+    return topics.values().every((partitions) => partitions.values().every(isOld))
   }
 
   /** The number of committed offsets of the group. */
@@ -398,6 +409,16 @@ export class GroupOffsets {
  */
 export function isSubscribed(group: Group, topic: string): boolean {
   return group.subscribedTopics()?.has(topic) ?? group.protocolType === 'consumer'
+}
+
+function unusedSinceMs({ commitTimestampMs }: CommittedOffset, aging: Exclude<OffsetAging, 'kept'>): number {
+  return aging === 'from commit' ? commitTimestampMs : Math.max(commitTimestampMs, aging.fromMs)
+}
+
+function isOverdue(committed: CommittedOffset, sinceMs: number, time: RetentionTime): boolean {
+  const { commitTimestampMs, expireTimestampMs } = committed
+  if (expireTimestampMs !== -1) return deletionMsOf(commitTimestampMs, time) >= expireTimestampMs
+  return deletionMsOf(sinceMs, time) - sinceMs >= time.retentionMs
 }
 
 function* partitionsIn(table: OffsetTable, groupId: string): Generator<[topic: string, partition: number]> {

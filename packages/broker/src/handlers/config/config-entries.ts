@@ -26,6 +26,7 @@ import {
 } from '@ottla/config'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
+import { withInternalProtection } from '../../cluster/controller/deletion-protection.ts'
 
 export interface ConfigEntry {
   readonly key: Pick<ConfigKey, 'name' | 'type' | 'sensitive'>
@@ -41,10 +42,11 @@ export interface ConfigEntry {
 type Values = ReadonlyMap<string, string>
 
 export function topicEntries(
-  { configs: own, defaults }: Pick<TopicImage, 'configs' | 'defaults'>,
+  image: Pick<TopicImage, 'name' | 'configs' | 'defaults'>,
   config: BrokerConfig,
 ): ConfigEntry[] {
-  const topic = new TopicConfig(config, own, defaults)
+  const own = image.configs
+  const topic = new TopicConfig(config, own, withInternalProtection(image))
   return [...TOPIC_KEYS.values()]
     .filter((key) => !key.internal || own.has(key.name))
     .map((key) => entry(key, { value: topic.text(key.name), settings: topic.settings(key.name), readOnly: false }))

@@ -163,7 +163,7 @@ export class GroupMachineFixture {
   list(filters: { states?: string[]; types?: string[] } = {}): string[] {
     const { states = [], types = [] } = filters
     return this.machine
-      .list({ statesFilter: states, typesFilter: types })
+      .list({ statesFilter: states, typesFilter: types }, this.transcript.nowMs)
       .reply.map(
         ({ groupId, groupType, groupState, protocolType }) => `${groupId} ${groupType} ${groupState} "${protocolType}"`,
       )
