@@ -119,10 +119,10 @@ test('opening a log does not wait for the removal of segments that an earlier pr
   fixture.disk.removeTree = (name) => removal.promise.then(() => removeTree(name))
   const log = await fixture.finished(fixture.open())
   assert.deepEqual([log.logStartOffset, log.logEndOffset], [2, 3])
-  assert.equal(namesIn(fixture)[0], fileName(0, '.log.deleted'))
+  assert.ok(namesIn(fixture).includes(fileName(0, '.log.deleted')))
   removal.resolve()
   await fixture.removals.idle()
-  assert.equal(namesIn(fixture)[0], fileName(2, '.log'))
+  assert.ok(!namesIn(fixture).includes(fileName(0, '.log.deleted')))
 })
 
 test('startup completes the segment swap of a compaction that had finished writing', async () => {

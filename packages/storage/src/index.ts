@@ -58,7 +58,7 @@ export {
   writeLogSummaries,
 } from './recovery/log-summaries-file.ts'
 export { isSameStamp, type LogSummary, stampOf } from './recovery/log-summary.ts'
-export { lostSegmentIn } from './recovery/missing-segments.ts'
+export { lostSegmentIn, lostStartIn } from './recovery/missing-segments.ts'
 export {
   blockingFutureTimestamp,
   type Deletion,

@@ -3,12 +3,14 @@
  * segments are rolled, truncated, deleted or replaced. log-changes.ts schedules these operations, and segment-reads.ts
  * reads from the segments. Deletion is the only operation whose cost grows with the number of segments.
  */
+
 import { assert, firstIndex } from '@ottla/base'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
 import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compaction/segment-swap.ts'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { markUnsyncedDuring } from './files/failed-sync-file.ts'
 import { DELETED_SUFFIX, fileName, LOG_SUFFIX } from './files/file-names.ts'
+import { beginStartMarker, moveStartMarker } from './files/start-marker.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { Segment, type SegmentSummary } from './segment/segment.ts'
@@ -128,6 +130,7 @@ export class LogSegments {
     if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
     else this.#seal(sealed)
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
+    beginStartMarker(logFiles, this.#segments[0]!.baseOffset)
     this.#removeLater()
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
@@ -171,7 +174,7 @@ export class LogSegments {
   async replaceAll(
     offset: number,
     nowMs: number,
-    { beforeCreate }: { beforeCreate?: () => Promise<void> } = {},
+    { beforeCreate }: { beforeCreate: () => Promise<void> },
   ): Promise<void> {
     const { logFiles } = this.#options
     this.#invalidateReads()
@@ -185,7 +188,9 @@ export class LogSegments {
     }
     this.#removeLater()
     await logFiles.syncNames()
-    await beforeCreate?.()
+    // `beforeCreate` fsyncs the directory.
+    moveStartMarker(logFiles, { from: this.#segments[0]!.baseOffset, to: offset })
+    await beforeCreate()
     this.#invalidateReads()
     this.#segments.splice(0, this.#segments.length, Segment.create(logFiles, { baseOffset: offset, nowMs }))
     this.#sealedBytes = 0
@@ -209,6 +214,7 @@ export class LogSegments {
   removeOldest(): Segment {
     const oldest = this.#segments[0]!
     assert(oldest !== this.active, 'A log must have an active segment')
+    moveStartMarker(this.#options.logFiles, { from: oldest.baseOffset, to: this.#segments[1]!.baseOffset })
     this.#retire(0)
     this.#removeLater()
     return oldest

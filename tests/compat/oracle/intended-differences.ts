@@ -228,6 +228,13 @@ const SETTINGS: readonly IntendedDifference[] = [
   },
 ]
 
+const PROTECTED_INTERNAL_TOPIC: IntendedDifference = {
+  reason: 'Defaults of one topic',
+  api: 'DeleteTopics',
+  scenario: /^an internal topic$/,
+  path: /^step [34]:/,
+}
+
 const NO_TIME: readonly IntendedDifference[] = ['CreateTopics', 'DeleteTopics', 'CreatePartitions'].map((api) => ({
   reason: 'A timeout of 0',
   api,
@@ -382,6 +389,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     EMPTY_LISTS,
     SETTINGS,
     NO_TIME,
+    PROTECTED_INTERNAL_TOPIC,
     CONNECTIONS,
     ONE_BY_ONE,
     UNHEARD_EPOCHS,

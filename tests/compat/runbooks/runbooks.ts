@@ -75,6 +75,5 @@ async function upgrading(page: ManualPage): Promise<void> {
   await old.stop()
   await using _upgraded = await startBroker(page)
   await page.run('cluster features')
-  await page.run('retention.time.basis', { exitCode: 1 })
   await page.run('cluster features')
 }

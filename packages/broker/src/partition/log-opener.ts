@@ -19,6 +19,7 @@ import {
   LEADER_EPOCHS_NAME,
   type LogOptions,
   lostSegmentIn,
+  lostStartIn,
   PARTITION_METADATA_NAME,
   segmentOffsetsIn,
 } from '@ottla/storage'
@@ -419,7 +420,8 @@ export class LogOpener implements AsyncDisposable {
       recoveryPoint: recoveryPoints.get(topic.name, image.index),
       logStartOffset: logStarts.get(topic.name, image.index),
     })
-    const lostSegment = shutdownSummary === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
+    const knownStart = failed === undefined ? logStarts.get(topic.name, image.index) : offsets.logStartOffset
+    const lostSegment = shutdownSummary === null ? this.#lostSegmentOf(replica, { path, knownStart, ...offsets }) : null
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,
@@ -519,7 +521,10 @@ export class LogOpener implements AsyncDisposable {
    * Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must
    * wait.
    */
-  #lostSegmentOf(replica: Replica, log: RecoveryOffsets & { readonly path: string }): number | null {
+  #lostSegmentOf(
+    replica: Replica,
+    log: RecoveryOffsets & { readonly path: string; readonly knownStart: number | undefined },
+  ): number | null {
     const { disk } = this.#options
     const { topic, image } = replica
     if (!disk.exists(log.path)) return null
@@ -534,7 +539,8 @@ export class LogOpener implements AsyncDisposable {
     const damage = this.#host.heldAt(topic.id, image.index)?.partition.reads.damage
     // Recovery moves aside the segments after the lost offset, which must include the damaged one.
     const discarded = damage?.stage === 'discarded' ? damage.segmentOffset - 1 : null
-    const lost = lostStartOf(segments, atShutdown) ?? lostSegmentIn(names, log) ?? discarded
+    const lostStart = atShutdown ? lostStartOf(segments, atShutdown) : lostStartIn(names, log.knownStart)
+    const lost = lostStart ?? lostSegmentIn(names, log) ?? discarded
     if (lost === null) return null
     const outcome = gapOutcome(this.#local(replica))
     if (outcome !== 'wait') return outcome === 'truncate' ? lost : null

@@ -82,7 +82,6 @@ for (const [name, segments, atShutdown, expected] of [
   ['with only its empty active segment has lost', [30], AT_SHUTDOWN, 10],
   ['with imported segments has not lost', [31], AT_SHUTDOWN, null],
   ['without segments has lost more than', [], AT_SHUTDOWN, null],
-  ['without a clean shutdown is not known to have lost', [20], undefined, null],
 ] as const) {
   test(`a log ${name} its oldest records`, () => assert.equal(lostStartOf(segments, atShutdown), expected))
 }

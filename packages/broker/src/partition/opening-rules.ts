@@ -89,9 +89,8 @@ export function lacksAllSegments(segments: readonly number[], log: RecoveryOffse
  */
 export function lostStartOf(
   segments: readonly number[],
-  atShutdown: Pick<Log, 'logStartOffset' | 'logEndOffset'> | undefined,
+  atShutdown: Pick<Log, 'logStartOffset' | 'logEndOffset'>,
 ): number | null {
-  if (atShutdown === undefined) return null
   const first = segments[0] ?? Number.POSITIVE_INFINITY
   return first > atShutdown.logStartOffset && first <= atShutdown.logEndOffset ? atShutdown.logStartOffset : null
 }

@@ -89,7 +89,9 @@ export class MistakeRun {
       pauseMsMax: 100,
       fetchWaitMs: 500,
     })
-    this.#traffic.produce(client, { name: 'producer', acks: 'all', topicPartitions: TOPIC_PARTITIONS })
+    // Only the time of their append protects the records of a backfill.
+    const backfill = trial.has('backfill') && { timestampMs: 1 }
+    this.#traffic.produce(client, { name: 'producer', acks: 'all', topicPartitions: TOPIC_PARTITIONS, ...backfill })
     this.#traffic.read(steady, { name: 'reader', topicPartitions: TOPIC_PARTITIONS })
     this.#rest = new Rest(cluster, this.#traffic, TOPIC_PARTITIONS)
     const leaderOf = (topicPartition: TopicPartition): number => this.#rest.leaderOf(topicPartition)

@@ -143,3 +143,16 @@ export const TIME_OFF_BUGS: readonly PlantedBug[] = [
     to: '',
   }),
 ].map((one) => ({ ...one, focus: 'time-off' }))
+
+export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
+  bug('missing-start-is-retention', 'After a crash, a replica takes its missing oldest segments for expired', {
+    file: 'broker/src/partition/log-opener.ts',
+    from: 'lostStartIn(names, log.knownStart)',
+    to: 'null',
+  }),
+  bug('retention-is-not-marked', 'Retention deletes a segment without moving the start marker', {
+    file: 'storage/src/log-segments.ts',
+    from: 'to: this.#segments[1]!.baseOffset',
+    to: 'to: oldest.baseOffset',
+  }),
+].map((one) => ({ ...one, focus: 'missing-segments' }))

@@ -1,4 +1,5 @@
 /** The list of all simulation scenarios. Importing this file loads the broker. */
+
 import { BALANCER_SCENARIO } from '../balancer/balancer-scenario.ts'
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
@@ -6,6 +7,7 @@ import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { DISKS_SCENARIO } from '../disks/disks-scenario.ts'
 import { KILLS_SCENARIO } from '../kills-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
+import { MISSING_SEGMENTS_SCENARIO } from '../mistakes/missing-segments-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { TIME_OFF_SCENARIO } from '../mistakes/time-off-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
@@ -35,6 +37,7 @@ export const SCENARIOS: readonly Scenario[] = [
   DISKS_SCENARIO,
   MISTAKES_SCENARIO,
   TIME_OFF_SCENARIO,
+  MISSING_SEGMENTS_SCENARIO,
   CONSUMER_SCENARIO,
   STREAMS_SCENARIO,
   BALANCER_SCENARIO,

@@ -67,6 +67,8 @@ export interface ProduceOptions {
   readonly keys?: number
   /** Sends one record at this interval, continuously. Default: bursts with pauses. */
   readonly everyMs?: number
+  /** The timestamp of all records. Default: the time of each. */
+  readonly timestampMs?: number
   /** Returns the wall-clock time in ms at which share groups may receive each record, or null for no delay. */
   readonly deliverAtMs?: (topicPartition: TopicPartition) => number | null
 }
@@ -165,7 +167,7 @@ export class ProduceAndRead {
   }
 
   #send(producer: Producer, options: ProduceOptions & { topicPartition: TopicPartition; number: number }): void {
-    const { name, acks, topicPartition, number, keys } = options
+    const { name, acks, topicPartition, number, keys, timestampMs } = options
     const value = `${name} ${number} `.padEnd(this.#random.below(VALUE_BYTES_MAX), '.')
     const key = keys === undefined ? null : `key ${this.#random.below(keys)}`
     const isTombstone = key !== null && this.#random.below(TOMBSTONES_ONE_IN) === 0
@@ -189,7 +191,11 @@ export class ProduceAndRead {
       this.#unsettled--
     }
     void producer
-      .send(topicPartition.topic, { partition: topicPartition.partition, ...record })
+      .send(topicPartition.topic, {
+        partition: topicPartition.partition,
+        ...record,
+        ...(timestampMs !== undefined && { timestampMs }),
+      })
       .then(
         (metadata) => {
           sent.offset = metadata.offset

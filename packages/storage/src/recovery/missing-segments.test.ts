@@ -4,7 +4,7 @@ import { fileName } from '../files/file-names.ts'
 import { Segment } from '../segment/segment.ts'
 import { DIRECTORY } from '../testing/log-fixture.ts'
 import { batchesAt, namesOf, SegmentFiles } from '../testing/segment-files.ts'
-import { findMissing, lostSegmentIn, tracesIn } from './missing-segments.ts'
+import { findMissing, lostSegmentIn, lostStartIn, tracesIn } from './missing-segments.ts'
 
 function lostWith(...suffixes: string[]): number | null {
   const names = [...suffixes.map((suffix) => fileName(0, suffix)), fileName(17, '.log')]
@@ -75,3 +75,26 @@ test('a segment is read only if a trace follows it, and from its start if its la
   assert.deepEqual(await fixture.finished(findMissing(segments, [15], options)), [{ baseOffset: 15, from: 12, to: 20 }])
   assert.deepEqual([segments[0]!.isPinned, segments[1]!.isOpen], [false, false])
 })
+
+const SECOND = '00000000000000000020.log'
+
+for (const [rule, names, checkpointedStart, expected] of [
+  ['begins at its marker has not lost', [SECOND, '.ottla_start_20'], 0, null],
+  ['begins before its marker has not lost', [SECOND, '.ottla_start_30'], 0, null],
+  ['begins at the later of two markers has not lost', [SECOND, '.ottla_start_10', '.ottla_start_20'], 0, null],
+  ['contains its checkpointed start has not lost', [SECOND, '.ottla_start_10'], 20, null],
+  ['begins after its marker has lost', [SECOND, '.ottla_start_10'], undefined, 10],
+  ['begins after its marker, soon after a deletion, has lost', [SECOND, '.ottla_start_10', 'x.deleted'], 0, 10],
+  [
+    'was deleting its marked segment has not lost',
+    [SECOND, '.ottla_start_10', '00000000000000000010.log.deleted'],
+    0,
+    null,
+  ],
+  ['has no marker, and begins after its checkpointed start, has lost', [SECOND], 5, 5],
+  ['has no marker, but deleted files, has not lost', [SECOND, 'x.deleted'], 5, null],
+  ['has neither a marker nor a checkpoint has not lost', [SECOND], undefined, null],
+  ['has no segments has lost more than', ['.ottla_start_10'], 0, null],
+] as const) {
+  test(`a log that ${rule} its oldest segments`, () => assert.equal(lostStartIn(names, checkpointedStart), expected))
+}

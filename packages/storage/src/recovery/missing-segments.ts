@@ -4,11 +4,14 @@
  * snapshot usually remain. If such orphans exist, the end of the preceding segment is read. Only a gap at exactly that
  * offset is treated as a lost segment, because an interrupted deletion and a clean shutdown also leave orphaned files.
  *
- * If a segment has lost all its files, only `ottla log verify` detects it.
+ * If a segment in the middle has lost all its files, only `ottla log verify` detects it. The loss of the oldest segments
+ * shows by the start marker (files/start-marker.ts).
  */
+
 import { batchLastOffset } from '@ottla/protocol/records'
 import {
   DELETED_SUFFIX,
+  fileName,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
   offsetInName,
@@ -18,6 +21,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import { markedStartIn } from '../files/start-marker.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import type { Segment } from '../segment/segment.ts'
 
@@ -65,6 +69,20 @@ export function lostSegmentIn(
     .filter((offset) => !withLogFile.has(offset) && (offset < recoveryPoint || offset < segments[0]!))
     .filter((offset) => (segments.find((base) => base > offset) ?? -1) > logStartOffset)
   return lost.length === 0 ? null : Math.min(...lost)
+}
+
+/**
+ * Returns the offset at which the log should start if its oldest segments are missing, and otherwise null. Only file
+ * names are checked. Without a start marker, as in a log of an earlier release, the checkpointed start offset may lag
+ * behind a recent deletion, whose `.deleted` files then show that.
+ */
+export function lostStartIn(names: readonly string[], checkpointedStart: number | undefined): number | null {
+  const marked = markedStartIn(names)
+  if (marked === null && (checkpointedStart === undefined || names.some((name) => name.endsWith(DELETED_SUFFIX))))
+    return null
+  if (marked !== null && names.includes(fileName(marked, LOG_SUFFIX) + DELETED_SUFFIX)) return null
+  const expected = Math.max(marked ?? 0, checkpointedStart ?? 0)
+  return (segmentOffsetsIn(names)[0] ?? 0) > expected ? expected : null
 }
 
 /**

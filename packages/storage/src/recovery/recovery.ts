@@ -32,6 +32,7 @@
  * 7. A corrupt base offset or leader epoch (corrupt-headers.ts) ends the log like a wrong checksum, if another replica
  *    has the records. Otherwise it is only reported, for the reason in rule 3.
  */
+
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -39,6 +40,7 @@ import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchLeaderEpoch, bat
 import { syncOrNote } from '../files/failed-sync-file.ts'
 import { fileName, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
+import { markedStartIn, moveStartMarker } from '../files/start-marker.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
 import type { ProducerStates } from '../producers/producer-state.ts'
@@ -175,6 +177,7 @@ class Recovery {
       logEndOffset = logStartOffset
     }
     this.#segments.at(-1)!.estimateCreation()
+    this.#markStart()
     const areSomeRemoved = this.#derived.snapshots.removeBeyond(logEndOffset)
     if (!this.#options.retainsEarlierEpochs) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
     const isRenamed = await this.#saveEpochs()
@@ -183,6 +186,16 @@ class Recovery {
     const isFirstSegmentEntryUnsynced = areSame && !areDurable && this.#isRecreatable(logEndOffset)
     if (!areDurable && !isFirstSegmentEntryUnsynced) await logFiles.syncNames()
     return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset, isFirstSegmentEntryUnsynced }
+  }
+
+  /** The owner has accepted the segments that the log has, so the start marker follows them. */
+  #markStart(): void {
+    const { names, logFiles, logStartOffset } = this.#options
+    const marked = markedStartIn(names)
+    const { baseOffset } = this.#segments[0]!
+    if (marked === null ? baseOffset <= logStartOffset : marked === baseOffset) return
+    moveStartMarker(logFiles, { from: marked ?? baseOffset, to: baseOffset })
+    this.#hasUnsyncedChanges = true
   }
 
   /** Whether the log has several segments and the first one contains no live records. */

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { fileNamesIn, lostStartIn } from '@ottla/storage'
 import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 
 const DELAY_MS = 60_000
@@ -35,7 +36,9 @@ test('the acknowledged log start offset and the records above it survive a crash
   await eachSeed({ file: import.meta.url, count: 120 }, async (seed) => {
     const random = seededRandom(`retention ${seed}`)
     const one = new PartitionsFixture({ seed: `retention ${seed}` })
-    const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1000' } }]
+    const topics = [
+      { id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.time.basis': 'timestamp', 'retention.ms': '1000' } },
+    ]
     await one.open(topics)
     const batches = 2 + random.below(6)
     await fill(one, random.below(batches), { ageMs: 2000 })
@@ -45,6 +48,7 @@ test('the acknowledged log start offset and the records above it survive a crash
     await one.time.run(30_000 + random.below(3) * DELAY_MS).catch(() => {})
     const reported = one.find('T').logStartOffset
     one.disk.crash()
+    assert.equal(lostStartIn(fileNamesIn(one.disk, '/data/t-0'), 0), null, 'retention does not look like missing files')
     await one.open(topics)
     const partition = one.find('T')
     partition.log.verify()
