@@ -18,6 +18,8 @@ const HOUR_MS = 3_600_000
 /** The broker checks retention several times per second, and deletes files promptly. */
 const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', 'log.segment.delete.delay.ms']
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
+/** The check gives each record its age by its timestamp. */
+const BY_TIMESTAMP = ['--set', 'log.retention.time.basis=timestamp']
 /** The timeout for a deleted topic's files to be removed, which happens asynchronously. */
 const GONE_MS_MAX = 10_000
 /**
@@ -30,7 +32,7 @@ export const RETENTION_CHECKS: readonly ToolCheck[] = [{ name: 'kafka-configs: w
 
 async function retention(shared: ToolSession): Promise<void> {
   const dataDir = shared.directory.of('retention')
-  await using broker = await BrokerProcess.start({ dataDir, args: QUICK_ARGS })
+  await using broker = await BrokerProcess.start({ dataDir, args: [...QUICK_ARGS, ...BY_TIMESTAMP] })
   const session = shared.at(broker, dataDir)
   await session.succeed('kafka-topics', ['--create', '--topic', TOPIC])
   for (const hoursAgo of [3, 2, 1]) await produceAged(session, hoursAgo * HOUR_MS)
