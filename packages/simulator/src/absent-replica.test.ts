@@ -139,7 +139,11 @@ test('a new replica refetches the log if replication was interrupted mid-transac
 test('a restarted replica keeps its log if the new leader was rebuilt while the replica was offline', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'joined' })
   const client = await cluster.client()
-  await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]], configs: COMPACTED }]))
+  await cluster.time.until(
+    createTopics(client, [
+      { name: TOPIC, assignments: [[1, 2, 3]], configs: { ...COMPACTED, 'min.insync.replicas': '1' } },
+    ]),
+  )
   const producer = new Producer(client)
   const put = () => cluster.time.until(producer.send(TOPIC, { key: 'key', value: 'value' }))
   const isrOf = () => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr

@@ -9,7 +9,11 @@ import { manifestIn, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fix
 test('a diskless partition survives two consecutive unclean elections, but loses the records whose objects were deleted between them', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
-  await using fixture = await tieredFixture({ replicas: [3, 1, 2], configs, settings })
+  await using fixture = await tieredFixture({
+    replicas: [3, 1, 2],
+    configs: { ...configs, 'min.insync.replicas': '1' },
+    settings,
+  })
   const { cluster } = fixture
   const leadAlone = async (id: number): Promise<void> => {
     await cluster.startBroker(id)

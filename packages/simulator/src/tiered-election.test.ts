@@ -248,7 +248,10 @@ test('a rejected retry does not block a producer after its producer state has ex
 })
 
 test('no replica joins the ISR of a recovering leader', async () => {
-  await using w = await tieredFixture({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
+  await using w = await tieredFixture({
+    replicas: [2, 3, 1],
+    configs: { 'min.insync.replicas': '1', 'local.retention.bytes': '1000000' },
+  })
   const { cluster } = w
   const { time } = cluster
   await w.put(2)

@@ -109,7 +109,7 @@ for (const beforeOffset of [0, 8]) {
 }
 
 test('a cluster restored from a backup appends after the uploaded records, even if a producer is already waiting', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3], configs: { 'min.insync.replicas': '1' } })
   const { cluster } = w
   await w.put(4)
   await cluster.time.run(3000)

@@ -12,7 +12,9 @@ async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })
   const { time } = cluster
   const client = await cluster.client()
-  await time.until(createTopics(client, [{ name: 't', assignments: [[1, 2, 3]] }]))
+  await time.until(
+    createTopics(client, [{ name: 't', assignments: [[1, 2, 3]], configs: { 'min.insync.replicas': '1' } }]),
+  )
   const state = () => cluster.image.topicsByName.get('t')!.partitions[0]!
   const send = async (value: string, acks: 1 | 'all') => {
     const producer = new Producer(client, { acks })

@@ -29,7 +29,11 @@ interface Options {
 async function fixture({ brokers = 3, replicas, twoDirectories = [], configs = {}, settings = {} }: Options) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean elections', brokers, twoDirectories, settings })
   const client = await cluster.client()
-  await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }]))
+  await cluster.time.until(
+    createTopics(client, [
+      { name: TOPIC, assignments: [replicas], configs: { 'min.insync.replicas': '1', ...configs } },
+    ]),
+  )
   const producer = new Producer(client)
   const held = (id: number): Partition | undefined =>
     [...(cluster.serving(id)?.partitions() ?? [])].find(({ topicName }) => topicName === TOPIC)
