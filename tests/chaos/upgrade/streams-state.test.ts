@@ -215,6 +215,56 @@ test('the sessions, timers, records and versions that 0.7.0 has stored give the 
   assert.deepEqual(results.upgraded.sort(), results.undisturbed.sort())
 })
 
+test('the joins of 1.1.0 continue from their stored rows, and then find the row of each record', async () => {
+  using directory = new TempDirectory('streams-joins')
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  const run = async (root: string): Promise<string[]> => {
+    const { formats, TypedTopic, Kafka, StreamsApp } = await libraryIn(root)
+    const app = new StreamsApp({ id: 'joins' })
+    const topic = (name: string) => new TypedTopic(name, { value: formats.text })
+    const orders = app.stream(topic('orders'), { time: Number })
+    const tables = {
+      timed: app.table('timed', topic('timed'), { time: Number }),
+      history: app.table('history', topic('history'), { time: Number, history: '1h' }),
+      latest: app.table('latest', topic('latest')),
+      own: orders
+        .keyBy((_, { key }) => key!)
+        .groupByKey()
+        .count('own')
+        .map(String),
+    }
+    const results: string[] = []
+    for (const [name, table] of Object.entries(tables)) {
+      const joined = orders.leftJoin(`${name}-join`, table, { combine: (order, row) => `${name} ${order}+${row}` })
+      const counts = joined
+        .forEach((result) => void results.push(result))
+        .groupByKey()
+        .count(`${name}-counts`)
+      counts.updates().forEach((count) => void (count === 3 && results.push(`${name} has 3`)))
+    }
+    await using kafka = new Kafka({ brokers: broker.bootstrap })
+    await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of('state'), until: 'caught-up', warn() {} })
+    return results
+  }
+  await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
+  const tables = ['timed', 'history', 'latest']
+  await (await kafka.admin()).createTopics(['orders', ...tables].map((name) => ({ name, partitions: SHOPS.length })))
+  const send = async (topic: string, values: string[]) =>
+    (await kafka.producer()).sendBatch(
+      topic,
+      SHOPS.flatMap((key) => values.map((value) => ({ key, value }))),
+    )
+  for (const table of tables) await send(table, ['10', '20'])
+  await send('orders', ['25'])
+  await run(await releaseRoot('1.1.0'))
+  await send('orders', ['45', '30'])
+  for (const table of tables) await send(table, ['40', '50'])
+  const expected = ['timed 30+20', 'timed 45+40', 'history 30+20', 'history 45+40', 'latest 30+50', 'latest 45+50']
+  expected.push('own 30+3', 'own 45+3', ...[...tables, 'own'].map((name) => `${name} has 3`))
+  assert.deepEqual((await run(REPOSITORY)).sort(), SHOPS.flatMap(() => expected).sort())
+})
+
 test('0.7.0 stops before any record while sessions or timers are spilled, and runs again when they have finished', async () => {
   using directory = new TempDirectory('streams-spills')
   const args = ['--set', 'group.initial.rebalance.delay.ms=0']

@@ -57,12 +57,16 @@ async function timesOf(time: (cell: string) => number | Date, cells: readonly un
 test('an event time in another unit is an error that names the conversion', async () => {
   for (const cells of [[1709251200], [1709251200.5], [0, 1709251200], [1709251200000, 1709251200]])
     await assert.rejects(timesOf(Number, cells), /is 2024-03-01T.* in seconds, but 1970-01-20T.* multiply by 1000/)
+  const mistakes = [(cell: string) => new Date(Number(cell)), (cell: string) => Number(cell) + 1]
+  for (const time of mistakes) await assert.rejects(timesOf(time, [1709251200]), /multiply by 1000/)
   for (const cell of [1709251200000000, 1709251200000000000])
     await assert.rejects(timesOf(Number, [cell]), /microseconds or nanoseconds/)
 })
 
 test('a Date in 1970 is an event time, and so are times that count from 0', async () => {
-  assert.deepEqual(await timesOf((cell) => new Date(cell), ['1970-01-20']), [19 * 86_400_000])
+  for (const time of [Date.parse, (cell: string) => new Date(cell), () => new Date('1970-01-20')])
+    assert.deepEqual(await timesOf(time, ['1970-01-20']), [19 * 86_400_000])
+  assert.deepEqual(await timesOf((day) => new Date(Number(day) * 86_400_000), [19]), [19 * 86_400_000])
   const days = Array.from({ length: 130 }, (_, day) => day * 86_400_000)
   assert.deepEqual(await timesOf(Number, days), days)
   assert.deepEqual(await timesOf(Number, [6e9]), [6e9])

@@ -32,6 +32,8 @@ const DECODINGS_IN_FLIGHT_MAX = 256
  * As seconds, these numbers are the years 1979 to 2128. As milliseconds, they are in January and February of 1970.
  */
 const SECONDS = { min: 3e8, max: 5e9 }
+/** A record that names this year means it. */
+const YEAR_1970 = /(?<!\d)1970(?!\d)/
 
 /** An input record whose key, value or event time could not be read. */
 export interface Undecodable {
@@ -296,12 +298,13 @@ export class SourceInput extends Input {
    * A tombstone has no value from which to extract a time. It gets the partition's current watermark, so that it does
    * not advance the watermark.
    */
-  #eventTime({ timestampMs }: ConsumerRecord, { key, value }: { key: unknown; value: unknown }): number {
+  #eventTime(record: ConsumerRecord, { key, value }: { key: unknown; value: unknown }): number {
+    const { timestampMs } = record
     const { timeOf } = this.#options
     if (timeOf !== undefined && value === null) return Math.max(this.watermarkMs, 0)
     const time = timeOf === undefined ? timestampMs : timeOf(value, { key, timestampMs })
     const timeMs = typeof time === 'number' ? time : msOfDate(time)
-    if (timeOf !== undefined && typeof time === 'number') this.#checkUnit(time)
+    if (timeOf !== undefined && timeMs !== null && timeMs >= SECONDS.min) this.#checkUnit(time, record)
     if (timeMs !== null && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
     if (timeOf !== undefined && timeMs !== null && timeMs < 0 && timeMs >= -TIME_MS_MAX) {
       const text = `${formatIsoTime(timeMs)} is before 1970, where Kafka's timestamps begin`
@@ -310,24 +313,22 @@ export class SourceInput extends Input {
     throw new RangeError(`${String(time)} is not a Date or a number of ms since the Unix epoch`)
   }
 
-  /** Event times that count from 0 pass through the range of seconds, and their watermark shows that. */
-  #checkUnit(time: number): void {
-    const { watermarkMs } = this
-    if (time > TIME_MS_MAX && time !== Infinity)
+  #checkUnit(time: number | Date, { value }: ConsumerRecord): void {
+    const timeMs = Math.floor(Number(time))
+    if (timeMs > TIME_MS_MAX && timeMs !== Infinity)
       throw withRemedy(
-        new RangeError(`${time} ms since the Unix epoch is after the year 9999`),
+        new RangeError(`${timeMs} ms since the Unix epoch is after the year 9999`),
         'If the unit is microseconds or nanoseconds, convert it to milliseconds in the time function',
       )
-    if (
-      !(time >= SECONDS.min && time < SECONDS.max) ||
-      (watermarkMs >= SECONDS.min / 2 && watermarkMs < 2 * SECONDS.max)
-    )
-      return
+    // Event times that count from 0 pass through the range of seconds, and their watermark shows that.
+    if (timeMs >= SECONDS.max || (this.watermarkMs >= SECONDS.min / 2 && this.watermarkMs < 2 * SECONDS.max)) return
+    const text = value!.toString('latin1')
+    if (!text.includes(`${timeMs}`) && (typeof time !== 'number' || YEAR_1970.test(text))) return
     throw withRemedy(
       new RangeError(
-        `${time} is ${formatIsoTime(time * 1000)} in seconds, but ${formatIsoTime(Math.floor(time))} in milliseconds`,
+        `${timeMs} is ${formatIsoTime(timeMs * 1000)} in seconds, but ${formatIsoTime(timeMs)} in milliseconds`,
       ),
-      'If the unit is seconds, multiply by 1000 in the time function. If the time is in 1970, return a Date',
+      'If the unit is seconds, multiply by 1000 in the time function. If the times count from 0, add a constant to all of them',
     )
   }
 
