@@ -249,7 +249,7 @@ test('documentation is returned if requested', async () => {
   await using broker = await withTopic()
   const documented = async (request: object) =>
     (await send(broker, [resource(2, 'a', 'retention.ms')], { request })).results[0]!.configs[0]!.documentation
-  assert.match((await documented({ includeDocumentation: true })) ?? '', /older than this/)
+  assert.match((await documented({ includeDocumentation: true })) ?? '', /after its last append/)
   assert.equal(await documented({}), null)
   const threads = await send(broker, [resource(4, '1', 'num.io.threads')], { request: { includeDocumentation: true } })
   assert.match(

@@ -139,7 +139,12 @@ async function lookUp({ time }: BrokerFixture, client: RawClient, timestamp: num
   return `${errorName(found.errorCode)} ${found.offset} ${found.timestamp - NOW_MS}`
 }
 
-const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.retention.bytes': '1' }
+const TIERED = {
+  'remote.storage.enable': 'true',
+  'retention.time.basis': 'timestamp',
+  'segment.ms': '2000',
+  'local.retention.bytes': '1',
+}
 const KINDS = { local: {}, tiered: TIERED, diskless: { 'remote.storage.enable': 'true', 'diskless.enable': 'true' } }
 
 for (const [kind, configs] of Object.entries(KINDS)) {
