@@ -68,6 +68,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'consumer',
+    path: 'chaos/consumer/run.ts',
+    summary: 'Writes a topic to PostgreSQL with default options through a rollout, a kill, outages and new partitions',
+    least: '400 records during each event, each with its row',
+    needs: ['etcd', 'postgresql'],
+    isNightly: true,
+  },
+  {
     name: 'client-list',
     path: 'compat/client-list/run.ts',
     summary:
