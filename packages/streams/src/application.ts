@@ -103,7 +103,7 @@ export class StreamsApp {
   ): SourceStream<Awaited<KOut> | null, Awaited<VOut> | null>
   stream(topic: unknown, options: { time?: unknown; tombstones?: boolean } = {}): unknown {
     checkOptions('stream()', options, ['time', 'tombstones'])
-    const keepsTombstones = isSet(this.#graph, { of: 'stream()', name: 'tombstones', value: options.tombstones })
+    const keepsTombstones = isSet({ of: 'stream()', name: 'tombstones', value: options.tombstones })
     return new SourceStream(this.#source(topic, { time: options.time, keepsTombstones }))
   }
 

@@ -28,8 +28,6 @@ export interface Topology {
   readonly stores: readonly StoreDefinition[]
   /** By store name, for the stores whose contents depend on event time or on the sides of a join. */
   readonly storeInputs: ReadonlyMap<string, StoreInputs>
-  /** A message for each option or argument of the definition that has no effect. */
-  readonly ignoredOptions: readonly string[]
   /** The tables that each instance loads completely. Their topics are not among `sourceTopics`. */
   readonly globalTables: readonly GlobalTableDefinition[]
   /** The source topics that may gain partitions, and whose event time closes windows after a repartition. */

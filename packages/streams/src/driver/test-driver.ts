@@ -52,10 +52,9 @@ export class TestDriver {
       throw new RangeError(`The "partitions" option of test() must contain integers from 1 to ${PARTITIONS_MAX}`)
     }
     const used = [...topology.sourceTopics, ...topology.sinkTopics, ...topology.globalTables.map(({ topic }) => topic)]
-    const unused = [...counts.keys()].filter((topic) => !used.includes(topic))
-    const ignored = unused.map((topic) => `"partitions" of test() ignores "${topic}", which is not an input or a sink`)
-    for (const message of [...topology.ignoredOptions, ...ignored])
-      console.warn(`${topology.applicationId}: ${message}`)
+    const unused = [...counts.keys()].find((topic) => !used.includes(topic))
+    if (unused !== undefined)
+      throw new TypeError(`"partitions" of test() names "${unused}", which is not an input or a sink`)
     this.#topology = topology
     this.#cluster = new MemoryCluster(topology, (topic) => counts.get(topic) ?? otherCount)
     this.#cluster.hasArbitraryClock = options.nowMs === undefined

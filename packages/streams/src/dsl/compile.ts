@@ -58,7 +58,6 @@ export function compile(graph: Graph): Topology {
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
     storeInputs: storeInputsOf(graph.nodes),
-    ignoredOptions: [...graph.ignoredOptions],
     globalTables: [...graph.globalTables],
     growingTopics: repartitionTopics
       .filter((topic) => analysis.usesTime(topic) && analysis.mayGainChannels(topic))

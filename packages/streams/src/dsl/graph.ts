@@ -148,8 +148,6 @@ export class Graph {
   readonly guarded = new Set<Node>()
   /** The nodes that only collect failures for `failed()`, so that they do not count as consumers. */
   readonly collectors = new Set<Node>()
-  /** See `Topology`. */
-  readonly ignoredOptions = new Set<string>()
   /** The normalized names of the operators. */
   readonly #names = new Set<string>()
 
@@ -172,14 +170,6 @@ export class Graph {
     }
     this.nodes.push(node)
     return { node, index: 0 }
-  }
-
-  /**
-   * Notes the objects that a call has received beyond its `count` parameters. Only JavaScript programs can pass them.
-   */
-  noteExtra(call: string, [given, count]: readonly [given: ArrayLike<unknown>, count: number]): void {
-    if (Array.from(given).some((one, at) => at >= count && typeof one === 'object' && one !== null))
-      this.ignoredOptions.add(`${call} takes ${count} argument${count === 1 ? '' : 's'}, and ignores the others`)
   }
 
   /** Reserves a name. The caller attaches the store to the node that owns it. */

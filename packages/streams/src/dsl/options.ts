@@ -1,6 +1,5 @@
 /** Checks the arguments of the DSL, which a JavaScript application can get wrong without a compiler error. */
-import { nearest } from '@ottla/base'
-import { TypedTopic } from '@ottla/client'
+import { checkNames, TypedTopic } from '@ottla/client'
 import { type Duration, durationMs, positiveMs } from '../duration.ts'
 import type { FailureOptions, FailurePolicy } from '../operators/attempts.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
@@ -15,20 +14,21 @@ export const HANDLER_OPTIONS = ['concurrency', 'timeout', 'retries', 'backoff']
 export function checkOptions(of: string, options: unknown, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
     throw new TypeError(`${of} needs an object with ${known.join(', ')}`)
-  const unknown = Object.keys(options).find((name) => !known.includes(name))
-  if (unknown === undefined) return
-  const meant = nearest(unknown, known)
-  const advice = meant === null ? `its options are ${known.join(', ')}` : `did you mean "${meant}"?`
-  throw new TypeError(`${of} has no option "${unknown}": ${advice}`)
+  checkNames(of, options, Object.fromEntries(known.map((name) => [name, true])))
 }
 
-/** Whether a boolean option is true. Any other type of value counts as false, and is noted. */
-export function isSet(
-  { ignoredOptions }: { readonly ignoredOptions: Set<string> },
-  { of, name, value }: { of: string; name: string; value: unknown },
-): boolean {
-  if (typeof (value ?? false) !== 'boolean')
-    ignoredOptions.add(`The option "${name}" of ${of} is ignored, because it is not a boolean`)
+/** Throws TypeError if a call has received an object beyond its `count` parameters, such as options that it lacks. */
+export function checkArguments(
+  call: string,
+  [given, count]: readonly [given: ArrayLike<unknown>, count: number],
+): void {
+  if (Array.from(given).some((one, at) => at >= count && typeof one === 'object' && one !== null))
+    throw new TypeError(`${call} takes ${count} argument${count === 1 ? '' : 's'}, and has no options`)
+}
+
+/** Whether a boolean option is true. Throws TypeError for a value of another type. */
+export function isSet({ of, name, value }: { of: string; name: string; value: unknown }): boolean {
+  if (typeof (value ?? false) !== 'boolean') throw new TypeError(`The option "${name}" of ${of} must be true or false`)
   return value === true
 }
 

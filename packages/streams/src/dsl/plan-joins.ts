@@ -2,6 +2,7 @@
  * Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the
  * other side.
  */
+import { checkNames } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
 import type { Item, Receiver } from '../operators/item.ts'
 import type { JoinedTable, JoinSide } from '../operators/join-keys.ts'
@@ -161,10 +162,8 @@ function withKeyChecks(
 export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
   const { name, kind } = plan
   const combine = combineOf(plan, ['within', 'grace', 'combine'])
+  checkNames(`"within" of "${name}"`, plan.options.within, { before: true, after: true })
   const window = joinWindowOf(plan)
-  for (const key of Object.keys(Object(plan.options.within)))
-    if (typeof plan.options.within === 'object' && key !== 'before' && key !== 'after')
-      left.graph.ignoredOptions.add(`"within" of "${name}" has only "before" and "after", and ignores "${key}"`)
   const description = `${window.beforeMs} ms before to ${window.afterMs} ms after`
   const store = left.graph.store(name, { kind: `${kind} stream-stream join`, window: description })
   const target = left.partitioning === null ? right : left

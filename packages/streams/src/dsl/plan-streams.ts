@@ -139,7 +139,6 @@ export function handled(
   const handle = checkedFunction(handler, `The argument of ${label}()`)
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   const policy = checkedPolicy(options)
-  noteUnusedBackoff(flow, { of: `${label}()`, options })
   const invoke = (item: Item): unknown => handle(item.value, item)
   const attempt = label === 'flatMap' ? (item: Item) => iterated(invoke(item)) : invoke
   const store = options.unordered === undefined ? undefined : storeOfCalls(flow, options.unordered)
@@ -166,11 +165,6 @@ export function handled(
     },
   })
   return { ...flow, port }
-}
-
-function noteUnusedBackoff({ graph }: Flow, { of, options }: { of: string; options: FailureOptions }): void {
-  if (options.backoff !== undefined && options.retries === undefined)
-    graph.ignoredOptions.add(`The option "backoff" of ${of} has no effect without "retries"`)
 }
 
 /** A generator runs only when it is iterated, which must be a part of the attempt for its errors to be retried. */
@@ -386,7 +380,6 @@ export function processed(
   }
   const concurrency = checkedConcurrency(handlers.concurrency)
   const [policy, ttlMs] = [checkedPolicy(handlers), ttlMsOf(handlers)]
-  noteUnusedBackoff(flow, { of: `"${name}"`, options: handlers })
   const keyed = byKey(flow, name)
   const port = flow.graph.add({
     label: `process ${name}`,

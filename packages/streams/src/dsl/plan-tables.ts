@@ -215,7 +215,7 @@ export function windowed(
 
 export function updatesOf(flow: Flow, options: { coalesce?: boolean }, of: 'rows' | 'windows'): Flow {
   checkOptions('updates()', options, ['coalesce'])
-  if (!isSet(flow.graph, { of: 'updates()', name: 'coalesce', value: options.coalesce })) return flow
+  if (!isSet({ of: 'updates()', name: 'coalesce', value: options.coalesce })) return flow
   const idOf = of === 'rows' ? ({ key }: Item) => keyId(key) : windowId
   return append(flow, {
     label: 'coalesce',

@@ -16,7 +16,7 @@ import type { Queryable, StateAccess } from '../topology.ts'
 import { type Aggregated, type Aggregator, type Aggregators, count, reducer } from './aggregators.ts'
 import { GlobalTable, joinGlobalTable } from './global-table.ts'
 import type { Flow } from './graph.ts'
-import { checkedFunction, checkedTopic, checkOptions, ttlMsOf } from './options.ts'
+import { checkArguments, checkedFunction, checkedTopic, checkOptions, ttlMsOf } from './options.ts'
 import { asStep, failuresOf } from './plan-failures.ts'
 import { type JoinPlan, joinStreams, joinStreamWithTable, joinTables } from './plan-joins.ts'
 import {
@@ -189,13 +189,13 @@ export class Stream<K, V> {
    * arrays of them.
    */
   keyBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): Stream<Key extends undefined ? null : Key, V> {
-    this.#flow.graph.noteExtra('keyBy()', [arguments, 1])
+    checkArguments('keyBy()', [arguments, 1])
     return new Stream(asStep(this.#flow, () => rekeyed(this.#flow, keyOf, 'keyBy()')))
   }
 
   /** Sets or removes headers, and keeps the others. The function must be synchronous. */
   setHeaders(headers: HeaderChanges | ((value: V, record: StreamRecord<K>) => HeaderChanges)): Stream<K, V> {
-    this.#flow.graph.noteExtra('setHeaders()', [arguments, 1])
+    checkArguments('setHeaders()', [arguments, 1])
     return new Stream(asStep(this.#flow, () => withHeaders(this.#flow, headers)))
   }
 
@@ -214,7 +214,7 @@ export class Stream<K, V> {
   branch<Name extends string>(
     predicates: Readonly<Record<Name, (value: V, record: StreamRecord<K>) => boolean>>,
   ): Record<Name | 'rest', Stream<K, V>> {
-    this.#flow.graph.noteExtra('branch()', [arguments, 1])
+    checkArguments('branch()', [arguments, 1])
     const branches = branched(this.#flow, predicates)
     const step = { nodes: [branches[0]![1].port.node] }
     return Object.fromEntries(branches.map(([name, flow]) => [name, new Stream({ ...flow, step })])) as never
@@ -222,7 +222,7 @@ export class Stream<K, V> {
 
   /** Merges two streams. Records from different topics are interleaved by event time. */
   merge<Key, Value>(other: Stream<Key, Value>): Stream<K | Key, V | Value> {
-    this.#flow.graph.noteExtra('merge()', [arguments, 1])
+    checkArguments('merge()', [arguments, 1])
     return new Stream(merged([this.#flow, other.#flow]))
   }
 
@@ -231,19 +231,19 @@ export class Stream<K, V> {
    * partition counts or partitioners, or to repartition once for several operators.
    */
   repartition(name: string): Stream<K, V> {
-    this.#flow.graph.noteExtra('repartition()', [arguments, 1])
+    checkArguments('repartition()', [arguments, 1])
     return new Stream(asStep(this.#flow, () => explicitlyRepartitioned(this.#flow, name)))
   }
 
   /** Groups by a new key, for an aggregation. Records whose key is null or undefined are skipped. */
   groupBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): GroupedStream<NonNullable<Key>, V> {
-    this.#flow.graph.noteExtra('groupBy()', [arguments, 1])
+    checkArguments('groupBy()', [arguments, 1])
     return new GroupedStream(asStep(this.#flow, () => rekeyed(this.#flow, keyOf, 'groupBy()')))
   }
 
   /** Groups by the current key, for an aggregation. Records without a key are skipped. */
   groupByKey(): GroupedStream<NonNullable<K>, V> {
-    this.#flow.graph.noteExtra('groupByKey()', [arguments, 0])
+    checkArguments('groupByKey()', [arguments, 0])
     return new GroupedStream({ ...this.#flow, step: undefined })
   }
 
@@ -345,7 +345,7 @@ export class Stream<K, V> {
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
     // biome-ignore lint/suspicious/noConfusingVoidType: Programs of release 0.3.0 return this result from functions that return void.
   ): Sink<K, V> & void {
-    this.#flow.graph.noteExtra('to()', [arguments, 1])
+    checkArguments('to()', [arguments, 1])
     return new Sink(sunk(this.#flow, checkedTopic(topic, 'to()'))) as never
   }
 
@@ -494,13 +494,13 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   filter<Narrow extends V>(accepts: (value: V, row: Keyed<K>) => value is Narrow): Table<K, Narrow>
   filter(accepts: (value: V, row: Keyed<K>) => boolean): Table<K, V>
   filter(accepts: unknown): Table<K, V> {
-    this.flow.graph.noteExtra('filter() of a table', [arguments, 1])
+    checkArguments('filter() of a table', [arguments, 1])
     return new Table(viewed(this.flow, 'filter', accepts))
   }
 
   /** Replaces each value. Null deletes the row. */
   map<R>(handler: (value: V, row: Keyed<K>) => R): Table<K, NonNullable<R>> {
-    this.flow.graph.noteExtra('map() of a table', [arguments, 1])
+    checkArguments('map() of a table', [arguments, 1])
     return new Table(viewed(this.flow, 'map', handler))
   }
 
@@ -509,7 +509,7 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
    * null or undefined belong to no group.
    */
   groupBy<Key>(keyOf: (value: V, row: Keyed<K>) => Key): GroupedTable<NonNullable<Key>, V> {
-    this.flow.graph.noteExtra('groupBy()', [arguments, 1])
+    checkArguments('groupBy()', [arguments, 1])
     const select = checkedFunction(keyOf, 'The key function of groupBy()')
     return new GroupedTable(this.flow, (value, key) => synchronous(select(value, { key }), 'groupBy()') ?? null)
   }
@@ -633,7 +633,7 @@ export class GroupedStream<K, V> {
   ): WindowedStream<K, V, Kind extends 'session' ? null : never> {
     if (typeof windows?.sizeMs !== 'number')
       throw new TypeError('window() requires tumbling(), hopping(), sliding(), session() or calendar()')
-    this.#flow.graph.noteExtra('window()', [arguments, 1])
+    checkArguments('window()', [arguments, 1])
     return new WindowedStream(this.#flow, windows)
   }
 
@@ -690,7 +690,7 @@ export class GroupedTable<K, V> {
     fields: Fields & Aggregators<V>,
   ): AggregateTable<K, Aggregated<Fields>>
   aggregate(name: string, aggregator: unknown): unknown {
-    this.#flow.graph.noteExtra('aggregate() of a grouped table', [arguments, 2])
+    checkArguments('aggregate() of a grouped table', [arguments, 2])
     return new AggregateTable({
       ...aggregated(this.#flow, { name, aggregator, groupOf: this.#groupOf }),
       step: undefined,
@@ -699,7 +699,7 @@ export class GroupedTable<K, V> {
 
   /** The number of rows in each group. */
   count(name: string): AggregateTable<K, number> {
-    this.#flow.graph.noteExtra('count() of a grouped table', [arguments, 1])
+    checkArguments('count() of a grouped table', [arguments, 1])
     return this.aggregate(name, count())
   }
 }
@@ -725,19 +725,19 @@ export class WindowedStream<K, V, Retracted = never> {
     fields: Fields & Aggregators<V>,
   ): WindowedTable<K, Aggregated<Fields>, V, Retracted>
   aggregate(name: string, aggregator: unknown): unknown {
-    this.#flow.graph.noteExtra('aggregate() of windows', [arguments, 2])
+    checkArguments('aggregate() of windows', [arguments, 2])
     return new WindowedTable(asStep(this.#flow, () => windowed(this.#flow, { name, aggregator, shape: this.#shape })))
   }
 
   /** The number of records in each window. */
   count(name: string): WindowedTable<K, number, V, Retracted> {
-    this.#flow.graph.noteExtra('count() of windows', [arguments, 1])
+    checkArguments('count() of windows', [arguments, 1])
     return this.aggregate(name, count())
   }
 
   /** Combines the values of each window into a single value of the same type. */
   reduce(name: string, reduce: (earlier: V, later: V) => V): WindowedTable<K, V, V, Retracted> {
-    this.#flow.graph.noteExtra('reduce() of windows', [arguments, 2])
+    checkArguments('reduce() of windows', [arguments, 2])
     return this.aggregate(name, reducerOf(name, reduce))
   }
 }
@@ -753,7 +753,7 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
 
   /** One result for each window, when it closes. Its timestamp is the last instant of the window. */
   final(): Stream<K, Windowed<R>> {
-    this.#flow.graph.noteExtra('final()', [arguments, 0])
+    checkArguments('final()', [arguments, 0])
     return new Stream(output(this.#flow, 1))
   }
 

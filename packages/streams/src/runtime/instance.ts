@@ -12,7 +12,6 @@ import { InstanceContext } from './context.ts'
 import { asError, StreamsError } from './errors.ts'
 import type { MemberAssignment } from './group/group-protocol.ts'
 import { Membership } from './group/membership.ts'
-import { reportIgnoredOptions } from './ignored-options.ts'
 import { type Layout, prepareLayout } from './layout.ts'
 import { type RunningStreams, type StreamsMetrics, type StreamsRunOptions, settingsOf } from './options.ts'
 import { OutputTimes } from './output-times.ts'
@@ -67,7 +66,6 @@ export class Instance implements RunningStreams {
     const context = new InstanceContext(client, { topology, settings })
     const signal = AbortSignal.any([client.connections.disposed, ...(settings.signal ? [settings.signal] : [])])
     signal.throwIfAborted()
-    reportIgnoredOptions(context)
     const state = await openLocalState(context)
     let instance: Instance
     try {

@@ -44,8 +44,6 @@ const REPARTITION = {
   'message.timestamp.type': 'CreateTime',
 }
 const QUERIES = { 'cleanup.policy': 'delete', 'retention.ms': '600000', 'segment.ms': '600000' }
-/** These take precedence over the option `topicConfigs`. */
-export const REQUIRED_CONFIGS: readonly Readonly<Record<string, string>>[] = [COMPACTED, REPARTITION, QUERIES]
 
 export interface TopicFacts {
   readonly topicId: string

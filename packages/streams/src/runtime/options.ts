@@ -1,6 +1,7 @@
 /** The interface, options, events and metrics of a running instance. */
-import { nearest } from '@ottla/base'
+
 import type { Client } from '@ottla/client'
+import { checkNames, checkOptions } from '@ottla/client'
 import type { ProducerOptions } from '@ottla/client/producer'
 import type { Queryable } from '../topology.ts'
 import type { StateFile } from './state/state-file.ts'
@@ -52,7 +53,7 @@ export interface StreamsStartOptions {
   readonly acceptStaleState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number
-  /** Additional configs for new internal topics, such as `min.insync.replicas`. */
+  /** Additional configs for new internal topics, such as `min.insync.replicas`. A topic keeps those that it needs. */
   readonly topicConfigs?: Readonly<Record<string, string>>
   /** Options for the producer of outputs and changelogs. */
   readonly producer?: Pick<ProducerOptions, 'compression' | 'compressionLevel' | 'recordBytesMax'>
@@ -145,11 +146,7 @@ export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn';
 
 /** The codes of the process warnings of an instance. */
 export type WarningCode =
-  | 'OTTLA_IGNORED_OPTION'
-  | 'OTTLA_NO_LATER_RECORDS'
-  | 'OTTLA_MISSED_ROW'
-  | 'OTTLA_DROPPED_RECORDS'
-  | 'OTTLA_WAITING_FOR_TABLE'
+  'OTTLA_NO_LATER_RECORDS' | 'OTTLA_MISSED_ROW' | 'OTTLA_DROPPED_RECORDS' | 'OTTLA_WAITING_FOR_TABLE'
 
 /** The counters since the start of the instance, and its current tasks. */
 export interface StreamsMetrics {
@@ -204,17 +201,20 @@ const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAUL
   ...(['producer', 'onEvent', 'signal', 'openStateFile', 'warn', 'until', 'showsProgress'] as const),
 ]
 
+/** The instance sets these options of its producer. */
+const PRODUCER_FIXED = [
+  ...(['transactionalId', 'transactionTimeoutMs', 'deliveryTimeoutMs', 'requestTimeoutMs'] as const),
+  ...(['autoCreateTopics'] as const),
+]
+
 export type Settings = StreamsRunOptions & typeof DEFAULTS
 
 /** Adds the defaults. Throws TypeError or RangeError. */
 export function settingsOf(options: StreamsRunOptions): Settings {
   const names = [...Object.keys(DEFAULTS), ...OTHER_NAMES]
+  checkNames('A stream application', options, Object.fromEntries(names.map((name) => [name, true])))
   const given = Object.entries(options ?? {}).filter(([, value]) => value !== undefined)
   for (const [name, value] of given) {
-    if (!names.includes(name)) {
-      const meant = nearest(name, names)
-      throw new TypeError(`Unknown option "${name}"${meant === null ? '' : `: did you mean "${meant}"?`}`)
-    }
     if (Object.hasOwn(DEFAULTS, name) && !(Number.isSafeInteger(value) && value >= 0)) {
       throw new RangeError(`${name} must be a non-negative integer, not ${String(value)}`)
     }
@@ -222,6 +222,10 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   const settings = { ...DEFAULTS, ...Object.fromEntries(given) } as Settings
   const { kafka, stateDirectory, until = 'end', onOutOfRange = 'error' } = settings
   if (typeof kafka?.client !== 'function') throw new TypeError('The option kafka must be a Kafka object')
+  const producer: ProducerOptions = settings.producer ?? {}
+  checkOptions('Producer', producer)
+  const fixed = PRODUCER_FIXED.find((name) => producer[name] !== undefined)
+  if (fixed !== undefined) throw new TypeError(`Cannot set "${fixed}" in "producer": the instance manages its producer`)
   if (typeof stateDirectory !== 'string' || stateDirectory === '') {
     throw new TypeError('The option stateDirectory must be the path of a directory')
   }
