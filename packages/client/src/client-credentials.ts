@@ -1,8 +1,8 @@
 /** The library's token function for an identity provider. token-endpoint.ts sends the requests. */
 import { providerUrl } from '@ottla/base/provider-url'
 import { systemClock } from '@ottla/base/time'
-import { warnOfUnknown } from './ignored-options.ts'
 import type { SslOptions } from './ssl.ts'
+import { checkNames } from './unknown-options.ts'
 
 /** An application's account at an identity provider. */
 export interface ClientCredentialsOptions {
@@ -50,7 +50,7 @@ export function clientCredentials(options: ClientCredentialsOptions): () => Prom
     if (typeof options?.[name] !== 'string' || options[name] === '')
       throw new TypeError(`clientCredentials requires the option "${name}", as a string`)
   }
-  warnOfUnknown(null, 'clientCredentials', { options, known: NAMES })
+  checkNames('clientCredentials', options, NAMES)
   const { clientId, clientSecret, scope, audience, urlEncode, ssl } = options
   const parameters = { ...options.parameters, ...(audience != null && { audience }) }
   if (

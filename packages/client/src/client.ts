@@ -186,7 +186,7 @@ export class Client {
     this.tracing = options.tracing ?? null
     this.adminRequestTimeoutMs = options.adminRequestTimeoutMs ?? null
     this.events = new ClientEvents(clientId, options.onEvent)
-    this.backoff = completeBackoff(this, { of: 'openClient', given: options.backoff, defaults: DEFAULT_BACKOFF })
+    this.backoff = completeBackoff({ of: 'openClient', given: options.backoff, defaults: DEFAULT_BACKOFF })
     const sasl = this.#saslOf(options)
     this.connections = new Connections({
       ...ports,
@@ -240,7 +240,7 @@ export class Client {
       this.events.warnAtTimes('OTTLA_TOKEN_FAILED', { key: '', nowMs, message: () => text })
     }
     const timeout = { of: '"sasl" of openClient', name: 'tokenTimeoutMs', byDefault: Number.POSITIVE_INFINITY }
-    const timeoutMs = durationOr(this, { ...timeout, given: sasl.tokenTimeoutMs })
+    const timeoutMs = durationOr({ ...timeout, given: sasl.tokenTimeoutMs })
     const token = (): string | Promise<string> => sasl.token()
     const isClosed = (): boolean => this.connections.isDisposed
     return {

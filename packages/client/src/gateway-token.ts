@@ -11,7 +11,7 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import { randomUuid, systemRandom } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
-import { warnOfUnknown } from './ignored-options.ts'
+import { checkNames } from './unknown-options.ts'
 
 const AUDIENCE = 'ottla-gateway'
 /** RFC 7518 requires a key of 256 bits for HS256. */
@@ -58,7 +58,7 @@ export interface GatewayGrant {
  */
 export function gatewayToken(options: GatewayTokenOptions): string {
   const known = { secret: true, expiresInMs: true, read: true, write: true, work: true, subject: true }
-  warnOfUnknown(null, 'gatewayToken', { options, known: known satisfies Record<keyof GatewayTokenOptions, boolean> })
+  checkNames('gatewayToken', options, known satisfies Record<keyof GatewayTokenOptions, boolean>)
   const { secret, expiresInMs, subject } = options
   if (typeof secret !== 'string' || secret.length < SECRET_LENGTH_MIN)
     throw new RangeError(`The secret must have at least ${SECRET_LENGTH_MIN} characters`)

@@ -14,7 +14,6 @@ export {
   type RecordPart,
   type StandardSchema,
 } from './formats.ts'
-export { warnOfUnknown } from './ignored-options.ts'
 export type { KerberosOptions } from './kerberos.ts'
 export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'

@@ -78,7 +78,7 @@ export class Kafka {
     checkOptions('Producer', producer)
     if ('transactionalId' in producer)
       throw new TypeError('The shared producer has no transactionalId: use kafka.producer({ transactionalId })')
-    this.#producerOptions = withNumbers(null, { of: 'Producer', options: producer, names: PRODUCER_LIMITS })
+    this.#producerOptions = withNumbers({ of: 'Producer', options: producer, names: PRODUCER_LIMITS })
     const { clock = systemClock, timers = systemTimers } = options.ports ?? {}
     this.#activeTime = new ActiveTime({ clock, timers })
     const client = (): Promise<Client> => this.client()

@@ -10,7 +10,7 @@ import { type Application, runApplication } from './testing/queue-fixture.ts'
 
 const DEFAULTS = { firstMs: 100, maxMs: 1000 }
 
-const backoffOf = (given: unknown) => completeBackoff(null, { of: 'forEach', given, defaults: DEFAULTS })
+const backoffOf = (given: unknown) => completeBackoff({ of: 'forEach', given, defaults: DEFAULTS })
 
 for (const [given, firstMs, maxMs] of [
   [undefined, 100, 1000],
@@ -109,6 +109,8 @@ test('the client completes its own backoff, and an invalid commit interval is re
     assert.deepEqual((await kafka.client()).backoff, { firstMs: 100, maxMs: 500 })
     await assert.rejects(kafka.consumer({ ...member, autoCommit: { everyMs: Number.NaN } }), /Invalid everyMs NaN/)
     await assert.rejects(kafka.consumer({ ...member, autoCommit: 'false' as never }), /Invalid autoCommit/)
+    await application.time.sleep(5000)
+    assert.deepEqual(await (await kafka.admin()).listGroups(), [])
   }))
 
 test("a producer's limit that is not a number is rejected, and a number in a string works", (t) =>

@@ -11,33 +11,42 @@ import type { Backoff } from './retry.ts'
 const BACKOFF_MS_MAX = Math.floor(TIMER_MS_MAX / 2)
 
 /** Returns a duration in ms, or the default if it is omitted. Throws RangeError. */
-export function durationOr(
-  _client: unknown,
-  { of, name, given, byDefault }: { of: string; name: string; given: unknown; byDefault: number },
-): number {
+export function durationOr({
+  of,
+  name,
+  given,
+  byDefault,
+}: {
+  of: string
+  name: string
+  given: unknown
+  byDefault: number
+}): number {
   const ms = numberOf(given ?? byDefault)
   if (ms >= 0) return ms
   throw new RangeError(`Invalid ${name} ${shown(given)} in ${of}: it must be a number of milliseconds`)
 }
 
 /** Returns the option `backoff` with both fields. The default of `maxMs` never shortens the given `firstMs`. */
-export function completeBackoff(
-  _client: unknown,
-  { of, given, defaults }: { of: string; given: unknown; defaults: Backoff },
-): Backoff {
+export function completeBackoff({ of, given, defaults }: { of: string; given: unknown; defaults: Backoff }): Backoff {
   if (given == null) return defaults
   if (!isObject(given)) throw new TypeError(`Invalid backoff ${shown(given)} in ${of}: write { firstMs, maxMs }`)
   const field = (name: keyof Backoff, byDefault: number): number =>
-    Math.min(BACKOFF_MS_MAX, durationOr(null, { of: `"backoff" of ${of}`, name, given: given[name], byDefault }))
+    Math.min(BACKOFF_MS_MAX, durationOr({ of: `"backoff" of ${of}`, name, given: given[name], byDefault }))
   const firstMs = field('firstMs', defaults.firstMs)
   return { firstMs, maxMs: field('maxMs', Math.max(firstMs, defaults.maxMs)) }
 }
 
 /** Converts the named options to numbers. Throws RangeError, as for the NaN from an unset environment variable. */
-export function withNumbers<Options extends object>(
-  _client: unknown,
-  { of, options, names }: { of: string; options: Options; names: readonly (keyof Options & string)[] },
-): Options {
+export function withNumbers<Options extends object>({
+  of,
+  options,
+  names,
+}: {
+  of: string
+  options: Options
+  names: readonly (keyof Options & string)[]
+}): Options {
   const valid = { ...options }
   for (const name of names) {
     const given: unknown = options[name]

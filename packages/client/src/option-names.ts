@@ -168,11 +168,10 @@ const SYNONYMS: ReadonlyMap<string, readonly unknown[]> = new Map<string, readon
  * Throws TypeError for an unknown option, and RangeError for a value that is not one of an option's choices, or that the
  * protocol cannot carry.
  */
-export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): string[] {
+export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
   checkNames(of, options, OPTION_NAMES[of])
   for (const [name, value] of Object.entries(options)) checkChoice(name, value)
   checkValues(of, options)
-  return []
 }
 
 /** Applies the defaults. Unlike a spread, treats an option that is undefined or null as omitted. */

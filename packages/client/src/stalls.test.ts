@@ -403,5 +403,5 @@ test('a long sessionTimeoutMs that the consumer protocol ignores is reported', (
       await application.open().consumer({ ...GROUP, group: `${protocol}${count}`, protocol, sessionTimeoutMs })
       assert.equal(warn.mock.callCount(), count)
     }
-    assert.match(`${warn.mock.calls[0]!.arguments[0]}`, /"sessionTimeoutMs".* protocol: 'classic'/)
+    assert.match(`${warn.mock.calls[0]!.arguments[0]}`, /^sessionTimeoutMs has no effect.* protocol: 'classic'/)
   }))

@@ -10,7 +10,7 @@
  */
 
 import { ClientKafka, type KafkaOptions as NestKafkaOptions, ServerKafka } from '@nestjs/microservices'
-import { warnOfUnknown } from '@ottla/client'
+import { checkNames } from '@ottla/client'
 import type { DeadLetterOptions, ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer'
 import type { Kafka, KafkaOptions } from '@ottla/client/kafka'
 import { flagOf } from '@ottla/client/kafkajs/coercion'
@@ -97,7 +97,7 @@ export class OttlaServer extends ServerKafka {
 
   constructor(options: OttlaTransportOptions) {
     super(options)
-    warnOfIgnored('OttlaServer', options)
+    checkTransportOptions('OttlaServer', options)
   }
 
   /** Returns the `Kafka` instance that this server uses. Throws if the server is not listening. */
@@ -133,7 +133,7 @@ export class OttlaClient extends ClientKafka {
 
   constructor(options: OttlaTransportOptions) {
     super(options)
-    warnOfIgnored('OttlaClient', options)
+    checkTransportOptions('OttlaClient', options)
   }
 
   /** Returns the `Kafka` instance that this client uses. Throws if the client is not connected. */
@@ -157,8 +157,8 @@ export class OttlaClient extends ClientKafka {
 type Given = Readonly<Record<string, unknown>>
 
 /** The options of the client, the consumer and the producer are passed on, and are checked there. */
-function warnOfIgnored(of: string, options: OttlaTransportOptions | undefined): void {
-  warnOfUnknown(null, of, { options, known: TRANSPORT_NAMES })
+function checkTransportOptions(of: string, options: OttlaTransportOptions | undefined): void {
+  checkNames(of, options, TRANSPORT_NAMES)
   const parts = {
     ottla: OTTLA_NAMES,
     run: RUN_NAMES,
@@ -166,7 +166,7 @@ function warnOfIgnored(of: string, options: OttlaTransportOptions | undefined): 
     send: { acks: true, compression: true, timeout: false },
   }
   for (const [name, known] of Object.entries(parts))
-    warnOfUnknown(null, `"${name}" of ${of}`, { options: options?.[name as keyof typeof parts], known })
+    checkNames(`"${name}" of ${of}`, options?.[name as keyof typeof parts], known)
 }
 
 /** Returns the client itself, typed as a promise, because NestJS 12 awaits the result but NestJS 10 and 11 do not. */

@@ -210,7 +210,8 @@ test('each entry point rejects an unknown option', async () => {
   for (const [name, run] of [...cases, ...Object.entries(OTHERS)]) {
     assert.ok(run !== undefined, `${name} has options: check them with checkNames, and add a case to this test`)
     const failure = await failureOf(() => run({ zzzzzz: 1 }))
-    if (!/^TypeError: .* has no option "zzzzzz"/.test(failure)) wrong.push(`${name}: ${failure}`)
+    const subject = name in ENTRIES || name in OTHERS ? '\\S.*' : name
+    if (!new RegExp(`^TypeError: ${subject} has no option "zzzzzz"`).test(failure)) wrong.push(`${name}: ${failure}`)
   }
   assert.deepEqual(wrong, [])
 })
@@ -229,6 +230,7 @@ test('a call with a name of another library changes nothing, and says what to wr
     [() => call(admin, 'deleteTopics', ['t'], { validateOnly: true }), /its options are signal, timeoutMs$/],
     [() => call(admin, 'deleteAcls', [{ user: 'User:max' }]), /did you mean "principal"/],
     [() => call(admin, 'deleteAcls', [new (class { user = 'User:max' })()]), /did you mean "principal"/],
+    [() => call(admin, 'createPartitions', [{ name: 't', count: 2 }]), /did you mean "total"/],
     [() => call(admin, 'listQuotas', { clientId: 'a' }), /did you mean "client-id"/],
     [() => call(admin, 'deleteRecords', [{ ...PLACE, offset: 1 }]), /beforeOffset/],
     [() => call(admin, 'alterPartitionReassignments', [{ ...PLACE, replica: [1] }]), /did you mean "replicas"/],
@@ -267,6 +269,7 @@ test('the results of admin calls are valid items of the matching changes', async
   const [topic] = await admin.describeTopics(['passed'])
   const partitions = topic!.partitions.map((one) => ({ ...one, topic: 'passed' }))
   await admin.electLeaders('preferred', { partitions })
+  await admin.listPartitionReassignments({ partitions })
   await admin.alterPartitionReassignments(partitions)
   const ends = await admin.listOffsets(partitions.map((one) => ({ ...one, at: 'end' })))
   await admin.deleteRecords(ends.map((end) => ({ ...end, beforeOffset: end.offset })))

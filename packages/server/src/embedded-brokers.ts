@@ -7,7 +7,7 @@ import { NodeLogger } from '@ottla/base/logging'
 import { systemClock } from '@ottla/base/time'
 import { Broker as BareBroker, type StartOptions } from '@ottla/broker'
 import { LocalCluster as BareCluster } from '@ottla/broker/local-cluster'
-import { warnOfUnknown } from '@ottla/client'
+import { checkNames } from '@ottla/client'
 import { EmbeddedServices } from './embedded-services.ts'
 import { closedRegistryWarning } from './host/closed-registry.ts'
 
@@ -22,7 +22,7 @@ const NAMES: Record<keyof StartOptions, boolean> = {
   http: true,
   addScram: true,
   signal: true,
-  // These options are internal, so a warning does not suggest them.
+  // These options are internal, so an error does not suggest them.
   services: false,
   judgeHealth: false,
   foreignSettings: false,
@@ -48,8 +48,8 @@ export class Broker extends BareBroker {
   /** @internal */
   static override async start(options: StartOptions = {}): Promise<Broker> {
     checkNodeVersion()
-    warnOfUnknown(null, 'Broker.start', { options, known: NAMES })
-    warnOfUnknown(null, '"http" of Broker.start', { options: options.http, known: HTTP_NAMES })
+    checkNames('Broker.start', options, NAMES)
+    checkNames('"http" of Broker.start', options.http, HTTP_NAMES)
     const services = new EmbeddedServices(options)
     // biome-ignore lint/complexity/noThisInStatic: the instance must have this class
     const broker = await super.start({ services, ...options })

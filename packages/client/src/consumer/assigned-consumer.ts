@@ -8,9 +8,9 @@ import { assert } from '@ottla/base'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { DisposedError } from '../errors.ts'
-import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { type Isolation, listOffsets, type OffsetSpec } from '../offsets.ts'
 import { checkOptions } from '../option-names.ts'
+import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
 import { FETCH_DEFAULTS, type FetchOptions } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from './fetched-batch.ts'
 import { Fetcher } from './fetcher.ts'
@@ -56,8 +56,7 @@ export class AssignedConsumer {
     abort: { signal?: AbortSignal } = {},
   ): Promise<AssignedConsumer> {
     checkOptions('AssignedConsumer.open', options)
-    warnOfOptions(client, 'AssignedConsumer.open', options)
-    warnOfUnknown(client, 'AssignedConsumer.open', { options: abort, known: SIGNAL })
+    checkNames('AssignedConsumer.open', abort, SIGNAL)
     const { assignments, addedPartitionsOf = [], ...settings } = options
     for (const assignment of assignments) checkStart(assignment)
     const isolation = options.isolation ?? FETCH_DEFAULTS.isolation
@@ -91,7 +90,7 @@ export class AssignedConsumer {
    * checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'AssignedConsumer.forEach', { options, known: SIGNAL })
+    checkNames('AssignedConsumer.forEach', options, SIGNAL)
     const traced = this.#client.tracing?.handler(null, handler) ?? handler
     for await (const read of this.#reads(options)) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
@@ -112,7 +111,7 @@ export class AssignedConsumer {
 
   /** Like `forEach`, with whole batches. A batch whose handler throws is redelivered as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'AssignedConsumer.forEachBatch', { options, known: SIGNAL })
+    checkNames('AssignedConsumer.forEachBatch', options, SIGNAL)
     const traced = this.#client.tracing?.batchHandler(null, handler) ?? handler
     for await (const batch of this.#keptBatches(options)) {
       try {
@@ -132,7 +131,7 @@ export class AssignedConsumer {
    * is treated as read, whereas `forEachBatch` would redeliver it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
-    warnOfUnknown(this.#client, 'AssignedConsumer.batches', { options, known: SIGNAL })
+    checkNames('AssignedConsumer.batches', options, SIGNAL)
     const batches = this.#keptBatches(options)
     return this.#client.tracing?.loop(null, batches) ?? batches
   }
@@ -142,7 +141,7 @@ export class AssignedConsumer {
    * remaining records. If the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
-    warnOfUnknown(this.#client, 'AssignedConsumer.records', { options, known: SIGNAL })
+    checkNames('AssignedConsumer.records', options, SIGNAL)
     const records = this.untracedRecords(options)
     return this.#client.tracing?.loop(null, records) ?? records
   }
@@ -231,7 +230,7 @@ export class AssignedConsumer {
 
   /** Stops fetching. An active read ends, with DisposedError if every partition has an `until`. Idempotent. */
   async close(): Promise<void> {
-    warnOfUnknown(this.#client, 'AssignedConsumer.close', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('AssignedConsumer.close', arguments[0], NO_OPTIONS)
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()
   }

@@ -10,10 +10,10 @@
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
-import { NO_OPTIONS, SIGNAL, warnOfOption, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
+import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
 import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
@@ -58,7 +58,7 @@ const BATCH_TIME_SHARE = 0.01
  */
 const QUICK_RECORDS_MS = 20
 const SESSION_ADVICE =
-  "with the consumer protocol, the group's consumer.session.timeout.ms applies. To use the option, set protocol: 'classic'"
+  "sessionTimeoutMs has no effect with the consumer protocol: the group's consumer.session.timeout.ms applies. To use the option, set protocol: 'classic'"
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -100,23 +100,18 @@ export class GroupConsumer {
     abort: { signal?: AbortSignal } = {},
   ): Promise<GroupConsumer> {
     checkOptions('GroupConsumer.join', options)
-    warnOfOptions(client, 'GroupConsumer.join', options)
-    warnOfUnknown(client, 'GroupConsumer.join', { options: abort, known: SIGNAL })
+    checkNames('GroupConsumer.join', abort, SIGNAL)
     const { group, topics, pattern } = options
     if ((topics !== undefined) === (pattern !== undefined)) throw new RangeError('Specify either topics or a pattern')
     if (typeof group !== 'string' || !Array.isArray(topics ?? []))
       throw new TypeError("Cannot join a group: the options group: 'NAME' and topics: ['NAME', …] are required")
-    if (options.autoCreateTopics === true) {
-      const advice = (): string => 'a pattern names no topic to create'
-      if (topics === undefined) warnOfOption(client, { of: 'GroupConsumer.join', name: 'autoCreateTopics', advice })
-      else await createMissing(client.metadata, topics, abort)
-    }
+    if (options.autoCreateTopics === true && topics !== undefined) await createMissing(client.metadata, topics, abort)
     const coordinator = new Coordinator(client, options.group)
     const protocol = await groupProtocol(client, coordinator, { requested: options.protocol ?? 'auto', ...abort })
     checkGroupTimeouts(options, protocol)
     // The program would otherwise lose its session in a handler that it has allowed for.
     if (protocol === 'consumer' && (options.sessionTimeoutMs ?? 0) > SESSION_TIMEOUT_MS)
-      warnOfOption(client, { of: 'GroupConsumer.join', name: 'sessionTimeoutMs', advice: () => SESSION_ADVICE })
+      client.events.warn('OTTLA_SESSION_TIMEOUT', SESSION_ADVICE)
     const { isolation = FETCH_DEFAULTS.isolation, autoCommit } = options
     const isAutoCommitted = autoCommit !== false
     const start = resetPolicyOf(options) === 'end' ? new GroupStart(coordinator, { isolation, isAutoCommitted }) : null
@@ -207,7 +202,7 @@ export class GroupConsumer {
    * once, because the group may be waiting for it.
    */
   async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.ready', { options, known: SIGNAL })
+    checkNames('GroupConsumer.ready', options, SIGNAL)
     if ((this.#member.isCalling || this.#member.deliveries.hasLostWork) && this.#member.end === null) return
     await untilAssigned(this.#member, { ...options, activeTime: this.#client.activeTime, needsPositions: true })
   }
@@ -289,7 +284,7 @@ export class GroupConsumer {
    * error, `break` or `return`, is delivered again unless the body has committed it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.batches', { options, known: SIGNAL })
+    checkNames('GroupConsumer.batches', options, SIGNAL)
     return this.#loop(this.#batches(options))
   }
 
@@ -297,7 +292,7 @@ export class GroupConsumer {
    * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.records', { options, known: SIGNAL })
+    checkNames('GroupConsumer.records', options, SIGNAL)
     const deliveries = this.#deliveries(options, () => 0)
     return this.#loop(new RecordIterator(deliveries, () => this.#member.share.next()))
   }
@@ -308,7 +303,7 @@ export class GroupConsumer {
    * failure the subscription is unchanged.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.subscribe', { options: arguments[1], known: NO_OPTIONS })
+    checkNames('GroupConsumer.subscribe', arguments[1], NO_OPTIONS)
     const { pattern, group } = this.#joining.options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
@@ -378,7 +373,7 @@ export class GroupConsumer {
    * in `onRevoked` and `onLost`.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.commit', { options: arguments[1], known: NO_OPTIONS })
+    checkNames('GroupConsumer.commit', arguments[1], NO_OPTIONS)
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
     await this.#member.commit(offsets?.map((offset) => ({ ...offset })))
   }
@@ -397,14 +392,14 @@ export class GroupConsumer {
    * `context.commit()` first if its record is processed.
    */
   async leave(): Promise<void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('GroupConsumer.leave', arguments[0], NO_OPTIONS)
     this.#hasLeft = true
     await this.#member.leave()
   }
 
   /** Like `leave`. */
   async close(): Promise<void> {
-    warnOfUnknown(this.#client, 'GroupConsumer.close', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('GroupConsumer.close', arguments[0], NO_OPTIONS)
     await this.leave()
   }
 
@@ -475,7 +470,6 @@ export class GroupConsumer {
   /** Processes batches of up to `concurrency` partitions at the same time. */
   async #runWorkers(options: ForEachOptions, how: Processing): Promise<void> {
     checkOptions('forEach', options)
-    warnOfOptions(this.#client, 'forEach', options)
     const { signal, concurrency: requested = 1, ...ofRetries } = options
     const concurrency = checkedCount(typeof requested === 'number' ? requested : (requested.partitions ?? 1))
     const { group } = this.#joining.options

@@ -12,9 +12,9 @@ import { blameOf } from '../blame.ts'
 import type { Client, ClientPart } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
-import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { topicError } from '../metadata.ts'
 import { checkOptions } from '../option-names.ts'
+import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import { messageOf } from './group/dead-letters.ts'
 import type { HeldRecord } from './share/held-record.ts'
@@ -144,7 +144,6 @@ export class ShareConsumer {
   /** Starts joining the group. If joining fails, `forEach` and `records` reject. */
   static join(client: Client, options: ShareConsumerOptions): ShareConsumer {
     checkOptions('ShareConsumer.join', options)
-    warnOfOptions(client, 'ShareConsumer.join', options)
     const { group, topics, recordsMax = RECORDS_MAX } = options
     if (typeof group !== 'string' || !Array.isArray(topics) || topics.length === 0)
       throw new TypeError("Cannot join a share group: the options group: 'NAME' and topics: ['NAME', …] are required")
@@ -240,7 +239,6 @@ export class ShareConsumer {
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
-    warnOfOptions(this.#client, 'ShareConsumer.forEach', options)
     const { signal = new AbortController().signal, concurrency = 1, backoffMs = doublingBackoffMs } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
       throw new RangeError(`Invalid concurrency ${concurrency}: it must be a positive integer`)
@@ -277,7 +275,7 @@ export class ShareConsumer {
   }: {
     signal?: AbortSignal
   } = {}): AsyncGenerator<ShareRecord, void, void> {
-    warnOfUnknown(this.#client, 'ShareConsumer.records', { options: arguments[0], known: SIGNAL })
+    checkNames('ShareConsumer.records', arguments[0], SIGNAL)
     const records = this.#records(signal)
     return this.#client.tracing?.loop(this.#options.group, records) ?? records
   }
@@ -306,7 +304,7 @@ export class ShareConsumer {
    * redeliver these records.
    */
   async commit(): Promise<void> {
-    warnOfUnknown(this.#client, 'ShareConsumer.commit', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('ShareConsumer.commit', arguments[0], NO_OPTIONS)
     const flushed = await Promise.allSettled(
       this.#sessions.values().map(({ session }) => session.records.acknowledgements.flush()),
     )
@@ -320,7 +318,7 @@ export class ShareConsumer {
    * leaves after that handler. A handler must not await `kafka.close`, which would wait for it.
    */
   async leave(): Promise<void> {
-    warnOfUnknown(this.#client, 'ShareConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('ShareConsumer.leave', arguments[0], NO_OPTIONS)
     const closing = this.#close()
     const caller = this.#caller?.value
     if (caller === undefined || !this.#running.has(caller)) await closing
@@ -328,7 +326,7 @@ export class ShareConsumer {
 
   /** Like `leave`. */
   async close(): Promise<void> {
-    warnOfUnknown(this.#client, 'ShareConsumer.close', { options: arguments[0], known: NO_OPTIONS })
+    checkNames('ShareConsumer.close', arguments[0], NO_OPTIONS)
     await this.leave()
   }
 

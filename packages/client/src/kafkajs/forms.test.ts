@@ -90,9 +90,10 @@ test('numbers and flags may be given as strings', () => {
 })
 
 test("Node's TLS options are passed to Node, and the others are left for the client to check", () => {
-  const ssl = { servername: 'kafka', minVersion: 'TLSv1.3', cA: 'pem', rejectUnauthorized: false }
+  const ssl = { servername: 'kafka', minVersion: 'TLSv1.3', cA: 'pem', checkHostName: true, rejectUnauthorized: false }
   assert.deepEqual(clientOptions({ ssl }).ssl, {
     cA: 'pem',
+    checkHostName: true,
     rejectUnauthorized: false,
     nodeOptions: { servername: 'kafka', minVersion: 'TLSv1.3' },
   })

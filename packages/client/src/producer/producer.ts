@@ -81,7 +81,7 @@ export class Producer {
   constructor(client: Client, options: ProducerOptions = {}) {
     checkOptions('Producer', options)
     this.#client = client
-    const valid = withNumbers(client, { of: 'Producer', options, names: PRODUCER_LIMITS })
+    const valid = withNumbers({ of: 'Producer', options, names: PRODUCER_LIMITS })
     const settings = withDefaults(PRODUCER_DEFAULTS, valid)
     // Accept −1 as an alias for `all`, as other Kafka clients do.
     this.#options = (settings.acks as unknown) === -1 ? { ...settings, acks: 'all' } : settings

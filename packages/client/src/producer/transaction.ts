@@ -13,13 +13,15 @@ import {
 import type { OffsetSource, PendingCommit } from '../consumer/group/pending-commit.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { UsageError } from '../errors.ts'
-import { type Reporter, warnOfUnknown } from '../ignored-options.ts'
+import { checkNames } from '../unknown-options.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import { type NewRecord, notAnArray, type ProducerRecord } from './producer-record.ts'
 
+/** A typed topic passes on the options of `producer.send`, which do not apply in a transaction. */
+const SEND_OPTIONS = { signal: false, timeoutMs: false }
+
 /** The producer operations that a transaction depends on. */
 export interface TransactionHost {
-  readonly client?: Reporter
   /** Buffers the records like a non-transactional `send`. Throws if they cannot be accepted. */
   take(topic: string, records: readonly NewRecord[], delivery: Report<unknown>): void
   commitOffsets(offsets: GroupOffsets, options: { readonly topicsMayGo: boolean }): Promise<void>
@@ -50,7 +52,7 @@ export class Transaction {
    * awaited: if the record cannot be stored, the transaction fails.
    */
   send(topic: string, record: NewRecord): Promise<RecordMetadata> {
-    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
+    if (arguments.length > 2) checkNames('A send in a transaction', arguments[2], SEND_OPTIONS)
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     this.#openCount++
@@ -62,7 +64,7 @@ export class Transaction {
    * callback has returned, and fails if encoding fails. @internal
    */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
-    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
+    if (arguments.length > 2) checkNames('A send in a transaction', arguments[2], SEND_OPTIONS)
     coming.catch(() => {})
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
@@ -86,7 +88,7 @@ export class Transaction {
 
   /** Like `send`, but sends multiple records and returns a single promise. */
   sendBatch(topic: string, records: readonly NewRecord[]): Promise<BatchResult> {
-    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
+    if (arguments.length > 2) checkNames('A send in a transaction', arguments[2], SEND_OPTIONS)
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     if (!Array.isArray(records)) {
@@ -194,14 +196,6 @@ export class Transaction {
   /** Lets the consumers deliver the records of this failed transaction again. @internal */
   rewindInputs(): void {
     for (const input of this.#inputs) input.rewind()
-  }
-
-  /** A typed topic passes on the options of `producer.send`, which do not apply here. */
-  #warnOfOptions(options: unknown): void {
-    warnOfUnknown(this.#host.client ?? null, 'A send in a transaction', {
-      options,
-      known: { signal: false, timeoutMs: false },
-    })
   }
 
   #take<T>(topic: string, records: readonly NewRecord[], report: Report<T>): Promise<T> {

@@ -76,7 +76,6 @@ export class Transactions {
     const { protocol, records } = this.#options
     await protocol.begin()
     const transaction = new Transaction({
-      client: this.#options.client,
       take: records.take,
       commitOffsets: async (offsets, options) => await protocol.commitOffsets(offsets, options),
     })

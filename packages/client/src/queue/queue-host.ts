@@ -84,7 +84,7 @@ export class QueueConnection {
 
   constructor(client: Client, options: ProducerOptions) {
     this.client = client
-    const valid = withNumbers(client, { of: 'Producer', options, names: ['deliveryTimeoutMs'] })
+    const valid = withNumbers({ of: 'Producer', options, names: ['deliveryTimeoutMs'] })
     this.producerOptions = {
       ...withDefaults({ deliveryTimeoutMs: DELIVERY_TIMEOUT_MS }, valid),
       acks: 'all',

@@ -128,7 +128,7 @@ export class SchemaRegistry {
         "SchemaRegistry requires a URL, such as url: 'http://registry:8081'. For the built-in registry, use kafka.registry()",
       )
     const { url, auth, ssl, address } = options
-    const { timeoutMs = TIMEOUT_MS } = withNumbers(null, { of: 'SchemaRegistry', options, names: ['timeoutMs'] })
+    const { timeoutMs = TIMEOUT_MS } = withNumbers({ of: 'SchemaRegistry', options, names: ['timeoutMs'] })
     const ports = options.ports ?? SYSTEM
     const urls = [url].flat().flatMap((text) => text.split(',').map((one) => one.trim()))
     for (const one of urls) {

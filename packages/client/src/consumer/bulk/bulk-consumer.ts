@@ -8,7 +8,6 @@ import { pause } from '@ottla/base/time'
 import { unlessAborted, withinLimits } from '../../abort.ts'
 import type { Client, ClientPart } from '../../client.ts'
 import { DisposedError, ProcessingTimeoutError, UsageError } from '../../errors.ts'
-import { warnOfOptions } from '../../ignored-options.ts'
 import { checkOptions, withDefaults } from '../../option-names.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
@@ -182,7 +181,6 @@ export class BulkConsumer {
 
   async #run(handler: BulkHandler, options: BulkForEachOptions): Promise<void> {
     checkOptions('BulkConsumer.forEach', options)
-    warnOfOptions(this.#client, 'BulkConsumer.forEach', options)
     if (typeof handler !== 'function') throw new TypeError('Cannot consume: the handler must be a function')
     if (this.#isClosed) throw new DisposedError('consumer')
     if (this.#ending !== null) throw new UsageError('Cannot call forEach while another call of it is running')

@@ -11,7 +11,6 @@ import {
   type Counts,
   checkedRetries,
   finalError,
-  isUsable,
   offsetsText,
   type RetryOptions,
   retryBackoffMs,
@@ -35,7 +34,7 @@ export class BulkRetries {
   /** Throws RangeError if `attempts` is invalid. */
   constructor(client: Client, options: BulkRetriesOptions) {
     this.#client = client
-    this.#options = checkedRetries(client, 'BulkConsumer.forEach', options)
+    this.#options = checkedRetries('BulkConsumer.forEach', options)
   }
 
   attemptOf(bulk: Bulk): number {
@@ -68,7 +67,7 @@ export class BulkRetries {
       this.#backoff = { bulk, untilMs: this.#client.ports.clock.monotonicMs() + waitMs }
       return false
     }
-    if (blame !== 'record' || !isUsable(deadLetters)) throw final()
+    if (blame !== 'record' || deadLetters == null) throw final()
     if (bulk.recordCount > 1) for (const half of bulks.halve()) this.#halves.add(half)
     if (bulk.recordCount > 1 || hasAttempts) return false
     const { batch, records } = bulk.chunks[0]!

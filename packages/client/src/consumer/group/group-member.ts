@@ -15,7 +15,6 @@ import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { DisposedError, ProcessingTimeoutError } from '../../errors.ts'
-import { warnOfOption } from '../../ignored-options.ts'
 import { durationOr } from '../../nested-options.ts'
 import { DRAIN_MS_MAX } from '../../option-values.ts'
 import { EventLoopShare } from '../event-loop-share.ts'
@@ -99,6 +98,8 @@ export class GroupMember implements CallHost {
     this.#client = client
     this.#options = options
     const { autoCommit, processingTimeoutMs: timeoutMs = PROCESSING_TIMEOUT_MS } = options
+    // This may throw, so it precedes everything that starts.
+    const commitIntervalMs = autoCommit === false ? null : commitIntervalOf(autoCommit)
     const from = resetPolicyOf(options)
     const { signal } = this.#ending
     this.#lane = `member ${randomUuid(client.ports.random)}`
@@ -158,7 +159,7 @@ export class GroupMember implements CallHost {
     })
     client.parts.add(this)
     this.#running = this.#membership.run(signal)
-    if (autoCommit !== false) void this.#commitRegularly(commitIntervalOf(client, autoCommit))
+    if (commitIntervalMs !== null) void this.#commitRegularly(commitIntervalMs)
   }
 
   get identity(): MemberIdentity {
@@ -521,12 +522,12 @@ export class GroupMember implements CallHost {
 }
 
 /** `autoCommit: true` and `{}` ask for the default. */
-function commitIntervalOf(client: Client, autoCommit: unknown): number {
+function commitIntervalOf(autoCommit: unknown): number {
   const of = 'GroupConsumer.join'
   if (autoCommit != null && autoCommit !== true && !isObject(autoCommit))
-    warnOfOption(client, { of, name: 'autoCommit', advice: () => 'write { everyMs } or false. The default applies' })
+    throw new TypeError(`Invalid autoCommit of ${of}: write { everyMs } or false`)
   const given = (isObject(autoCommit) ? autoCommit['everyMs'] : null) ?? COMMIT_INTERVAL_MS
-  const everyMs = durationOr(client, {
+  const everyMs = durationOr({
     of: `"autoCommit" of ${of}`,
     name: 'everyMs',
     given,

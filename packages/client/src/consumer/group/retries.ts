@@ -14,7 +14,6 @@ import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
 import { type Blame, RecordTooLargeError } from '../../errors.ts'
-import { warnOfOption } from '../../ignored-options.ts'
 import { completeBackoff } from '../../nested-options.ts'
 import { isTooLarge } from '../../producer/rejection.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
@@ -64,8 +63,6 @@ interface Failures {
 }
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
-const DEAD_LETTERS_ADVICE =
-  "write { producer: await kafka.producer(), topic: 'NAME' }. Until then, a record that fails makes forEach reject"
 /** A record that is retried after this many failures is reported. */
 const REPORTED_FAILURES_MIN = 3
 /**
@@ -90,7 +87,7 @@ export class Retries {
     this.#client = client
     this.#group = group
     this.#isClosing = isClosing
-    this.#options = checkedRetries(client, 'forEach', options)
+    this.#options = checkedRetries('forEach', options)
   }
 
   /** Returns the number of the next attempt for the record at this offset. */
@@ -141,7 +138,7 @@ export class Retries {
       this.#backOff(failed, count)
       return true
     }
-    if (blame !== 'record' || !isUsable(deadLetters)) throw this.#final(failed)
+    if (blame !== 'record' || deadLetters == null) throw this.#final(failed)
     const records = failed.records()
     if (records.length > 1) {
       const ends = [records[(records.length >> 1) - 1]!.offset + 1, records.at(-1)!.offset + 1]
@@ -226,24 +223,19 @@ export function warningsPrinted({ ports }: Client): Promise<void> {
   return promise
 }
 
-/** Whether dead letters can be sent. Otherwise, a record that has used its attempts makes `forEach` reject. */
-export function isUsable(deadLetters: DeadLetterOptions | undefined): deadLetters is DeadLetterOptions {
-  const topic = deadLetters?.topic
+function isUsable({ topic, producer }: DeadLetterOptions): boolean {
   const hasTopic = typeof topic === 'function' || (typeof topic === 'string' && topic !== '')
-  return hasTopic && typeof deadLetters?.producer?.send === 'function'
+  return hasTopic && typeof producer?.send === 'function'
 }
 
-/**
- * Returns the options with a complete backoff, and warns of `deadLetters` that cannot be sent. Throws RangeError if
- * `attempts` is invalid.
- */
-export function checkedRetries<Options extends RetryOptions>(client: Client, of: string, options: Options): Options {
+/** Returns the options with a complete backoff. Throws TypeError or RangeError if one is invalid. */
+export function checkedRetries<Options extends RetryOptions>(of: string, options: Options): Options {
   const { attempts = 1, backoff, deadLetters } = options
   if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
     throw new RangeError(`Invalid attempts ${attempts}: it must be a positive integer or Infinity`)
   if (deadLetters != null && !isUsable(deadLetters))
-    warnOfOption(client, { of, name: 'deadLetters', advice: () => DEAD_LETTERS_ADVICE })
-  return { ...options, backoff: completeBackoff(client, { of, given: backoff, defaults: BACKOFF }) }
+    throw new TypeError(`Invalid deadLetters of ${of}: write { producer: await kafka.producer(), topic: 'NAME' }`)
+  return { ...options, backoff: completeBackoff({ of, given: backoff, defaults: BACKOFF }) }
 }
 
 /** Counts and reports a retry after `count` failures, and returns its backoff. */
