@@ -181,6 +181,8 @@ test('a rejected renewal aborts no handler, and their records are accepted while
   )
   await fixture.time.run(LOCK_MS / 2)
   await fixture.respond({ partition: 'INVALID_RECORD_STATE' })
+  // The next renewal would be due in this time.
+  await fixture.time.run(LOCK_MS / 4)
   stop.abort(new Error('enough'))
   finished.resolve()
   await assert.rejects(settled(fixture.time, handled, 1_000), /enough/)

@@ -67,7 +67,8 @@ for (const [way, read] of Object.entries(FAILURES)) {
       void read(await kafka.shareConsumer(JOINING), ({ deliveryCount }) => counts.push(deliveryCount))
       await application.time.sleep(70_000)
       await kafka.close()
-      assert.ok(counts.length > 4 && counts.length < (way.endsWith('throws') ? 100 : 300), `${counts.length} calls`)
+      const [least, most] = way.endsWith('expire') ? [5, 8] : way.endsWith('throws') ? [60, 100] : [100, 300]
+      assert.ok(least <= counts.length && counts.length <= most, `${counts.length} calls`)
       assert.equal(Math.max(...counts), 2)
       assert.match(`${await rest(application)}`, /^a\d,b\d$/)
       if (!way.endsWith('expire'))
@@ -134,6 +135,10 @@ test('a handler that awaits close finishes its record, and forEach ends after th
     await consumer.forEach(async () => await consumer.close())
     assert.ok(application.time.monotonicMs() - startMs < 2_000)
     assert.equal((await kafka.client()).parts.size, 0)
+    await assert.rejects(
+      consumer.forEach(() => {}),
+      { name: 'DisposedError' },
+    )
     assert.deepEqual(await rest(application), ['b1'])
   }))
 

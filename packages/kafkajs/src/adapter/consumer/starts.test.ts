@@ -5,7 +5,8 @@ import type * as Api from '../../../types/index.js'
 import { range, type Stage, staged } from '../testing/stage.ts'
 
 function scenario(name: string, body: (stage: Stage) => Promise<void>): void {
-  test(name, () => staged(body, { settings: { 'offsets.topic.num.partitions': '1' } }))
+  const settings = { 'offsets.topic.num.partitions': '1', 'transaction.state.log.num.partitions': '1' }
+  test(name, () => staged(body, { settings }))
 }
 
 /** Runs a new consumer for a while, and returns the partitions and offsets that it has received. */
@@ -81,6 +82,17 @@ scenario('a topic that is created again between a crash and the restart is read 
   await producer.send({ topic: stage.name, messages: [{ value: 'old' }] })
   await stage.world.time.sleep(20_000)
   assert.deepEqual(received, ['old', 'new'])
+})
+
+scenario('a partition that is reset to its end starts before the records of an open transaction', async (stage) => {
+  await stage.filled(1, 2)
+  const transaction = await (await stage.producer({ transactionalId: 'open' })).transaction()
+  await transaction.send({ topic: stage.name, messages: [{ partition: 1, value: 'v' }] })
+  const partitions = ['1', '-1'].map((offset, partition) => ({ partition, offset }))
+  await stage.admin.setOffsets({ groupId: stage.name, topic: stage.name, partitions })
+  assert.deepEqual(await read(stage), [])
+  await transaction.commit()
+  assert.deepEqual(await read(stage), ['1:1'])
 })
 
 scenario('resetOffsets moves a group that has started to the beginning, or to the end', async (stage) => {
