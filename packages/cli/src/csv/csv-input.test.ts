@@ -375,6 +375,17 @@ test('a pipe reads quotes as a file does, or fails if it has misread earlier row
   assert.match((await textsOf('id,s\n,\n10,x\n1,\n2,""\n', '', 12)).err, /^ottla: The rows from line 4 on/)
 })
 
+test('a preview shows the timestamp that a column gives', async () => {
+  const { out } = await dryRun('id,at\n1, 1709251200 \n', '--timestamp-field at --date-format unix --ignore-fields at')
+  assert.equal(out, '{"value":{"id":"1"},"timestamp":"2024-03-01T00:00:00.000Z"}\n')
+  assert.match(await errorOf('id,at\n1,soon\n', '--timestamp-field at'), /Line 2: "soon" in column "at" is not a date/)
+  assert.match(await errorOf('id,at\n1,2\n', '--timestamp-field id,at', 2), /takes one column/)
+})
+
+test('a row of empty cells in quotes shows that quotes have a meaning', async () => {
+  assert.deepEqual(await textsOf('id,s\n1,\n"",""\n', '--file /f'), { texts: [null, ''], err: '' })
+})
+
 test('NA without quotes among texts that have them needs an option, and is a country otherwise', async () => {
   const ofR = '"id","s"\n1,NA\n2,"Ada"\n3,"NA"\n'
   for (const source of ['', '--file /f']) {

@@ -54,4 +54,5 @@ test('a number with one reading, and any time as text, stay as they are', () => 
     [null, MILLIS],
   ]
   for (const [value, time] of cases) assert.equal(read(value, time), value)
+  assert.equal(read(null, MILLIS, 'unix'), null)
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DuckDBInstance } from '@duckdb/node-api'
 import { columnsOf } from '../testing/columns.ts'
 import { latestViewOf, type ViewOptions } from './latest-view.ts'
 import { REJECTED_LAYOUT, SOURCES_PROPERTY, sourcesText, type TableColumns } from './table-columns.ts'
@@ -105,6 +106,30 @@ test('the view and its table are named as the engine needs it', () => {
     if (options.location === undefined)
       assert.equal(/FULL JOIN (.*) r ON/.exec(sql)![1], source.replace('a.b', 'a.b_rejected'))
   }
+})
+
+test('a rejected record hides its key by its bytes, or by its text if the table of rejected records has that', async () => {
+  const instance = await DuckDBInstance.create(':memory:', { threads: '1' })
+  const duckdb = await instance.connect()
+  // The keys a and b have a schema, and the rejected record of b has another version of it.
+  await duckdb.run(`create table lake as select *, 0 _kafka_partition, 0 _timestamp, false _tombstone, _offset id
+      from (values ('a', 'A1'::blob, 0), ('b', 'B1', 1), ('c', null, 2), ('d', null, 3)) v(_key, _key_bytes, _offset);
+    create table rejected as select *, 0 _kafka_partition, 0 _timestamp
+      from (values ('a', 'A1'::blob, 4), ('b', 'B2', 5), ('c', 'c', 6), ('d', 'd', 3)) v(_key_text, _key, _offset)`)
+  const keysWith = async (fields: typeof REJECTED_LAYOUT.schema.fields | null): Promise<string> => {
+    const rejected = fields && { location: 'rejected', schema: { type: 'struct', fields } as const }
+    const sql = viewOf(columnsOf({ id: 'long' }), { engine: 'duckdb', location: 'lake', rejected })
+    await duckdb.run(sql.replaceAll(/iceberg_scan\('(\w+)'\)/g, '$1'))
+    return (await duckdb.runAndReadAll('select _key from a_b_latest order by 1')).getRows().join('')
+  }
+  const { fields } = REJECTED_LAYOUT.schema
+  assert.deepEqual(
+    [await keysWith(fields), await keysWith(fields.slice(0, -1)), await keysWith(null)],
+    ['d', 'bd', 'abcd'],
+  )
+  duckdb.closeSync()
+  instance.closeSync()
+  assert.match(viewOf(columnsOf(ROW)), /to_utf8\(a\."_key"\)/)
 })
 
 test('the view follows renamed columns of the record, avoids the names of fields, and names a dropped column', () => {
