@@ -30,18 +30,19 @@ export function beginStartMarker(log: DirectoryOfLog, offset: number): void {
 }
 
 /**
- * Moves or creates the marker. `from` is where it probably is. The change is durable once the directory is fsynced.
- * Throws DiskError.
+ * Moves or creates the marker. `from` is where it probably is, which saves a listing. The change is durable once the
+ * directory is fsynced. Throws DiskError.
  */
-export function moveStartMarker(log: DirectoryOfLog, { from, to }: { from: number; to: number }): void {
+export function moveStartMarker(log: DirectoryOfLog, { from, to }: { from?: number; to: number }): void {
   const [first, ...others] = storedMarkers(log, from)
   for (const offset of others) log.disk.remove(pathOf(log, offset))
   if (first === undefined) create(log, to)
   else if (first !== to) log.disk.rename(pathOf(log, first), pathOf(log, to))
 }
 
-function storedMarkers(log: DirectoryOfLog, likelyOffset: number): number[] {
-  return log.disk.exists(pathOf(log, likelyOffset)) ? [likelyOffset] : markersIn(fileNamesIn(log.disk, log.directory))
+function storedMarkers(log: DirectoryOfLog, likelyOffset: number | undefined): number[] {
+  if (likelyOffset !== undefined && log.disk.exists(pathOf(log, likelyOffset))) return [likelyOffset]
+  return markersIn(fileNamesIn(log.disk, log.directory))
 }
 
 function markersIn(names: readonly string[]): number[] {

@@ -182,3 +182,16 @@ test('a replay fails if its log is renamed while the fsync is queued', async () 
   await fixture.finished(finishing)
   assert.equal(replay.error?.code, 'ENOENT')
 })
+
+test('a segment keeps its modification time unless the replay adds batches', async () => {
+  for (const [content, isKept] of [
+    [WHOLE, true],
+    [A, false],
+  ] as const) {
+    const { fixture, run } = replayOf({ ...INCARNATION, '10.log': content })
+    const path = `${DIRECTORY}/${namesOf('10.log')[0]}`
+    fixture.disk.setModified(path, 5000)
+    await run(ENTRIES)
+    assert.equal(fixture.disk.stat(path)!.modifiedMs === 5000, isKept)
+  }
+})

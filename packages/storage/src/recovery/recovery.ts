@@ -194,7 +194,7 @@ class Recovery {
     const marked = markedStartIn(names)
     const { baseOffset } = this.#segments[0]!
     if (marked === null ? baseOffset <= logStartOffset : marked === baseOffset) return
-    moveStartMarker(logFiles, { from: marked ?? baseOffset, to: baseOffset })
+    moveStartMarker(logFiles, { to: baseOffset })
     this.#hasUnsyncedChanges = true
   }
 

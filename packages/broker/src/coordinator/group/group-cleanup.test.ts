@@ -4,7 +4,7 @@ import { DAY_MS } from '@ottla/base/time'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { type Step, step } from '../runtime/state-machine.ts'
-import { dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
+import { bytesOfOffset, dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
 import type { OffsetAging } from './group.ts'
 import { Cleanup } from './group-cleanup.ts'
 import { groupTombstone } from './group-records.ts'
@@ -57,16 +57,16 @@ class Groups {
     this.groups.set(groupId, group as unknown as AnyGroup)
   }
 
-  commit(group: string, { ageMs = 0, partition = 0, expiresInMs, producerId = -1 }: OffsetText = {}): void {
+  commit(
+    group: string,
+    { ageMs = 0, topic = 't', partition = 0, expiresInMs, producerId = -1 }: OffsetText = {},
+  ): void {
     const times = {
       commitTimestamp: START_MS - ageMs,
       expireTimestamp: expiresInMs === undefined ? -1 : START_MS + expiresInMs,
     }
     const value = { offset: 5, leaderEpoch: -1, metadata: '', topicId: ZERO_UUID, ...times }
-    this.offsets.apply(
-      { type: 'offsetCommit', key: { group, topic: 't', partition }, value },
-      { ...ORIGIN, producerId },
-    )
+    this.offsets.apply({ type: 'offsetCommit', key: { group, topic, partition }, value }, { ...ORIGIN, producerId })
   }
 
   pass(nowMs = START_MS): Step {
@@ -91,7 +91,7 @@ class Groups {
 
 const ORIGIN = { timestampMs: START_MS, producerId: -1, producerEpoch: -1, baseOffset: 0, endOffset: 0 }
 type GroupText = { kind?: string; isEmpty?: boolean; aging?: OffsetAging; subscribed?: string }
-type OffsetText = { ageMs?: number; partition?: number; expiresInMs?: number; producerId?: number }
+type OffsetText = { ageMs?: number; topic?: string; partition?: number; expiresInMs?: number; producerId?: number }
 const OLD = { ageMs: RETENTION_MS }
 const emptyFor = (ms: number) => ({ aging: { fromMs: START_MS - ms } })
 
@@ -505,4 +505,31 @@ test('a group loses the dormant offsets of a topic after it has run for a whole 
       [0, false],
     ],
   )
+})
+
+test('a group is not dormant without offsets, while its offsets do not age, or if one topic has a recent commit', () => {
+  const one = new Groups()
+  for (const group of ['bare', 'old', 'mixed']) one.add(group)
+  one.add('kept', { aging: 'kept' })
+  for (const group of ['old', 'mixed', 'kept']) one.commit(group, OLD)
+  one.commit('mixed', { topic: 'other' })
+  const dormant = [...one.groups.values()].filter((group) => one.cleanup.isDormant(group, START_MS))
+  assert.deepEqual(
+    dormant.map(({ groupId }) => groupId),
+    ['old'],
+  )
+})
+
+test('the dormant offsets of a pass count only when it is complete, with their metadata', () => {
+  const one = new Groups()
+  one.bytesMax = Infinity
+  for (let index = 0; index < 501; index++) {
+    one.add(`g${index}`)
+    one.commit(`g${index}`, OLD)
+  }
+  const { timers } = one.pass()
+  assert.equal(one.cleanup.dormantBytes.size, 0)
+  timers[0]!.fire(START_MS)
+  assert.equal(one.cleanup.dormantBytes.size, 1)
+  assert.equal(bytesOfOffset('note', { id: 'g', offsets: 2 }), 200 + 8 + 1025)
 })
