@@ -57,7 +57,8 @@ export const GROUP_KEYS: readonly ConfigKey[] = [
     maxFrom: 'group.share.max.heartbeat.interval.ms',
     level: 1,
   }),
-  string('share.isolation.level', 'read_uncommitted', {
+  // Kafka's default is read_uncommitted, and no consumer can choose another for itself.
+  string('share.isolation.level', 'read_committed', {
     valid: { oneOf: ['read_committed', 'read_uncommitted'] },
     level: 1,
   }),

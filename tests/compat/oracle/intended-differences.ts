@@ -221,6 +221,11 @@ const SETTINGS: readonly IntendedDifference[] = [
     ottla: [false],
   },
   {
+    reason: 'Record delivery in share groups',
+    api: 'DescribeConfigs',
+    path: /configs\[share\.isolation\.level\]\.(value|synonyms)/,
+  },
+  {
     reason: 'Unknown settings are rejected',
     scenario: /cannot change/,
     path: /^step 3:/,

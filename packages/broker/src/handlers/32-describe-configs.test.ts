@@ -190,7 +190,7 @@ test('a group setting lists the corresponding broker setting as a synonym', asyn
   assert.deepEqual(synonyms, [
     ['8 share.delivery.count.limit=4', '5 group.share.delivery.count.limit=5'],
     ['4 group.share.heartbeat.interval.ms=6000', '5 group.share.heartbeat.interval.ms=5000'],
-    ['5 share.isolation.level=read_uncommitted'],
+    ['5 share.isolation.level=read_committed'],
   ])
 })
 

@@ -434,9 +434,8 @@ test('a connection that opens several share sessions in sequence tracks only the
   assert.equal(fixture.shares.sessions.count, 0, 'The connection has closed')
 })
 
-test('a read_committed share group waits for open transactions, and skips aborted records', async () => {
-  const group = { ...EARLIEST.group, 'share.isolation.level': 'read_committed' }
-  const fixture = await ShareFixture.open({ group })
+test('a share group waits for open transactions, and skips aborted records', async () => {
+  const fixture = await ShareFixture.open(EARLIEST)
   const { partition } = fixture.source
   const begin = (producerId: number, count: number): void => {
     const buffer = testBatch({ producerId, producerEpoch: 0, baseSequence: 0, transactional: true, count })
