@@ -54,15 +54,21 @@ function plainOf(shape: Shape): unknown {
   return shape.kind === 'array' ? [item, item] : shape.kind === 'map' ? { a: item, b: item } : item
 }
 
-function avroOf(root: Shape): { type: avro.Type; schema: unknown; value: unknown } {
+function avroOf(root: Shape, { isRenamed = false } = {}): { type: avro.Type; schema: unknown; value: unknown } {
   let count = 0
   const convert = (shape: Shape): { schema: unknown; value: unknown; branch: string } => {
     if (shape.kind === 'text') return { schema: 'string', value: shape.text, branch: 'string' }
     const name = `shop.Type${count++}`
     if (shape.kind === 'record') {
       const fields = shape.fields.map(([field, one]) => ({ field, ...convert(one) }))
-      const schema = { type: 'record', name, fields: fields.map((one) => ({ name: one.field, type: one.schema })) }
-      return { schema, value: Object.fromEntries(fields.map(({ field, value }) => [field, value])), branch: name }
+      const nameOf = (field: string): string => (isRenamed ? `${field}2` : field)
+      const declared = fields.map(({ field, schema }) => ({
+        name: nameOf(field),
+        aliases: isRenamed ? [field] : [],
+        type: schema,
+      }))
+      const value = Object.fromEntries(fields.map((one) => [nameOf(one.field), one.value]))
+      return { schema: { type: 'record', name, fields: declared }, value, branch: name }
     }
     const { schema, value, branch } = convert(shape.item)
     if (shape.kind === 'array')
@@ -76,8 +82,13 @@ function avroOf(root: Shape): { type: avro.Type; schema: unknown; value: unknown
   return { type: avro.Type.forSchema(schema as avro.Schema, { wrapUnions: true }), schema, value }
 }
 
+function avroRecord({ type, schema, value }: ReturnType<typeof avroOf>): Encoded {
+  return { schema: { schemaType: 'AVRO', schema: JSON.stringify(schema) }, bytes: type.toBuffer(value) }
+}
+
 function protobufOf(root: Shape): Encoded {
   const messages: string[] = []
+  let branchCount = 0
   type Typed = { type: string; value: unknown }
   const message = (fields: readonly (readonly [string, Shape])[]): Typed => {
     const index = messages.push('') - 1
@@ -91,11 +102,16 @@ function protobufOf(root: Shape): Encoded {
   }
   const member = (name: string, shape: Shape, id: number): { name: string; line: string; value: unknown } => {
     const { type, value } = typed('item' in shape ? shape.item : shape)
+    branchCount++
     if (shape.kind === 'array') return { name, line: `repeated ${type} ${name} = ${id};`, value: [value, value] }
     if (shape.kind === 'map')
       return { name, line: `map<string, ${type}> ${name} = ${id};`, value: { a: value, b: value } }
     if (shape.kind === 'union')
-      return { name, line: `oneof ${name}_kind { ${type} ${name} = ${id}; bool no_${name} = ${id + 1}; }`, value }
+      return {
+        name: `some${branchCount}`,
+        line: `oneof ${name} { ${type} some${branchCount} = ${id}; bool none${id} = ${id + 1}; }`,
+        value,
+      }
     return { name, line: `${shape.kind === 'optional' ? 'optional ' : ''}${type} ${name} = ${id};`, value }
   }
   const { value } = typed(root)
@@ -148,10 +164,8 @@ export const FORMATS: Readonly<Record<string, (shape: Shape) => Encoded>> = {
   }),
   connect: (shape) => ({ bytes: json({ schema: connectSchemaOf(shape), payload: plainOf(shape) }) }),
   'message-pack': (shape) => ({ bytes: messagePack(plainOf(shape)) }),
-  avro: (shape) => {
-    const { type, schema, value } = avroOf(shape)
-    return { schema: { schemaType: 'AVRO', schema: JSON.stringify(schema) }, bytes: type.toBuffer(value) }
-  },
+  avro: (shape) => avroRecord(avroOf(shape)),
+  'avro-renamed': (shape) => avroRecord(avroOf(shape, { isRenamed: true })),
   'avro-json': (shape) => {
     const { type, value } = avroOf(shape)
     return { bytes: Buffer.from(type.toString(value)) }

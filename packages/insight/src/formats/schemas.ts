@@ -19,6 +19,7 @@ import {
 import { bytesJson, ConnectJson, floatJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
+import { avroNames, type OtherNames, protobufNames } from './other-names.ts'
 
 /** Converts decoded records to JSON text, in the form that the console shows. */
 const jsonMaker: ValueMaker<string> = {
@@ -67,6 +68,7 @@ export interface SchemaDecoder {
   readonly read: (bytes: Buffer, head?: Buffer) => string
   /** For Protobuf: returns the full name of the message of bytes that `read` has decoded. */
   readonly messageOf?: (bytes: Buffer, head?: Buffer) => string
+  readonly otherNames?: OtherNames
 }
 
 export interface Unreadable {
@@ -272,7 +274,10 @@ export async function decoderOf(
 ): Promise<SchemaDecoder | Unreadable> {
   try {
     if (type === 'JSON') return { as: 'json', read: await jsonDecoder(text) }
-    if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references, bytes) }
+    if (type === 'AVRO') {
+      const read = await avroDecoder(text, references, bytes)
+      return { as: 'avro', read, otherNames: avroNames([text, ...references.map((one) => one.text)]) }
+    }
     if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references, bytes)) }
     return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
   } catch (error) {
@@ -342,6 +347,7 @@ export async function protobufDecoder(
       const body = new ByteReader(bytes)
       return reader.read(typeOf(body, head), body.take(body.left))
     },
+    otherNames: protobufNames(parsed.messages),
     messageOf: (bytes, head) => typeOf(new ByteReader(bytes), head).fullName.slice(1),
   }
 }

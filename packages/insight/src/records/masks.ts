@@ -12,6 +12,7 @@
  */
 import { getOrInsert, matchesWildcards } from '@ottla/base'
 import { HEX_BYTES } from '@ottla/schemas/display'
+import type { OtherNames } from '../formats/other-names.ts'
 import { HiddenPaths, type Progress, type Rest, unfinished } from './hidden-paths.ts'
 
 export interface MaskRules {
@@ -132,6 +133,8 @@ export class Masks {
   readonly #namesMax: number
   /** The remaining token budget for the current text. */
   #budget = { tokens: TOKENS_MAX }
+  /** Those of the current text's schema. */
+  #otherNames: OtherNames | undefined
 
   constructor({ hidden: named, shown }: MaskRules) {
     const hidden = named.flatMap(formsOf)
@@ -152,10 +155,15 @@ export class Masks {
    * Applies the masks. `text` is null for binary data, and `name` is the field name to use if the content has no
    * fields.
    */
-  applied(text: string | null, name: string): { readonly text: string; readonly masked: boolean } {
+  applied(
+    text: string | null,
+    name: string,
+    otherNames?: OtherNames,
+  ): { readonly text: string; readonly masked: boolean } {
     const hidden = { text: MASK_TEXT, masked: true }
     if (text === null) return hidden
     this.#budget = { tokens: TOKENS_MAX }
+    this.#otherNames = otherNames
     try {
       return this.#appliedTo(text, name)
     } catch (error) {
@@ -305,15 +313,20 @@ export class Masks {
     }
     const { begun } = state.progress
     if (name === 'value' && members.plain.size > 0) return make(this.#atValue(members, { begun, passing }))
-    const own = (): PathState => make(name === null ? state.progress : this.#hidden.at(name, begun, passing))
+    const own = (): PathState => make(name === null ? state.progress : this.#atMember(name, { begun, passing }))
     const known = passing.length === begun.length ? getOrInsert(state.children, name, own) : own()
     return known.isShown === isShown ? known : own()
+  }
+
+  /** A field's other names count as if they preceded it in a dotted name, which suits a oneof and an alias alike. */
+  #atMember(name: string, { begun, passing }: Record<'begun' | 'passing', readonly Rest[]>): Progress {
+    return this.#hidden.at([...(this.#otherNames?.get(name) ?? []), name].join('.'), begun, passing)
   }
 
   /** The `value` of an Any is a message of an unknown type. That of a map's entry is named by the entry's key. */
   #atValue({ plain }: Members, { begun, passing }: Record<'begun' | 'passing', readonly Rest[]>): Progress {
     if (this.#hiddenCount > 0 && (plain.has('type_url') || plain.has('typeUrl'))) return { isNamed: true, begun: [] }
-    const own = this.#hidden.at('value', begun, passing)
+    const own = this.#atMember('value', { begun, passing })
     const key = textOf(plain.get('key') ?? plain.get('name') ?? 'null')
     return key === null
       ? own

@@ -7,6 +7,7 @@ import { truncatedText } from '@ottla/base'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
 import { mayBeConnectJson, mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
+import type { OtherNames } from '../formats/other-names.ts'
 import { envelopeDecoder, type Schemas, schemaName, type Unreadable, unreadable } from '../formats/schemas.ts'
 import { fieldText, readJson, UNKNOWN_FIELD } from '../json-text.ts'
 import type { Content, ReasonCode, RecordRow } from '../views.ts'
@@ -68,7 +69,10 @@ interface SchemaIdAndBody {
   readonly head?: Buffer
 }
 
-type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'>
+type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'> & {
+  /** Set only if there are masks. */
+  readonly otherNames?: OtherNames | undefined
+}
 
 type Undecoded = Unreadable & { readonly schemaId?: number }
 
@@ -237,7 +241,8 @@ export class RecordReader {
   ): Content {
     const plain = decoded ?? contentOf(bytes)
     const isText = 'text' in plain && plain.as !== 'hex'
-    const { text, masked } = this.#masks!.applied(isText && !isNamed ? plain.text : null, part)
+    const otherNames = 'otherNames' in plain ? plain.otherNames : undefined
+    const { text, masked } = this.#masks!.applied(isText && !isNamed ? plain.text : null, part, otherNames)
     const size = { bytes: bytes.length, cut: false }
     const schema = plain.schemaId === undefined ? {} : { schemaId: plain.schemaId }
     if (isText) {
@@ -273,7 +278,8 @@ export class RecordReader {
     if (!('read' in schema))
       return asJson() ?? (mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...idField })
     try {
-      return { as: schema.as, ...displayedJson(schema.read(payload, head)), ...idField }
+      const names = this.#masks && { otherNames: schema.otherNames }
+      return { as: schema.as, ...displayedJson(schema.read(payload, head)), ...idField, ...names }
     } catch (error) {
       // Omit the error message if masking is enabled, because it may contain part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''
