@@ -237,7 +237,15 @@ const PROTECTED_INTERNAL_TOPIC: IntendedDifference = {
   reason: 'Defaults of one topic',
   api: 'DeleteTopics',
   scenario: /^an internal topic$/,
-  path: /^step [34]:/,
+  // The topic remains, so step 1 cannot create it again for the next version.
+  path: /^step [134]:/,
+}
+
+const ROLLS_BY_APPEND: IntendedDifference = {
+  reason: 'Retention counts from the append',
+  api: 'DescribeLogDirs',
+  scenario: /^a segment ends where its first batch is segment.ms older$/,
+  path: /partitionSize$/,
 }
 
 const NO_TIME: readonly IntendedDifference[] = ['CreateTopics', 'DeleteTopics', 'CreatePartitions'].map((api) => ({
@@ -395,6 +403,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     SETTINGS,
     NO_TIME,
     PROTECTED_INTERNAL_TOPIC,
+    ROLLS_BY_APPEND,
     CONNECTIONS,
     ONE_BY_ONE,
     UNHEARD_EPOCHS,

@@ -3,6 +3,7 @@
  * of some lists. Converts a response to JSON in which symbols replace these values, so that any remaining inequality is
  * a real difference.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { type AnyApi, errorName, ZERO_UUID } from '@ottla/protocol'
 import { shownBatches, TIME_MS } from './batches.ts'
 import type { SymbolTable } from './id-symbols.ts'
@@ -149,6 +150,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   isExtensible: [false, true],
   readsAhead: [false, true],
   recoveredEpoch: [-1],
+  segmentAge: [{ appendAgeMs: -1, creationAgeMs: -1, isFromStart: false }],
 }
 
 export function normalised(api: AnyApi, reply: unknown, symbols: SymbolTable): unknown {
@@ -172,7 +174,9 @@ function normalisedValue(value: unknown, place: Place): unknown {
   }
   if (Array.isArray(value)) return normalisedList(value, place)
   if (value === null || typeof value !== 'object') return value
-  const fields = Object.entries(value).filter(([name, inner]) => OWN_FIELDS[name]?.includes(inner) !== true)
+  const fields = Object.entries(value).filter(
+    ([name, inner]) => !OWN_FIELDS[name]?.some((own) => isDeepStrictEqual(own, inner)),
+  )
   const entries = fields.map(([name, inner]) => {
     const rule = RULES[name]
     const path = place.path === '' ? name : `${place.path}.${name}`
