@@ -288,6 +288,15 @@ test('numbers in strings are ordered only if their text has the same order, or i
     assert.deepEqual(await rowsOf(session, query), [[answer]], query)
 })
 
+test('numbers in strings are not ordered as text in a copy of their topic', async (t) => {
+  await fill('cabins', ['{"seats":"95"}', '{"seats":"450"}'])
+  using session = await openSession({})
+  await session.run('create table copied as from cabins', { signal })
+  const answer = await rowsOf(session, 'select max(seats) from copied').catch(String)
+  t.todo('SQL can order numbers as text in a copy of a topic')
+  assert.notDeepEqual(answer, [['95']])
+})
+
 test('a LIMIT does not change the types of a large topic, unless the scan is partial', async () => {
   await createTopics(client, [{ name: 'large', partitions: 1 }])
   const records = Array.from({ length: 10_000 }, () => ({ value: `{"n":1,"pad":"${'x'.repeat(60)}"}` }))
