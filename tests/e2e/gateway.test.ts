@@ -77,7 +77,10 @@ test('the gateway encodes and decodes each topic with the schema of its subject 
 
 test('over HTTP/1.0, the gateway serves only bounded reads, with a Content-Length that lets clients detect truncation', async () => {
   using directory = new TempDirectory('gateway')
-  await using broker = await BrokerProcess.start({ dataDir: directory.path })
+  await using broker = await BrokerProcess.start({
+    dataDir: directory.path,
+    args: ['--set=gateway.allow.anonymous=true'],
+  })
   const curl = async (query: string, ...args: string[]): Promise<string> => {
     const url = `http://${broker.bootstrap}/topics/t/records${query}`
     return (await succeed('curl', ['-si', '--http1.0', '--noproxy', '*', url, ...args])).output.toString()

@@ -36,14 +36,17 @@ export async function httpSendOn(
   let text = ''
   connection.handlers = {
     onData: (bytes) => {
-      text += bytes.toString()
+      text += bytes.toString('latin1')
     },
     onClose: () => resolve(text),
   }
   const length = sent === '' ? [] : [`Content-Length: ${Buffer.byteLength(sent)}`]
-  const lines = [`${method} ${path} HTTP/1.0`, ...(header === undefined ? [] : [header]), ...length, '', sent]
+  const host = /^host:/im.test(header ?? '') ? [] : ['Host: 127.0.0.1']
+  const headers = [...host, 'Connection: close', ...(header === undefined ? [] : [header]), ...length]
+  const lines = [`${method} ${path} HTTP/1.1`, ...headers, '', sent]
   connection.write([Buffer.from(lines.join('\r\n'))])
-  const [head, body] = splitOnce(await promise, '\r\n\r\n')
+  const [head, rest] = splitOnce(await promise, '\r\n\r\n')
+  const body = Buffer.from(/^transfer-encoding: *chunked/im.test(head) ? joinChunks(rest) : rest, 'latin1').toString()
   const contentType = /^content-type: *(.*)$/im.exec(head)?.[1]?.trim() ?? ''
   return { status: Number(head.split(' ')[1]), contentType, body }
 }
@@ -51,4 +54,10 @@ export async function httpSendOn(
 function splitOnce(text: string, separator: string): [string, string] {
   const at = text.indexOf(separator)
   return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + separator.length)]
+}
+
+function joinChunks(text: string): string {
+  const [line, rest] = splitOnce(text, '\r\n')
+  const size = Number.parseInt(line, 16)
+  return size > 0 ? rest.slice(0, size) + joinChunks(rest.slice(size + 2)) : ''
 }
