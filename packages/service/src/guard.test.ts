@@ -57,7 +57,7 @@ test('a local proxy without forwarding headers admits nobody, unless the caller 
   const proxied = [
     [{}, { isHttp10: true }],
     [{ host: '192.0.2.1' }, {}],
-    [{ host: '10.0.0.7:8443' }, {}],
+    [{ host: '10.20.30.7:8443' }, {}],
     [{ host: '[2001:db8::1]:80' }, {}],
   ] as const
   for (const [headers, request] of proxied) {

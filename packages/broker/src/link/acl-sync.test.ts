@@ -51,6 +51,15 @@ test('under random changes, the ACLs are those of the source and those that were
   await expectAcls(clusters, own)
   const [described] = await clusters.until(describeConfigs(here, [LINK]))
   assert.equal(described!.entries.find(({ name }) => name === 'own.groups')!.value, '')
+  assert.doesNotMatch(JSON.stringify(clusters.own.logger.lines), /Cannot sync ACLs/)
+})
+
+test('an ACL that this cluster rejects is reported', async () => {
+  await using clusters = await LinkedClusters.start(SECURED, { 'authorizer.class.name': '' })
+  await clusters.until(createAcls(clusters.there, [acl('ann', 'topic', 'a')]))
+  await clusters.link('none', { acls: 'true' })
+  await clusters.time.run(10_000)
+  assert.match(JSON.stringify(clusters.own.logger.lines), /Cannot sync ACLs/)
 })
 
 test('after a promotion, a cleanup of the source leaves the ACLs that the moved applications need', async () => {

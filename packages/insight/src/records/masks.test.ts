@@ -223,3 +223,8 @@ test('the name of a branch is not taken for a shown field', () => {
   const text = rows[0]![0]
   assert.equal(new Masks({ hidden: [], shown: ['billing.Address'] }).json(text), text)
 })
+
+test('one name does not match two names of a path', () => {
+  const masks = new Masks({ hidden: ['id.id'], shown: [] })
+  assert.equal(masks.json('{"id":{"id":1,"a":2}}'), '{"id":{"id":"•••","a":2}}')
+})
