@@ -63,6 +63,14 @@ test('an event time in another unit is an error that names the conversion', asyn
     await assert.rejects(timesOf(Number, [cell]), /microseconds or nanoseconds/)
 })
 
+test('the timestamp of a record is never taken for seconds', async () => {
+  const app = new StreamsApp({ id: 'app' })
+  app.stream(LEFT).to(OUT)
+  const driver = app.test()
+  await driver.send(LEFT, { value: 'v', timestampMs: 1709251200 })
+  assert.equal((await driver.read(OUT))[0]?.timestampMs, 1709251200)
+})
+
 test('a Date in 1970 is an event time, and so are times that count from 0', async () => {
   for (const time of [Date.parse, (cell: string) => new Date(cell), () => new Date('1970-01-20')])
     assert.deepEqual(await timesOf(time, ['1970-01-20']), [19 * 86_400_000])

@@ -5,7 +5,7 @@ import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { average, collect, count, min, StreamsApp, sum, tumbling } from '../index.ts'
 import { pair, textTopic } from '../testing/app-fixture.ts'
-import { openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { COUNTS, openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 
 const RATES = textTopic('rates')
 
@@ -142,6 +142,7 @@ test('a live record waits for a global table, unless its join has loadTableFirst
       ['hurries', { loadTableFirst: false }, '3 1 2'],
     ] as const) {
       const app = new StreamsApp({ id })
+      app.globalTable('unused', textTopic(COUNTS.name))
       const joined: unknown[] = []
       app
         .stream(WORDS)

@@ -63,6 +63,16 @@ const CASES: Record<string, Case> = {
     output: 'a10+2 d1+1',
     isBounded: true,
   },
+  'a version that is a millisecond newer than the last written row is found': {
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, TIME), byKey),
+    input: { l: 'a5 a6', r: 'a6 a5' },
+    output: 'a5+a5 a6+a6',
+  },
+  'a record before the first version of its key has missed no row': {
+    define: (app) => app.stream(LEFT, TIME).leftJoin('j', app.table('t', RIGHT, { ...TIME, ...HISTORY }), byKey),
+    input: { l: 'a1 a6', r: 'a5' },
+    output: 'a1+null a6+a5',
+  },
   'a stream waits for coalesced updates': {
     define: (app) =>
       app
@@ -324,11 +334,16 @@ test('a continuous run keeps the versions for coalesced updates until it has joi
   assert.deepEqual(rows().slice(2), ['null'])
 })
 
-test('the windows that an earlier run has left open wait for the new rows of the table', async () => {
-  for (const before of [(stream: Stream<string | null, string>) => stream, moved]) {
+test('the windows and timers that an earlier run has left open wait for the new rows of the table', async () => {
+  const unmoved = (stream: Stream<string | null, string>) => stream
+  for (const [before, delay] of [
+    [unmoved, 'window'],
+    [moved, 'window'],
+    [unmoved, 'timer'],
+  ] as const) {
     const cluster = clusterOf({
       define: (app) =>
-        DELAYED['window']![0](before(app.stream(LEFT))).leftJoin('j', moved(app.stream(RIGHT)).toTable('t'), {
+        DELAYED[delay]![0](before(app.stream(LEFT))).leftJoin('j', moved(app.stream(RIGHT)).toTable('t'), {
           combine: (_, row) => String(row),
         }),
       input: { l: 'a10' },
@@ -510,6 +525,34 @@ test('the expiry of a backlog of versions does not scan those that it has alread
   assert.equal(new Set(starts).size, starts.length)
   const kept = stores.flatMap((store) => store.range({ from: 'h', to: 'i', limit: 100 }).map(([, value]) => `${value}`))
   assert.deepEqual(kept.sort(), ['a2700', 'a2800', 'b2700', 'b2800', 'd2700', 'd2800'])
+})
+
+test('a buffered stream keeps its partitions, and their count', async () => {
+  const app = new StreamsApp({ id: 'app' })
+  const stream = app.stream(LEFT)
+  const rows = stream.filter(() => false).merge(app.stream(RIGHT))
+  stream.join('j', moved(rows).toTable('t'), byKey).to(OUT)
+  const driver = app.test({ partitions: { l: 3, r: 3 } })
+  const records = Array.from('abcdefgh', (key) => ({ key, value: key }))
+  for (const topic of [RIGHT, LEFT]) await driver.send(topic, records)
+  assert.equal((await driver.read(OUT)).length, records.length)
+  const existing = new Map([
+    ['l', 3],
+    ['r', 3],
+    ['app-t-repartition', 2],
+  ])
+  assert.equal(app.compile().partitionCounts(existing).get('app-j-repartition'), 3)
+})
+
+test('the versions beyond a history expire at the end of a batch job', async () => {
+  const cluster = clusterOf({
+    define: (app) => app.stream(LEFT).leftJoin('j', app.table('t', RIGHT, HISTORY), withOn),
+    input: { l: 'a10', r: 'a0 a200 a400 a1000' },
+  })
+  cluster.isBounded = true
+  await cluster.settle()
+  const kept = cluster.tasks.flatMap(({ stores }) => stores.get('t')?.range({ from: 'h', to: 'i', limit: 9 }) ?? [])
+  assert.equal(kept.map(([, value]) => value).join(), 'a400')
 })
 
 test('a join that has two readings is rejected, and names the options that choose', () => {
