@@ -24,3 +24,14 @@ test('deleteAcls rejects if an ACL matches but is not deleted', async () => {
   }))
   await assert.rejects(settled(time, deleteAcls(await open(), [{}]), 1000), /User:ann.*The store is read-only/)
 })
+
+test('deleteAcls sends nothing if all fields of a filter are undefined, but accepts some that are', async () => {
+  const { time, broker, open } = await fakeCluster()
+  broker.on(DeleteAcls, () => ({ throttleTimeMs: 0, filterResults: [] }))
+  const client = await open()
+  const unset = { principal: undefined as never }
+  await assert.rejects(deleteAcls(client, [{ host: '*' }, unset]), /"principal" is undefined.*every ACL/)
+  assert.equal(broker.count(DeleteAcls), 0)
+  await settled(time, deleteAcls(client, [{ ...unset, host: '*' }]), 1000)
+  assert.equal(broker.count(DeleteAcls), 1)
+})

@@ -80,6 +80,13 @@ export async function deleteAcls(
   checkCall('deleteAcls', options)
   checkList('deleteAcls', queries)
   checkItems('An ACL filter', queries)
+  const unset = queries.find(
+    (query) => Object.keys(query).length > 0 && Object.values(query).every((value) => value === undefined),
+  )
+  if (unset !== undefined)
+    throw new TypeError(
+      `Cannot delete ACLs: "${Object.keys(unset)[0]}" is undefined, so the filter would match every ACL. If you mean that, pass {}`,
+    )
   const codes = (response: { readonly filterResults: readonly { readonly errorCode: number }[] }) =>
     response.filterResults.map(({ errorCode }) => errorCode)
   const request = { filters: queries.map(filterCodes) }

@@ -204,6 +204,24 @@ for (const [name, handle] of Object.entries(COMMITS)) {
   }
 }
 
+test('after the deadline of close, context.commit() rejects, and onRevoked can still commit the offsets of finished work', (t) =>
+  runApplication(async (application) => {
+    t.mock.method(process, 'emitWarning', () => {})
+    const onRevoked = (): Promise<void> =>
+      consumer.commit([0, 1].map((partition) => ({ topic: 't', partition, offset: 1 })))
+    const { kafka, consumer, committed } = await member(application, { autoCommit: false, onRevoked })
+    const outcomes: string[] = []
+    const handle = async ({ offset }: { offset: number }, { signal, commit }: HandlerContext): Promise<void> => {
+      await application.time
+        .sleep(offset * 60_000, { signal })
+        .catch(() => commit().catch(({ error }) => outcomes.push(error)))
+    }
+    void consumer.forEach(handle, { concurrency: 2 })
+    await application.time.sleep(1000)
+    await kafka.close()
+    assert.deepEqual([outcomes.length, await committed()], [2, [1, 1]])
+  }))
+
 test('a handler cannot commit its records by their offsets after their partition was lost and assigned again', () =>
   runApplication(async (application) => {
     const { time, network } = application

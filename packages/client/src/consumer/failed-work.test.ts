@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import type { Transaction } from '../producer/transaction.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
+import { EXCLUSIVE_CALLS_MIN } from './group/deliveries.ts'
+import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 const FAILURE = new Error('The database is down')
@@ -75,6 +77,33 @@ for (const loop of ['records', 'batches'] as const) {
       assert.deepEqual(await output(), [])
     }))
 
+  test(`${loop}: a record comes again however often the loop throws at it`, () =>
+    runApplication(async (application) => {
+      const { consumer, committed } = await member(application)
+      const seen = new Set<string>()
+      for (let count = 0; count < 3; count++) {
+        await assert.rejects(async () => {
+          for await (const item of consumer[loop]()) throw seen.add(nameOf(recordsOf(item)[0]!)) && FAILURE
+        }, FAILURE)
+        await consumer.commit()
+      }
+      assert.deepEqual([seen.size, await committed()], [1, 0])
+    }))
+
+  for (const remedy of ['commits before it', 'seeks after it']) {
+    test(`${loop}: a transaction accepts the consumer's offsets after a break if the application ${remedy}`, () =>
+      runApplication(async (application) => {
+        const { consumer, producer, committed } = await member(application)
+        for await (const _ of consumer[loop]()) {
+          if (remedy.startsWith('commits')) await consumer.commit()
+          break
+        }
+        if (remedy.startsWith('seeks')) await consumer.seek(0)
+        await producer.transaction((transaction) => transaction.sendOffsets(consumer))
+        assert.equal(await committed(), remedy.startsWith('commits') ? size : 0)
+      }))
+  }
+
   for (const failure of ['throws', 'a send fails', 'times out', 'throws before sendOffsets']) {
     test(`${loop}: a transaction that spans both partitions and ${failure} rewinds the consumer`, () =>
       runApplication(async (application) => {
@@ -134,6 +163,39 @@ for (const from of ['context', 'consumer', 'explicit offsets']) {
   }
 }
 
+test('a loop with many records before its first commit omits the current one from that commit only', () =>
+  runApplication(async (application) => {
+    const { kafka, consumer, committed } = await member(application, { autoCommit: { everyMs: 1e6 } })
+    await (await kafka.producer()).sendBatch('t', Array(EXCLUSIVE_CALLS_MIN).fill({ partition: 0, value: '' }))
+    const counts: number[] = []
+    let count = 0
+    for await (const _ of consumer.records()) {
+      if (++count <= EXCLUSIVE_CALLS_MIN) continue
+      await consumer.commit()
+      if (counts.push(count - (await committed())) === 2) break
+    }
+    assert.deepEqual(counts, [1, 0])
+  }))
+
+test('with concurrency, an aborted transaction rewinds its partition while the handler of another one runs', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { consumer, producer } = await member(application)
+    const contexts: HandlerContext[] = []
+    const seen: string[] = []
+    const handle = async (record: ConsumerRecord, context: HandlerContext): Promise<void> => {
+      seen.push(nameOf(record))
+      if (record.partition === 0) contexts.push(context)
+      else if (record.offset === 0) await time.sleep(15_000)
+    }
+    void consumer.forEach(handle, { concurrency: 2 })
+    while (contexts.length < 4) await time.sleep(100)
+    const failing = producer.transaction((one) => one.sendOffsets(contexts[3]!).then(() => assert.fail(FAILURE)))
+    await assert.rejects(failing, FAILURE)
+    await time.sleep(5_000)
+    assert.deepEqual(seen.sort(), ['0:0', '0:0', '0:1', '0:1', '0:2', '0:2', '0:3', '0:3', '1:0'])
+  }))
+
 test('after a rewind, a transaction rejects the offsets of the consumer, and explicit ones skip the repeat', () =>
   runApplication(async (application) => {
     const { consumer, producer, committed, output } = await member(application)
@@ -161,6 +223,7 @@ test('after a rewind, a transaction rejects the offsets of the consumer, and exp
       ),
     )
     rows.length = 0
+    await flush((one) => one.sendOffsets(consumer))
     consumer.resume()
     await application.time.sleep(5_000)
     await flush((one) => one.sendOffsets(consumer))

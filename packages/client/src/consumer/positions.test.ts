@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
+import type { ClientEvent } from '../client-events.ts'
 import type { Kafka } from '../kafka.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -13,32 +14,49 @@ async function setUp({ open, time }: Application, names = ['t']) {
   const send = async (topic: string, partition: number, value: string): Promise<void> =>
     void (await producer.send(topic, { partition, value }))
   for (const name of names) for (const partition of [0, 1]) await send(name, partition, 'history')
+  const resets: string[] = []
+  const onEvent = (event: ClientEvent): void => {
+    if (event.type === 'offset-reset')
+      resets.push(`${event.topic}-${event.partition} from ${event.offset} to ${event.newOffset}`)
+  }
   /** Runs a process for a while, and returns the values that it has received. */
   const read = async (options: Partial<GroupConsumerOptions> = {}): Promise<string[]> => {
-    await using process = open()
+    await using process = open({ onEvent })
     const values: string[] = []
     const consumer = await process.consumer({ group: 'g', ...(!options.pattern && { topics: ['t'] }), ...options })
     void consumer.forEach(({ value }) => void values.push(`${value}`))
     await time.sleep(10_000)
     return values.sort()
   }
-  return { admin, send, read }
+  return { admin, send, read, resets }
 }
 
 for (const from of [undefined, 'beginning'] as const)
   test(`from: ${from}: a group whose next records were deleted continues at the oldest stored one, and says so`, async (t) => {
     const warnings = t.mock.method(process, 'emitWarning', () => {})
     await runApplication(async (application) => {
-      const { admin, send, read } = await setUp(application)
+      const { admin, send, read, resets } = await setUp(application)
       await read(from && { from })
       for (const value of 'abcde') await send('t', 1, value)
-      await admin.deleteRecords([{ topic: 't', partition: 1, beforeOffset: 4 }])
-      assert.deepEqual(await read(from && { from }), ['d', 'e'])
+      for (const value of 'xy') await send('t', 0, value)
+      await admin.deleteRecords([2, 4].map((beforeOffset, partition) => ({ topic: 't', partition, beforeOffset })))
+      assert.deepEqual(await read(from && { from }), ['d', 'e', 'y'])
+      assert.deepEqual(resets.sort(), ['t-0 from 1 to 2', 't-1 from 1 to 4'])
     })
-    const [message, , code] = warnings.mock.calls[0]!.arguments as unknown[]
-    assert.deepEqual([warnings.mock.callCount(), code], [1, 'OTTLA_RECORDS_DELETED'])
-    assert.match(`${message}`, /^Up to 3 records of "t-1" were deleted .* offsets 1 to 3\./)
+    const texts = warnings.mock.calls.map((call) => call.arguments.join(' ')).sort()
+    assert.equal(texts.length, 2)
+    assert.match(texts[1]!, /^Up to 3 records of "t-1" were deleted .* offsets 1 to 3\..*OTTLA_RECORDS_DELETED$/)
   })
+
+test('a group whose offsets are all 0 has started, and reads an added partition from its beginning', () =>
+  runApplication(async (application) => {
+    const { admin, send, read } = await setUp(application, ['other'])
+    await admin.createTopics([{ name: 't' }])
+    await read()
+    await admin.createPartitions([{ name: 't', total: 2 }])
+    await send('t', 1, 'a')
+    assert.deepEqual(await read(), ['a'])
+  }))
 
 test('a consumer that never commits gets its start back, but the group shows no offset that could look stuck', async () => {
   await runApplication(async (application) => {

@@ -5,7 +5,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { Coordinator } from '../../coordinator.ts'
 import { metadataResponse, settled } from '../../testing/fake-broker.ts'
-import { END, openFixture } from '../../testing/group-fixture.ts'
+import { classicFixture, END, openFixture, partitionsOf } from '../../testing/group-fixture.ts'
 import { GroupStart } from './group-start.ts'
 
 const rowOf = (partition: number, { topic = 't', metadata = '' } = {}) => ({
@@ -64,6 +64,24 @@ test('a rejected commit of the start does not fail the join', async () => {
   assert.equal(start.of(rowOf(0)), END)
 })
 
+test('a member delivers no record of a partition before its start is stored', async () => {
+  const fixture = await classicFixture()
+  const { time, script, committed, broker } = fixture
+  broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 1 }))
+  script.assigned = partitionsOf(1)
+  script.commit = () => (script.generation === 0 ? 'NONE' : 'REBALANCE_IN_PROGRESS')
+  const consumer = await fixture.join({ from: 'end', autoCommit: { everyMs: 1e6 } })
+  broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 2 }))
+  const offsets: number[] = []
+  const reading = consumer.forEach(({ offset }) => void offsets.push(offset))
+  await time.run(10_000)
+  assert.deepEqual(offsets, [])
+  script.commit = () => 'NONE'
+  await time.run(10_000)
+  assert.deepEqual([offsets.length, committed.get(1)], [END, 0])
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
 test('partitions are not treated as newly created if their topic could not be described at join time', async () => {
   const { time, start, broker } = await fixtureWithStart()
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
@@ -95,5 +113,6 @@ for (const [stored, isAutoCommitted] of [
     const { offset, metadata } = start.commitOf(rowOf(0), stored)
     const row = rowOf(0, { metadata })
     assert.deepEqual([offset, start.isStored(row), start.of(row)], [-1, true, stored])
-    assert.equal(start.isStored(rowOf(0, { metadata: `my ${metadata}` })), false)
+    for (const other of [`my ${metadata}`, `${metadata} of mine`])
+      assert.equal(start.isStored(rowOf(0, { metadata: other })), false)
   })

@@ -348,3 +348,26 @@ test('a commit in doubt that was stored before the first batch is not repeated',
   progress.begin(span(0, 4))
   assert.equal(progress.uncommitted(), null)
 })
+
+test('a rewind takes back the uncommitted records once, and skips those that are committed before they come again', () => {
+  const progress = new PartitionProgress()
+  const span = (fromOffset: number) => ({ fromOffset, nextOffset: fromOffset + 2, leaderEpoch: 1 })
+  progress.startAt({ offset: 4, leaderEpoch: 1 })
+  for (const offset of [4, 6, 8]) {
+    const lease = progress.begin(span(offset))!
+    progress.processedBelow(lease, offset + 2)
+    progress.end(lease, { isExhausted: true })
+  }
+  assert.equal(progress.rewind(), null, 'no transaction has aborted')
+  progress.transactionAborted()
+  assert.deepEqual(
+    [progress.rewind(), progress.needsRewind, progress.isRewound, progress.hasRest],
+    [4, false, true, false],
+  )
+  progress.transactionAborted()
+  assert.equal(progress.rewind(), null, 'nothing was processed since')
+  progress.stored({ offset: 9, leaderEpoch: 1 }, { generation: progress.generation, isDeclared: true })
+  progress.drained({ offset: 4, leaderEpoch: 1 })
+  assert.deepEqual([progress.begin(span(4)), progress.begin(span(6)), progress.doneOffset], [null, null, 9])
+  assert.deepEqual([progress.begin(span(8))?.fromOffset, progress.isRewound], [9, false])
+})
