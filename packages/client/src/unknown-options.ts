@@ -82,6 +82,7 @@ const HINTS: readonly (readonly [foreign: string, known: string, advice?: string
   ['host baseurl baseurls urls schemaregistryurl', 'url'],
   ['configentries', 'configs', 'write configs: { NAME: VALUE }'],
   ['replicaassignment', 'assignments'],
+  ['topic', 'topics', "write topics: ['NAME']"],
   ['topic', 'name'],
   ['count partitions', 'total'],
   ['dryrun', 'validateOnly'],

@@ -116,6 +116,24 @@ test('close lets the running handlers finish, and the records that wait for thei
     assert.deepEqual(await committed(), [3, 3])
   }))
 
+test('a handler that has paused its consumer delays a stop of forEach only until the processing timeout', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { consumer } = await member(application, { processingTimeoutMs: 10_000 })
+    const stop = new AbortController()
+    const handle = async (_: unknown, { signal }: HandlerContext): Promise<void> => {
+      consumer.pause()
+      await time.sleep(3_000_000, { signal })
+    }
+    const reading = assert.rejects(consumer.forEach(handle, { signal: stop.signal }))
+    await time.sleep(60_000)
+    assert.ok(consumer.health().isLive)
+    stop.abort()
+    const stoppedMs = time.monotonicMs()
+    await reading
+    assert.ok(time.monotonicMs() - stoppedMs < 15_000)
+  }))
+
 test('close commits finished work without waiting for a stuck handler', () =>
   runApplication(async (application) => {
     const { time } = application

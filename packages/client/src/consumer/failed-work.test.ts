@@ -163,7 +163,7 @@ for (const from of ['context', 'consumer', 'explicit offsets']) {
   }
 }
 
-test('a loop with many records before its first commit omits the current one from that commit only', () =>
+test('the first commit of a loop includes its record, however many have preceded it', () =>
   runApplication(async (application) => {
     const { kafka, consumer, committed } = await member(application, { autoCommit: { everyMs: 1e6 } })
     await (await kafka.producer()).sendBatch('t', Array(EXCLUSIVE_CALLS_MIN).fill({ partition: 0, value: '' }))
@@ -174,7 +174,7 @@ test('a loop with many records before its first commit omits the current one fro
       await consumer.commit()
       if (counts.push(count - (await committed())) === 2) break
     }
-    assert.deepEqual(counts, [1, 0])
+    assert.deepEqual(counts, [0, 0])
   }))
 
 test('with concurrency, an aborted transaction rewinds its partition while the handler of another one runs', () =>
@@ -257,6 +257,78 @@ test('a rewind keeps the attempts of a record, and takes back no dead letter', (
     )
     assert.equal((await application.records('dead')).length, 2)
   }))
+
+for (const way of ['forEach', 'forEachBatch'] as const) {
+  test(`${way}: a dead letter does not cancel the rewind of the buffered records before it`, (t) =>
+    runApplication(async (application) => {
+      t.mock.method(process, 'emitWarning', () => {})
+      const { consumer, producer, output, deadLetters } = await member(application, { batchRecordsMax: 1 })
+      await consumer.ready()
+      consumer.pause([{ topic: 't', partition: 1 }])
+      const rows: ConsumerRecord[] = []
+      const handle = async (item: ConsumerRecord | FetchedBatch): Promise<void> => {
+        if (rows.push(...recordsOf(item)) < 3) return
+        await producer.transaction(async (transaction) => {
+          await transaction.sendOffsets(consumer)
+          const records = rows.splice(0)
+          if (records.some(({ offset }) => offset === 2)) throw FAILURE
+          copy(transaction, records)
+        })
+      }
+      void consumer[way](handle, { attempts: 2, deadLetters })
+      await application.time.sleep(30_000)
+      assert.deepEqual([await output(), (await application.records('dead')).length], [['0:0', '0:1', '0:3'], 1])
+    }))
+}
+
+test('a handler that always hides the failure of its transaction gets its batch with a backoff, and a warning', (t) =>
+  runApplication(async (application) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    const { consumer, producer, committed } = await member(application)
+    let failures = 0
+    void consumer.forEachBatch(async ({ partition }, context) => {
+      const committing = producer.transaction(async (transaction) => {
+        await transaction.sendOffsets(context)
+        if (partition === 0) throw FAILURE
+      })
+      await committing.catch(() => failures++)
+    })
+    await application.time.sleep(30_000)
+    assert.deepEqual([failures > 3 && failures < 9, await committed()], [true, 4], `${failures}`)
+    assert.match(`${mock.calls[0]?.arguments}`, /3 transactions have aborted at offset 0 of "t-0".*OTTLA_RETRYING/)
+  }))
+
+for (const isExplicit of [false, true]) {
+  test(`a timer that ${isExplicit ? 'keeps its buffer, and sends explicit offsets,' : 'discards its buffer'} after an abort copies each record once`, () =>
+    runApplication(async (application) => {
+      const { time } = application
+      const { kafka, consumer, producer, output } = await member(application)
+      const rows: ConsumerRecord[] = []
+      void consumer.forEach(async (record) => {
+        if (record.offset === 4) await time.sleep(2000)
+        rows.push(record)
+      })
+      for (let tick = 0; tick < 4; tick++) {
+        await time.sleep(10_000)
+        const records = [...rows]
+        const ends = new Map(records.map(({ partition, offset }) => [partition, offset + 1]))
+        const offsets = Array.from(ends, ([partition, offset]) => ({ topic: 't', partition, offset }))
+        const committing = producer.transaction(async (transaction) => {
+          copy(transaction, records)
+          await transaction.sendOffsets(consumer, isExplicit ? offsets : undefined)
+          if (tick > 0) return
+          // The handler of this record is still running when the transaction aborts.
+          await kafka.send('t', { partition: 0, value: 'v' })
+          throw await time.sleep(500).then(() => FAILURE)
+        })
+        await committing.then(
+          () => rows.splice(0, records.length),
+          () => isExplicit || rows.splice(0),
+        )
+      }
+      assert.deepEqual(await output(), [...ALL, '0:4'].sort())
+    }))
+}
 
 test('a transaction whose commit has no response is looked up before its records come again', () =>
   runApplication(async (application) => {

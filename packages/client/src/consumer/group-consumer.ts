@@ -13,7 +13,7 @@ import { DisposedError } from '../errors.ts'
 import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts } from '../option-values.ts'
-import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
+import { checkEach, checkNames, NO_OPTIONS, PARTITION, SIGNAL } from '../unknown-options.ts'
 import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
@@ -360,7 +360,7 @@ export class GroupConsumer {
 
   /**
    * Commits these offsets, or those of all processed records. A record or batch in progress is included only if its
-   * handler or loop body is the caller, and never with `concurrency: { keys }`; `context.commit()` includes it
+   * handler or loop body is the caller or has started it, and never with `concurrency: { keys }`; `context.commit()` includes it
    * explicitly. Rejects with ProtocolError, where
    * UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member. Rejects with RangeError for a
    * negative offset.
@@ -374,6 +374,7 @@ export class GroupConsumer {
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     checkNames('GroupConsumer.commit', arguments[1], NO_OPTIONS)
+    checkEach('An offset', offsets, PARTITION)
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
     await this.#member.commit(offsets?.map((offset) => ({ ...offset })))
   }

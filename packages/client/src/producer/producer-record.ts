@@ -93,12 +93,12 @@ export function checkFields(record: object): void {
       case 'partition':
       case 'timestampMs':
         continue
-      // A record from a consumer may be sent on as it is.
+      // A record from a consumer may be sent on as it is, or without its position.
       case 'offset':
       case 'topic':
       case 'deliveryCount':
       case 'error':
-        if ('offset' in record) continue
+        if ('offset' in record || ('timestampMs' in record && 'headers' in record)) continue
     }
     if (Object.hasOwn(record, name)) rejectName('A record', { name, options: record, known: FIELDS })
   }

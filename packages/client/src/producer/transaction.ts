@@ -129,6 +129,7 @@ export class Transaction {
    *
    * If the transaction aborts, the consumer delivers the uncommitted records of these partitions again, unless the running handler or loop
    * body commits them before it ends, for example by retrying the transaction. It does the same if a loop has read from it inside the transaction.
+   * Explicit offsets rewind it only if a handler or loop body sends them.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()

@@ -14,6 +14,7 @@ import type { HandlerCall } from './handler-call.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { Work } from './processing-timeout.ts'
+import { retryBackoffMs } from './retries.ts'
 import type { SessionLease } from './session-lease.ts'
 
 /**
@@ -28,13 +29,13 @@ export interface Caller {
    */
   isExact: boolean
   /** The delivery that a `for await` loop body is processing. Set until the loop requests the next record or batch. */
-  received?: Delivery | null
+  readonly received?: Delivery | null
 }
 
 /**
  * The number of initial handler calls or loop iterations that always get their own async context, which costs as much
  * as processing a small record. This is enough to detect most applications that use `consumer.commit()`. Later ones of
- * an auto-committing consumer may lack it until the first `consumer.commit()`, which may then omit its record.
+ * an auto-committing consumer may share one until the first `consumer.commit()`, which may then omit a handler's record.
  */
 export const EXCLUSIVE_CALLS_MIN = 10_000
 
@@ -65,6 +66,7 @@ export interface TakeOptions extends Merging {
 
 export interface DeliveriesOptions {
   readonly client: Client
+  readonly group: string
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
   readonly session: SessionLease
@@ -91,6 +93,12 @@ export class Deliveries {
   #leavingBody: Delivery | null = null
   /** The partitions of aborted transactions that are not rewound yet. */
   readonly #toRewind = new Set<OwnedPartition>()
+  /** Whether a transaction of other code has aborted while a handler was running, and the rewind waits for that handler. */
+  #isRewindLate = false
+  /** A partition that was rewound after a handler had gone on, whose output the application may not have discarded. */
+  withStaleOutput: OwnedPartition | null = null
+  /** Whether the reader is stopping. */
+  #isDraining = false
   /** Whether a partition was rewound since the last delivery began. */
   #hasRewound = false
   /** The partition whose handler has ended the last reader with an error, until its next delivery. */
@@ -136,7 +144,8 @@ export class Deliveries {
 
   /** The work that is subject to the processing timeout. */
   get works(): Iterable<Work> {
-    if (this.#partitions.areAllPaused) return []
+    // A handler that has paused the consumer may wait indefinitely, but must not keep a stop waiting.
+    if (this.#partitions.areAllPaused && !this.#isDraining) return []
     return this.areRead ? this.#current : [this.#workOutsideReader]
   }
 
@@ -188,6 +197,7 @@ export class Deliveries {
   endReading(): void {
     this.#workOutsideReader = new Work()
     this.#reader = NO_READER
+    this.#isDraining = false
   }
 
   /**
@@ -235,27 +245,31 @@ export class Deliveries {
    * Delivers the uncommitted records of these partitions again, because their transaction was aborted. A handler or a
    * loop body that is still running may retry the transaction, so the partitions are rewound when it has ended.
    */
-  rewind(partitions: readonly OwnedPartition[]): void {
+  rewind(partitions: readonly OwnedPartition[], { isOfHandler }: { isOfHandler: boolean }): void {
     for (const owned of partitions) this.#toRewind.add(owned)
     const retrying = [...this.#current].filter(
       ({ owned }) => this.#reader.concurrency === 1 || this.#toRewind.has(owned),
     )
     for (const { progress } of retrying) progress.interrupt()
+    this.#isRewindLate ||= !isOfHandler && this.#reader.callsHandlers && retrying.length > 0
     if (retrying.length === 0 || this.#reader.concurrency > 1) this.rewindIdle()
   }
 
-  /** Rewinds the partitions of aborted transactions that have no delivery in progress. */
-  rewindIdle(): void {
-    for (const owned of this.#toRewind) {
-      if (this.inProgress.includes(owned)) continue
-      this.#toRewind.delete(owned)
-      owned.rewind()
-      this.#hasRewound = true
-    }
+  /** Rewinds the partitions of aborted transactions that have no delivery in progress, and returns those with records. */
+  rewindIdle(): OwnedPartition[] {
+    if (this.#toRewind.size === 0) return []
+    const idle = [...this.#toRewind].filter((owned) => !this.inProgress.includes(owned))
+    for (const owned of idle) this.#toRewind.delete(owned)
+    const rewound = idle.filter((owned) => owned.rewind())
+    this.#hasRewound ||= rewound.length > 0
+    if (this.#isRewindLate) this.withStaleOutput ??= rewound[0] ?? null
+    this.#isRewindLate &&= this.#toRewind.size > 0
+    return rewound
   }
 
   /** Stops all deliveries. Each delivery ends once its records in progress are finished. */
   drain(): void {
+    this.#isDraining = true
     for (const delivery of this.#current) delivery.drain()
   }
 
@@ -298,11 +312,12 @@ export class Deliveries {
     if (delivery.isGivenUp && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const hasRest = owned.progress.end(delivery.lease, { isExhausted })
     if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
-    this.rewindIdle()
+    const isRewound = this.rewindIdle().includes(owned)
+    if (isRewound && !delivery.hasFailed && !delivery.isHalved) this.#backOffAfterRewind(delivery)
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
     else if (isExhausted && !hasRest) this.#fetcher.memory.free(batch)
-    if (!hasRest || delivery.pauseMs === 0) this.#fetcher.release(batch)
+    if (!(hasRest || isRewound) || delivery.pauseMs === 0) this.#fetcher.release(batch)
     else void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
     const { blocking } = delivery
     if (blocking === null) return
@@ -311,6 +326,16 @@ export class Deliveries {
       [...this.#current].flatMap((other) => other.blocking ?? []),
     )
     if (error !== null) this.#options.onError(error)
+  }
+
+  /** An application that catches the error of its transaction gets the records again, and may fail in the same way. */
+  #backOffAfterRewind(delivery: Delivery): void {
+    const { topic, partition, rewindCount: count, progress } = delivery.owned
+    if (count === 1) return
+    const { client, group } = this.#options
+    const describe = (): string =>
+      `${count} transactions have aborted at offset ${progress.doneOffset} of "${topic}-${partition}", and the partition waits until one commits. To skip the records, call commit()`
+    delivery.pauseMs = retryBackoffMs(client, { group, count, describe })
   }
 
   /** A loop cannot distinguish a `break` from an error, so the record at which it exits is not processed. */

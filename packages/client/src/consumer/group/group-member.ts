@@ -132,6 +132,7 @@ export class GroupMember implements CallHost {
     })
     this.deliveries = new Deliveries({
       client,
+      group: options.group,
       fetcher,
       partitions,
       session: this.session,

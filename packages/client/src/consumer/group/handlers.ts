@@ -75,7 +75,9 @@ export class Handlers {
     const { retries, yieldIfDue } = this.options
     for (;;) {
       const batch = delivery.nextBatch(retries.splitOffsets(delivery))
-      if (batch === null || !(await this.#batch(delivery, { batch, handler }))) return false
+      if (batch === null) return false
+      const isDead = delivery.progress.isDead(batch.fromOffset)
+      if (!isDead && !(await this.#batch(delivery, { batch, handler }))) return false
       delivery.finish(batch)
       if (delivery.isExhausted) return !delivery.hasFailed
       await yieldIfDue()

@@ -19,14 +19,23 @@ export function trackLoopBody<Item>(
   { member, isAutoCommitted }: LoopOptions,
 ): AsyncGenerator<Item, void, void> {
   const next = loop.next.bind(loop)
-  let body: Caller | null = null
+  /** Whether the context of the latest tracked iteration still belongs to the body. */
+  let body = { isCurrent: false }
   let trackedCount = 0
   const trackedNext = async (): Promise<IteratorResult<Item, void>> => {
+    body.isCurrent = false
     const step = await next()
     if (step.done === true) return step
     const { deliveries } = member()
-    const caller = { call: null, isExact: true, received: deliveries.ofLoop }
-    body = caller
+    const mine = { isCurrent: true }
+    const caller: Caller = {
+      call: null,
+      isExact: true,
+      get received() {
+        return mine.isCurrent ? deliveries.ofLoop : null
+      },
+    }
+    body = mine
     trackedCount++
     return {
       done: false,
@@ -36,11 +45,16 @@ export function trackLoopBody<Item>(
       },
     }
   }
+  // The untracked iterations keep the context of the last tracked one.
   loop.next = () => {
-    if (body !== null) body.received = null
     if (!isAutoCommitted) member().transactionOffsets.loopReads()
     const isTracked = trackedCount < EXCLUSIVE_CALLS_MIN || !isAutoCommitted || member().deliveries.needsCallers
     return isTracked ? trackedNext() : next()
+  }
+  const end = loop.return.bind(loop)
+  loop.return = (value) => {
+    body.isCurrent = false
+    return end(value)
   }
   return loop
 }

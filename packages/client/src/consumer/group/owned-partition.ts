@@ -35,6 +35,7 @@ export class OwnedPartition implements GroupPartition {
   readonly #released = new Notifier()
   #backoff: AbortController | null = null
   #isNotified = false
+  #rewinds = { offset: -1, count: 0 }
 
   constructor({ topic, partition }: GroupPartition, fetcher: Fetcher) {
     this.topic = topic
@@ -118,10 +119,21 @@ export class OwnedPartition implements GroupPartition {
     this.#fetcher.moveTo(this.position, offset)
   }
 
-  /** Delivers the uncommitted records again if their transaction was aborted. No delivery may be in progress. */
-  rewind(): void {
+  /**
+   * Delivers the uncommitted records again if their transaction was aborted, and returns whether there are any. No
+   * delivery may be in progress.
+   */
+  rewind(): boolean {
     const offset = this.progress.rewind()
-    if (offset !== null && this.progress.isReadable) this.#fetcher.moveTo(this.position!, offset)
+    if (offset === null) return false
+    this.#rewinds = { offset, count: offset === this.#rewinds.offset ? this.#rewinds.count + 1 : 1 }
+    if (this.progress.isReadable) this.#fetcher.moveTo(this.position!, offset)
+    return true
+  }
+
+  /** The number of consecutive rewinds to the same offset. */
+  get rewindCount(): number {
+    return this.#rewinds.count
   }
 
   /** Stops delivering records. The caller then removes the position from the fetcher. */

@@ -57,8 +57,8 @@ export class PartitionProgress {
   #cleanOffset: number | null = null
   #hasRest = false
   #needsRewind = false
-  /** The records below this offset are finished whatever becomes of a transaction, as a dead letter is. */
-  #rewindOffsetMin = 0
+  /** The uncommitted dead letters, which a rewind must not repeat. Null until a transaction has aborted. */
+  #deadOffsets: Set<number> | null = null
   /** The first unprocessed offset before a rewind, until the fetcher has returned records that are due again. */
   #rewoundFrom: number | null = null
   /** The offsets in the current batch that are processed although an earlier record is still unprocessed. */
@@ -147,19 +147,32 @@ export class PartitionProgress {
     this.#yielded = null
     this.#hasRest = false
     this.#needsRewind = false
-    this.#rewindOffsetMin = 0
+    this.#deadOffsets?.clear()
     this.#rewoundFrom = null
     this.group.clearInDoubt()
   }
 
   transactionAborted(): void {
     this.#needsRewind = true
+    this.#deadOffsets ??= new Set()
   }
 
-  /** Called when the processed records no longer depend on a transaction: at a plain commit, and after a dead letter. */
+  /** Called when the application commits the processed records without a transaction. */
   cancelRewind(): void {
     this.#needsRewind = false
-    this.#rewindOffsetMin = this.#doneOffset ?? 0
+  }
+
+  markDead(offset: number): void {
+    this.#deadOffsets?.add(offset)
+  }
+
+  isDead(offset: number): boolean {
+    return this.#deadOffsets?.has(offset) === true
+  }
+
+  /** The offsets that a batch must not be delivered with, because they are dead letters. */
+  get deadOffsets(): Iterable<number> {
+    return this.#deadOffsets ?? []
   }
 
   /**
@@ -169,8 +182,8 @@ export class PartitionProgress {
   rewind(): number | null {
     const isDue = this.#needsRewind
     this.#needsRewind = false
-    const offset = Math.max(this.#cleanOffset ?? Number.POSITIVE_INFINITY, this.#rewindOffsetMin)
-    if (!isDue || (this.#doneOffset ?? 0) <= offset) return null
+    const offset = this.#cleanOffset
+    if (!isDue || offset === null || (this.#doneOffset ?? 0) <= offset) return null
     this.#rewoundFrom = this.#doneOffset
     this.#doneOffset = offset
     this.#leaderEpoch = -1
@@ -236,7 +249,7 @@ export class PartitionProgress {
     if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
       this.#skipTo(fromOffset)
       this.group.dropFloor()
-      this.#rewindOffsetMin = 0
+      this.#deadOffsets?.clear()
     }
     this.#lease = new Lease(fromOffset, batch)
     return this.#lease
@@ -289,9 +302,9 @@ export class PartitionProgress {
     return offset <= (this.#doneOffset ?? -1) || this.group.isBelowTransaction(offset - 1)
   }
 
-  /** Whether this record of the leased batch was processed out of order under an earlier lease. */
+  /** Whether this record of the leased batch was processed under an earlier lease: out of order, or as a dead letter. */
   isProcessedAhead(offset: number): boolean {
-    return this.#processedAhead.size > 0 && this.#processedAhead.has(offset)
+    return (this.#processedAhead.size > 0 && this.#processedAhead.has(offset)) || this.isDead(offset)
   }
 
   /** Claims the batch's next record for out-of-order processing. Returns false if the record is already processed. */
@@ -336,6 +349,7 @@ export class PartitionProgress {
     if (sent.generation !== this.#generation) return this.group.forget()
     this.group.stored(stored)
     this.#cleanOffset = stored.offset
+    for (const offset of this.deadOffsets) if (offset < stored.offset) this.#deadOffsets!.delete(offset)
     if (sent.isDeclared && this.#doneOffset !== null) this.#doneOffset = Math.max(this.#doneOffset, stored.offset)
   }
 

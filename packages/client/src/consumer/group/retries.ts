@@ -99,9 +99,10 @@ export class Retries {
   /** Returns the ascending offsets at which the delivery's batch must be split. */
   splitOffsets({ progress, generation }: Delivery): readonly number[] {
     const failures = this.#failures?.get(progress)
-    if (failures?.generation !== generation) return []
+    const aroundDead = [...progress.deadOffsets].flatMap((offset) => [offset, offset + 1])
+    if (failures?.generation !== generation) return aroundDead.sort((a, b) => a - b)
     failures.splitOffsets = failures.splitOffsets.filter((offset) => offset > (progress.doneOffset ?? 0))
-    return failures.splitOffsets
+    return [...failures.splitOffsets, ...aroundDead].sort((a, b) => a - b)
   }
 
   /**
@@ -153,7 +154,7 @@ export class Retries {
     const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(delivery.batch.header.attributes) }
     for (const record of records) await sendDeadLetter(this.#client, { record, failure, deadLetters })
     call.markProcessed()
-    delivery.progress.cancelRewind()
+    for (const record of records) delivery.progress.markDead(record.offset)
     return false
   }
 

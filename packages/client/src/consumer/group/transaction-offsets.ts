@@ -135,11 +135,15 @@ export class TransactionOffsets {
     return call.offset
   }
 
+  /** Outside a handler or loop body, explicit offsets belong to an application that keeps its output for a retry. */
   #carry(
     { carry, given }: SendOffsets,
     { calls, partitions }: { calls: readonly HandlerCall[]; partitions: () => OwnedPartition[] },
   ): void {
-    carry(this.#inputOf(calls, given === undefined ? partitions : () => this.#options.partitions.find(given)))
+    const isInside =
+      calls.some(({ isRunning }) => isRunning) || this.#options.deliveries.callers.value?.received != null
+    if (given === undefined) carry(this.#inputOf(calls, partitions))
+    else if (isInside) carry(this.#inputOf(calls, () => this.#options.partitions.find(given)))
   }
 
   /** A handler can be aborted after it has sent its offsets, so the transaction checks that again before it commits. */
@@ -152,7 +156,11 @@ export class TransactionOffsets {
       abort: () => {
         for (const { progress } of carried()) progress.transactionAborted()
       },
-      rewind: () => this.#options.deliveries.rewind(carried().filter(({ progress }) => progress.needsRewind)),
+      rewind: () =>
+        this.#options.deliveries.rewind(
+          carried().filter(({ progress }) => progress.needsRewind),
+          { isOfHandler: running.length > 0 },
+        ),
     }
   }
 
@@ -165,12 +173,13 @@ export class TransactionOffsets {
         `Cannot send offsets of group "${group}" to a transaction: a loop has exited at a record of "${exited.topic}-${exited.partition}", ` +
           'which will be delivered again; call sendOffsets before you break, or pass explicit offsets',
       )
-    const { rewound } = deliveries
+    const rewound = deliveries.withStaleOutput ?? deliveries.rewound
+    deliveries.withStaleOutput = null
     if (rewound === undefined) return
     throw groupError(
       `commit offsets of group "${group}"`,
       'ILLEGAL_GENERATION',
-      `an aborted transaction has rewound "${rewound.topic}-${rewound.partition}"; read its records again, or pass explicit offsets`,
+      `an aborted transaction has rewound "${rewound.topic}-${rewound.partition}"; discard the buffered output, because its records are delivered again`,
     )
   }
 
