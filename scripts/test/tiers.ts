@@ -251,6 +251,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'etcd/host',
           'etcd/recovery',
           'growth/growth',
+          'secured/removed-user',
         ),
         'tests/compat/security/secrets',
       ],

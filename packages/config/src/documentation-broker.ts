@@ -261,7 +261,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'sasl.oauthbearer.allow.unverified.audience':
     'Whether tokens for any audience are accepted when sasl.oauthbearer.expected.audience is empty.',
   'sasl.oauthbearer.allow.unverified.issuer':
-    'Suppresses the warning that sasl.oauthbearer.expected.issuer is not set. Without an expected issuer, tokens from any issuer are accepted regardless of this setting.',
+    'Whether the broker starts without sasl.oauthbearer.expected.issuer, and then accepts tokens from any issuer with a key in the JWKS.',
   'sasl.oauthbearer.clock.skew.seconds': 'The tolerated clock skew between the identity provider and the broker.',
   'sasl.oauthbearer.expected.audience': 'The accepted values of the "aud" claim of a token.',
   'sasl.oauthbearer.expected.issuer': 'The required value of the "iss" claim of a token.',
