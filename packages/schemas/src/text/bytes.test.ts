@@ -31,9 +31,9 @@ test('a string with one reading is its text, or hex after 0x', () => {
   assert.deepEqual(read('0x01ff02'), Buffer.of(1, 255, 2))
 })
 
-test('all bytes are printed so that they are read back', () => {
+test('all bytes are printed so that they are read back', async () => {
   const pieces = ['A', 'Q', 'ab', '=', '0x', '01', '\\', '\\x', '377', ' ', 'é', '\0']
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 6 }), (parts) => {
       const bytes = Buffer.from(parts.join(''))
       assert.deepEqual(read(unambiguousText(bytes)), bytes)

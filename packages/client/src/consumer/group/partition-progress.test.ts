@@ -371,3 +371,16 @@ test('a rewind takes back the uncommitted records once, and skips those that are
   assert.deepEqual([progress.begin(span(4)), progress.begin(span(6)), progress.doneOffset], [null, null, 9])
   assert.deepEqual([progress.begin(span(8))?.fromOffset, progress.isRewound], [9, false])
 })
+
+test('a dead letter is skipped after a rewind, but not after a seek, even one during its send', () => {
+  const progress = new PartitionProgress()
+  progress.startAt({ offset: 4, leaderEpoch: 1 })
+  progress.transactionAborted()
+  const lease = progress.begin({ fromOffset: 4, nextOffset: 8, leaderEpoch: 1 })!
+  for (const offset of [4, 5]) progress.markDead(lease, offset)
+  progress.stored({ offset: 5, leaderEpoch: 1 }, { generation: progress.generation, isDeclared: true })
+  assert.deepEqual([...progress.deadOffsets], [5])
+  progress.seek(0)
+  progress.markDead(lease, 6)
+  assert.deepEqual([...progress.deadOffsets], [])
+})

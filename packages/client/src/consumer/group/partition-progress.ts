@@ -162,8 +162,8 @@ export class PartitionProgress {
     this.#needsRewind = false
   }
 
-  markDead(offset: number): void {
-    this.#deadOffsets?.add(offset)
+  markDead(lease: Lease, offset: number): void {
+    if (lease.state !== 'void') this.#deadOffsets?.add(offset)
   }
 
   isDead(offset: number): boolean {

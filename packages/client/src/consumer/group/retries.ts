@@ -154,7 +154,7 @@ export class Retries {
     const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(delivery.batch.header.attributes) }
     for (const record of records) await sendDeadLetter(this.#client, { record, failure, deadLetters })
     call.markProcessed()
-    for (const record of records) delivery.progress.markDead(record.offset)
+    for (const record of records) delivery.progress.markDead(delivery.lease, record.offset)
     return false
   }
 
