@@ -46,9 +46,9 @@ test('the originally documented import paths still work', async () => {
   await using consumer = await GroupConsumer.join(client, options)
   for await (const { value } of consumer.records()) {
     assert.equal(String(value), 'b')
+    await consumer.commit()
     break
   }
-  await consumer.commit()
   assert.equal((await listGroupOffsets(client, 'g'))[0]?.offset, 1)
   assert.deepEqual([DEFAULT_BOOTSTRAP, typeof AssignedConsumer.open], ['127.0.0.1:9092', 'function'])
 })

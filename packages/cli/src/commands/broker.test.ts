@@ -73,7 +73,7 @@ test(
     })
     fixture.faults.on(UpdateFeatures, async ({ featureUpdates }) => {
       sent.push(featureUpdates.map(({ upgradeType }) => upgradeType))
-      return { errorCode: 0 }
+      return { errorCode: 0, results: [] }
     })
     await ottla('cluster elect-leaders')
     assert.match(await ottla('cluster elect-leaders --unclean --topic b:1'), /^0 partitions have/)
