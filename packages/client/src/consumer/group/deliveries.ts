@@ -14,7 +14,7 @@ import type { HandlerCall } from './handler-call.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { Work } from './processing-timeout.ts'
-import { retryBackoffMs } from './retries.ts'
+import { Rewinds } from './rewinds.ts'
 import type { SessionLease } from './session-lease.ts'
 
 /**
@@ -91,16 +91,9 @@ export class Deliveries {
   #loopExit: { readonly delivery: Delivery; readonly nextOffset: number } | null = null
   /** The delivery of the loop body that has called `leave`. */
   #leavingBody: Delivery | null = null
-  /** The partitions of aborted transactions that are not rewound yet. */
-  readonly #toRewind = new Set<OwnedPartition>()
-  /** Whether a transaction of other code has aborted while a handler was running, and the rewind waits for that handler. */
-  #isRewindLate = false
-  /** A partition that was rewound after a handler had gone on, whose output the application may not have discarded. */
-  withStaleOutput: OwnedPartition | null = null
+  readonly rewinds: Rewinds
   /** Whether the reader is stopping. */
   #isDraining = false
-  /** Whether a partition was rewound since the last delivery began. */
-  #hasRewound = false
   /** The partition whose handler has ended the last reader with an error, until its next delivery. */
   #failed: OwnedPartition | null = null
   /** The handler calls that have called `leave`. */
@@ -117,11 +110,8 @@ export class Deliveries {
     this.#timers = client.ports.timers
     this.#fetcher = fetcher
     this.#partitions = partitions
-    this.#host = {
-      session,
-      activeTime: client.activeTime,
-      batchRecordsMax,
-    }
+    this.rewinds = new Rewinds({ client, group: options.group, deliveries: this.#current, reader: () => this.#reader })
+    this.#host = { session, activeTime: client.activeTime, batchRecordsMax }
   }
 
   /** The batches that handlers of `forEach` and `forEachBatch` are processing. */
@@ -183,11 +173,6 @@ export class Deliveries {
     return owned.progress.generation !== generation || owned.progress.isDeclared(nextOffset) ? null : owned
   }
 
-  /** A partition that an aborted transaction has rewound, unless the application has read on since. */
-  get rewound(): OwnedPartition | undefined {
-    return this.#hasRewound ? this.#partitions.all.find(({ progress }) => progress.isRewound) : undefined
-  }
-
   beginReading(reader: Reader): void {
     assert(!this.areRead, 'A consumer supports only one reader at a time')
     this.#reader = reader
@@ -241,32 +226,6 @@ export class Deliveries {
     if (call !== null) this.#leavingCalls.add(call)
   }
 
-  /**
-   * Delivers the uncommitted records of these partitions again, because their transaction was aborted. A handler or a
-   * loop body that is still running may retry the transaction, so the partitions are rewound when it has ended.
-   */
-  rewind(partitions: readonly OwnedPartition[], { isOfHandler }: { isOfHandler: boolean }): void {
-    for (const owned of partitions) this.#toRewind.add(owned)
-    const retrying = [...this.#current].filter(
-      ({ owned }) => this.#reader.concurrency === 1 || this.#toRewind.has(owned),
-    )
-    for (const { progress } of retrying) progress.interrupt()
-    this.#isRewindLate ||= !isOfHandler && this.#reader.callsHandlers && retrying.length > 0
-    if (retrying.length === 0 || this.#reader.concurrency > 1) this.rewindIdle()
-  }
-
-  /** Rewinds the partitions of aborted transactions that have no delivery in progress, and returns those with records. */
-  rewindIdle(): OwnedPartition[] {
-    if (this.#toRewind.size === 0) return []
-    const idle = [...this.#toRewind].filter((owned) => !this.inProgress.includes(owned))
-    for (const owned of idle) this.#toRewind.delete(owned)
-    const rewound = idle.filter((owned) => owned.rewind())
-    this.#hasRewound ||= rewound.length > 0
-    if (this.#isRewindLate) this.withStaleOutput ??= rewound[0] ?? null
-    this.#isRewindLate &&= this.#toRewind.size > 0
-    return rewound
-  }
-
   /** Stops all deliveries. Each delivery ends once its records in progress are finished. */
   drain(): void {
     this.#isDraining = true
@@ -312,8 +271,7 @@ export class Deliveries {
     if (delivery.isGivenUp && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const hasRest = owned.progress.end(delivery.lease, { isExhausted })
     if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
-    const isRewound = this.rewindIdle().includes(owned)
-    if (isRewound && !delivery.hasFailed && !delivery.isHalved) this.#backOffAfterRewind(delivery)
+    const isRewound = this.rewinds.deliveryEnded(delivery)
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
     else if (isExhausted && !hasRest) this.#fetcher.memory.free(batch)
@@ -326,16 +284,6 @@ export class Deliveries {
       [...this.#current].flatMap((other) => other.blocking ?? []),
     )
     if (error !== null) this.#options.onError(error)
-  }
-
-  /** An application that catches the error of its transaction gets the records again, and may fail in the same way. */
-  #backOffAfterRewind(delivery: Delivery): void {
-    const { topic, partition, rewindCount: count, progress } = delivery.owned
-    if (count === 1) return
-    const { client, group } = this.#options
-    const describe = (): string =>
-      `${count} transactions have aborted at offset ${progress.doneOffset} of "${topic}-${partition}", and the partition waits until one commits. To skip the records, call commit()`
-    delivery.pauseMs = retryBackoffMs(client, { group, count, describe })
   }
 
   /** A loop cannot distinguish a `break` from an error, so the record at which it exits is not processed. */
@@ -363,7 +311,7 @@ export class Deliveries {
     if (delivery === null) this.#fetcher.release(batch)
     else {
       this.#loopExit = null
-      this.#hasRewound = false
+      this.rewinds.deliveryBegan()
       this.#current.add(delivery)
     }
     return delivery

@@ -84,7 +84,7 @@ export class TransactionOffsets {
     if (handler === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
     this.#carry(sending, { calls, partitions: () => partitions.all })
     // Only the handler or loop body whose transaction was aborted can still retry it.
-    if (isInCallback()) deliveries.rewindIdle()
+    if (isInCallback()) deliveries.rewinds.rewindIdle()
     if (sending.given === undefined) {
       this.#checkNoneIsDiscarded(partitions.all)
       this.#checkNoneComesAgain()
@@ -157,7 +157,7 @@ export class TransactionOffsets {
         for (const { progress } of carried()) progress.transactionAborted()
       },
       rewind: () =>
-        this.#options.deliveries.rewind(
+        this.#options.deliveries.rewinds.add(
           carried().filter(({ progress }) => progress.needsRewind),
           { isOfHandler: running.length > 0 },
         ),
@@ -173,8 +173,7 @@ export class TransactionOffsets {
         `Cannot send offsets of group "${group}" to a transaction: a loop has exited at a record of "${exited.topic}-${exited.partition}", ` +
           'which will be delivered again; call sendOffsets before you break, or pass explicit offsets',
       )
-    const rewound = deliveries.withStaleOutput ?? deliveries.rewound
-    deliveries.withStaleOutput = null
+    const rewound = deliveries.rewinds.takeDoubtful()
     if (rewound === undefined) return
     throw groupError(
       `commit offsets of group "${group}"`,
