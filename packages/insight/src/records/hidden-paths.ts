@@ -66,16 +66,19 @@ export function unfinished(begun: readonly Rest[], names: Iterable<string>): Res
   return begun.filter(({ matches, next }) => next !== null || !spellings.some(matches))
 }
 
-/** Case is ignored, and `*` matches any part of a name. */
 function restOf(next: Rest | null, text: string): Rest {
-  const { lower, snake, joined } = spellingsOf(text)
-  const matches = text.includes('*')
-    ? (name: Spellings) => matchesWildcards(lower, name.lower) || matchesWildcards(snake, name.snake)
-    : (name: Spellings) => name.joined === joined
-  return { matches, next }
+  return { matches: matcherOf(text), next }
 }
 
-function spellingsOf(written: string): Spellings {
+/** Case is ignored, and `*` matches any part of a name. */
+export function matcherOf(text: string): Rest['matches'] {
+  const { lower, snake, joined } = spellingsOf(text)
+  return text.includes('*')
+    ? (name) => matchesWildcards(lower, name.lower) || matchesWildcards(snake, name.snake)
+    : (name) => name.joined === joined
+}
+
+export function spellingsOf(written: string): Spellings {
   const name = written.trim()
   const lower = name.toLowerCase()
   return { lower, snake: name.replace(INNER_CAPITAL, '_$&').toLowerCase(), joined: lower.replace(INNER_SEPARATOR, '') }

@@ -182,6 +182,10 @@ test('a path holds through the names that an encoding puts into it', () => {
     '{"shop.Card":{"number":X}}',
     '[{"value":{"number":X},"key":"card"},{"key":"order","value":{"number":1}}]',
     '[{"name":"card","value":{"number":X}}]',
+    '[{"name":"a","key":"card","value":{"number":X}},{"key":"card","name":"a","value":{"number":X}}]',
+    '[{"Key":"card","Value":{"number":X}},{"Key":"order","Value":{"number":1}}]',
+    '[{"key":{"string":"card"},"value":{"number":X}},{"key":{"string":"order"},"value":{"number":1}}]',
+    '[["order",{"number":1}],["card",{"number":X}],["order",{"number":1}]]',
     '[{"card":{"number":X,"bank":{"number":1}}},{"card":{"bank":{"number":X}}},{"card":{"number":X,"bank":{"number":1}}}]',
     '{"name":{"string":"password"},"value":X}',
     '{"name":{"string":"password","other":X},"value":1}',
@@ -195,6 +199,7 @@ test('a path holds through the names that an encoding puts into it', () => {
     ['{"card":{"number":null,"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
     ['{"card":{"number":{"a":1},"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
     ['{"card":"0x0e34"}', '{"card":"•••"}'],
+    ['{"card":{"bytes":"\\u000e4"},"a":"\\u000e4"}', '{"card":{"bytes":"•••"},"a":"\\u000e4"}'],
     [`{"a":"${hex('\0{"Password":1}')}"}`, '{"a":"•••"}'],
   ]
   for (const [text, expected] of rows) assert.equal(hide.json(text), expected)
@@ -209,6 +214,19 @@ test("a name holds in each of Protobuf's spellings", () => {
     )
   const ids = new Masks({ hidden: ['*_id', '*Key'], shown: [] })
   assert.equal(ids.json('{"userId":1,"paid":1,"api_key":1}'), '{"userId":"•••","paid":1,"api_key":"•••"}')
+})
+
+test('each spelling of a name also holds in plain text, in a label, and beside its value', () => {
+  for (const hidden of ['card_number', 'cardNumber', '*_number']) {
+    const masks = new Masks({ hidden: [hidden], shown: [] })
+    const shown = (text: string) => masks.applied(text, 'value').text
+    for (const name of ['card_number', 'cardNumber', 'CardNumber']) {
+      assert.equal(shown(`Payment(${name}=4000)`), '•••')
+      assert.equal(shown(`{"name":"${name}","value":4000}`), `{"name":"${name}","value":"•••"}`)
+      assert.ok(masks.names(name))
+    }
+    assert.equal(shown('Payment(card=visa, cardNumbers=2)'), 'Payment(card=visa, cardNumbers=2)')
+  }
 })
 
 test('the name of a branch is not taken for a shown field', () => {

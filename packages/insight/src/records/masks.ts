@@ -13,7 +13,7 @@
 import { getOrInsert, matchesWildcards } from '@ottla/base'
 import { HEX_BYTES } from '@ottla/schemas/display'
 import type { OtherNames } from '../formats/other-names.ts'
-import { HiddenPaths, type Progress, type Rest, unfinished } from './hidden-paths.ts'
+import { HiddenPaths, matcherOf, type Progress, type Rest, spellingsOf, unfinished } from './hidden-paths.ts'
 
 export interface MaskRules {
   /** Names or paths, such as `password`, `*secret*` or `card.number`. They apply at every depth. */
@@ -66,6 +66,11 @@ const TOKEN_LENGTH_MAX = 1_202
 
 /** The members in which Avro's JSON encoding and Protobuf's Value wrap a string. */
 const STRING_WRAPPER = /^\s*"string(?:_value|Value)?"/
+/** The members of a map's entry. */
+const ENTRY_KEY = /^"(?:key|name)"$/i
+const ENTRY_VALUE = /^value$/i
+/** Avro's JSON encoding writes bytes as characters. */
+const CONTROL = /(?![\t\n\r])\p{Cc}/u
 const NO_MEMBERS: Members = { count: 0, plain: new Map() }
 
 /** What is known about an object before its members are masked. */
@@ -73,6 +78,8 @@ interface Members {
   count: number
   /** The tokens of the values that are neither objects, arrays nor null, by name. */
   readonly plain: Map<string, string>
+  /** The token of the string that names the object's `value`, if the object is the entry of a map. */
+  key?: string
 }
 
 type Path = readonly string[]
@@ -195,6 +202,7 @@ export class Masks {
    */
   #inText(text: string, { path, progress }: PathState): string {
     if (HEX_BYTES.test(text)) return this.#mayHoldHidden(text, progress) ? MASK_TEXT : text
+    if (progress.begun.length > 0 && CONTROL.test(text)) return MASK_TEXT
     const root = (): PathState => new PathState(path.slice(-1), { isRoot: true, isShown: false, progress })
     if (LIKE_JSON.test(text)) return this.#json(text, root()) ?? MASK_TEXT
     const at = text.indexOf('{')
@@ -208,8 +216,8 @@ export class Masks {
 
   /** Bytes may be a serialized record, in which a masked path continues, or which has a masked name. */
   #mayHoldHidden(hex: string, { begun }: Progress): boolean {
-    const text = Buffer.from(hex.slice(2), 'hex').toString().toLowerCase()
-    return begun.length > 0 || this.#hiddenWords.some(({ part }) => text.includes(part))
+    const text = Buffer.from(hex.slice(2), 'hex').toString()
+    return begun.length > 0 || this.#hiddenWords.some(({ part }) => part.test(text))
   }
 
   #rootOf(name: string): PathState {
@@ -218,14 +226,13 @@ export class Masks {
 
   /** Returns a masked name that occurs in the text, or null if there is none. */
   #hiddenWordIn(written: string): string | null {
-    const lower = written.toLowerCase()
     // Tokenize only the few texts that contain a rule's literal substring.
-    const wanted = this.#hiddenWords.filter(({ part }) => lower.includes(part))
+    const wanted = this.#hiddenWords.filter(({ part }) => part.test(written))
     if (wanted.length === 0) return null
-    const text = lower.replace(ESCAPED, unescaped)
-    return (
-      text.matchAll(WORD).find(([word]) => wanted.some(({ pattern }) => matchesWildcards(pattern, word)))?.[0] ?? null
-    )
+    const isHidden = (word: string): boolean =>
+      wanted.some(({ part, matches }) => part.test(word) && matches(spellingsOf(word)))
+    const words = written.replace(ESCAPED, unescaped).matchAll(WORD)
+    return words.find(([word]) => isHidden(word))?.[0].toLowerCase() ?? null
   }
 
   /** Masks a JSON text. Returns null if the text is not JSON. */
@@ -252,8 +259,8 @@ export class Masks {
   }
 
   /** A fast pre-check of whether a field name may be masked. It rules out most names. */
-  #mayBeHidden(lower: string): boolean {
-    return this.#hiddenWords.length < this.#hiddenCount || this.#hiddenWords.some(({ part }) => lower.includes(part))
+  #mayBeHidden(name: string): boolean {
+    return this.#hiddenWords.length < this.#hiddenCount || this.#hiddenWords.some(({ part }) => part.test(name))
   }
 
   #isOpen(path: Path): boolean {
@@ -300,9 +307,16 @@ export class Masks {
       tokens.mayHaveAny ||
       (tokens.mayHaveEntries && this.#hidden.hasNesting) ||
       (this.#shown.length > 0 && !isShown && !state.isRoot && /^"\p{Lu}/u.test(tokens.peek() ?? ''))
-    const members = isObject && mayMatter ? tokens.members : NO_MEMBERS
+    const members = isObject ? (mayMatter ? tokens.members : NO_MEMBERS) : this.#pairIn(tokens)
     const passing = begun.length === 0 ? begun : unfinished(begun, members.plain.keys())
     return { state, isShown, isObject, members, passing }
+  }
+
+  /** An array may be the entry of a map too, as in `["card",{"number":1}]`. */
+  #pairIn(tokens: Tokens): Members {
+    const key = this.#hidden.hasNesting ? tokens.peek() : undefined
+    const name = key === undefined || key.length > TOKEN_LENGTH_MAX || key[0] !== '"' ? null : textOf(key)
+    return name === null || !NAME.test(name) ? NO_MEMBERS : { ...NO_MEMBERS, key: key! }
   }
 
   /** Returns the position of a member, or for null that of an array element, which has the same path as its array. */
@@ -312,8 +326,16 @@ export class Masks {
       return new PathState(path, { isRoot: false, isShown, progress })
     }
     const { begun } = state.progress
-    if (name === 'value' && members.plain.size > 0) return make(this.#atValue(members, { begun, passing }))
-    const own = (): PathState => make(name === null ? state.progress : this.#atMember(name, { begun, passing }))
+    // The `value` of an Any is a message of an unknown type.
+    if (name === 'value' && this.#hiddenCount > 0 && (members.plain.has('type_url') || members.plain.has('typeUrl')))
+      return make({ isNamed: true, begun: [] })
+    const progress = (): Progress => (name === null ? state.progress : this.#atMember(name, { begun, passing }))
+    const key = members.key === undefined || !(name === null || ENTRY_VALUE.test(name)) ? null : textOf(members.key)
+    if (key !== null) {
+      const { isNamed, begun: own } = progress()
+      return make({ isNamed, begun: [...new Set([...own, ...this.#hidden.at(key, begun, []).begun])] })
+    }
+    const own = (): PathState => make(progress())
     const known = passing.length === begun.length ? getOrInsert(state.children, name, own) : own()
     return known.isShown === isShown ? known : own()
   }
@@ -321,16 +343,6 @@ export class Masks {
   /** A field's other names count as if they preceded it in a dotted name, which suits a oneof and an alias alike. */
   #atMember(name: string, { begun, passing }: Record<'begun' | 'passing', readonly Rest[]>): Progress {
     return this.#hidden.at([...(this.#otherNames?.get(name) ?? []), name].join('.'), begun, passing)
-  }
-
-  /** The `value` of an Any is a message of an unknown type. That of a map's entry is named by the entry's key. */
-  #atValue({ plain }: Members, { begun, passing }: Record<'begun' | 'passing', readonly Rest[]>): Progress {
-    if (this.#hiddenCount > 0 && (plain.has('type_url') || plain.has('typeUrl'))) return { isNamed: true, begun: [] }
-    const own = this.#atMember('value', { begun, passing })
-    const key = textOf(plain.get('key') ?? plain.get('name') ?? 'null')
-    return key === null
-      ? own
-      : { ...own, begun: [...new Set([...own.begun, ...this.#hidden.at(key, begun, []).begun])] }
   }
 
   /** Returns the content between the brackets, including the closing bracket. */
@@ -371,7 +383,7 @@ export class Masks {
   #isHiddenName(token: string | undefined, { progress }: PathState): boolean {
     if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hiddenCount === 0) return false
     const name = textOf(token)
-    if (name === null || !NAME.test(name) || !this.#mayBeHidden(name.toLowerCase())) return false
+    if (name === null || !NAME.test(name) || !this.#mayBeHidden(name)) return false
     return [name, name.replaceAll(SURROUNDING_PUNCTUATION, '')].some(
       (one) => this.#hidden.at(one, progress.begun).isNamed,
     )
@@ -414,7 +426,7 @@ class Tokens {
     this.#text = text
     this.#budget = budget
     this.mayHaveAny = text.includes('"type_url"') || text.includes('"typeUrl"')
-    this.mayHaveEntries = text.includes('"value"')
+    this.mayHaveEntries = /"value"/i.test(text)
   }
 
   /** Looks ahead at the object that has just been opened. The first call scans the whole text. */
@@ -426,7 +438,7 @@ class Tokens {
   #scanObjects(): Map<number, Members> {
     const objects = new Map<number, Members>()
     const open: Members[] = []
-    let previous = ''
+    let [previous, lastName] = ['', '']
     for (let token = this.next()?.trim(); token !== undefined; token = this.next()?.trim()) {
       const members = open.at(-1)
       if (token === '{') open.push(getOrInsert(objects, this.#at, () => ({ count: 0, plain: new Map() })))
@@ -435,6 +447,11 @@ class Tokens {
         const value = this.peek() ?? 'null'
         members.count++
         if (!['{', '[', 'null'].includes(value)) members.plain.set(textOf(previous) ?? '', value)
+        const entry = ENTRY_KEY.test(previous)
+          ? members
+          : STRING_WRAPPER.test(previous) && ENTRY_KEY.test(lastName) && open.at(-2)
+        if (entry && value[0] === '"' && (entry.key === undefined || /key/i.test(previous))) entry.key = value
+        lastName = previous
       }
       previous = token
     }
@@ -517,16 +534,15 @@ function patternOf(text: string): Pattern {
 }
 
 interface HiddenWord {
-  readonly pattern: string
-  /** The longest literal that every matching word contains. */
-  readonly part: string
+  readonly matches: Rest['matches']
+  /** Finds the longest literal that every matching word contains, in any spelling. */
+  readonly part: RegExp
 }
 
 function hiddenWordOf(path: string): HiddenWord[] {
-  const name = path.slice(path.lastIndexOf('.') + 1).toLowerCase()
+  const name = path.slice(path.lastIndexOf('.') + 1)
   const pattern = name.match(/[\p{L}\p{M}\p{N}_*](?:[\p{L}\p{M}\p{N}_*-]*[\p{L}\p{M}\p{N}_*])?/gu)?.at(-1)
   if (pattern === undefined) return []
-  return [
-    { pattern, part: pattern.split('*').reduce((longest, part) => (part.length > longest.length ? part : longest)) },
-  ]
+  const literal = pattern.split('*').reduce((longest, part) => (part.length > longest.length ? part : longest))
+  return [{ matches: matcherOf(pattern), part: new RegExp([...literal.replaceAll(/[_-]/g, '')].join('[_-]?'), 'iu') }]
 }
