@@ -76,3 +76,16 @@ for (const [found, logStartOffset, expected] of [
     assert.deepEqual(markers(), expected)
   })
 }
+
+test('recovery marks a log of an earlier release, unless it has only one segment', async () => {
+  for (const [count, expected] of [
+    [1, []],
+    [3, [0]],
+  ] as const) {
+    const { fixture, log, markers, setMarkers } = await withSegments(count)
+    await fixture.finished(log[Symbol.asyncDispose]())
+    setMarkers([])
+    await fixture.finished(fixture.open({ logStartOffset: 0, recoveryPoint: 0, cleanShutdown: false }))
+    assert.deepEqual(markers(), expected)
+  }
+})

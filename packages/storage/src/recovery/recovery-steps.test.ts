@@ -60,6 +60,7 @@ const LOG: Files = {
   '14.log': batches('14:3 15:4'),
   '14.snapshot': snapshot(5, 10, 11, 12, 13),
   [EPOCHS]: epochs('1@10 2@12 3@13 4@15'),
+  '.ottla_start_10': NOTHING,
 }
 const MARKED = { [MARK]: mark(), '15.snapshot': snapshot(5, 10, 11, 12, 13, 14) }
 /** Only the snapshots of recovery checkpoints have these offsets. */
@@ -247,11 +248,11 @@ const ROWS: Row[] = [
   ['the name of an empty log is durable after a clean shutdown', { ...NO_LOG, '10.log': NOTHING, [EPOCHS]: epochs('1@10') }, { ...CLEAN, recoveryPoint: 10 }, { ...EMPTY, epochs: '1@10' }],
   ['a completed operation is fsynced', {}, { wasInterrupted: true }, { fsyncsMax: 1 }],
   ['a truncation is fsynced', TORN, {}, { fsyncsMax: 2, events: 'torn-write-truncated' }],
-  ['the deletion of a segment below the start offset is fsynced', {}, { logStartOffset: 13 }, { range: '13-16', epochs: '3@13 4@15', fsyncsMax: 2, removed: '10.log' }],
+  ['the deletion of a segment below the start offset is fsynced', {}, { logStartOffset: 13 }, { range: '13-16', epochs: '3@13 4@15', fsyncsMax: 2, removed: '10.log .ottla_start_10' }],
   ['a tiered log retains the epochs below its start offset', {}, { logStartOffset: 11, retainsEarlierEpochs: true }, { range: '11-16' }],
   ['a segment at the offset of a lost one is retained', {}, { lostSegment: 14 }, {}],
   ['the segments after a lost one are removed', {}, { lostSegment: 13, recoveryPoint: 14 }, { range: '10-14', epochs: '1@10 2@12 3@13', producers: '5 10 11 12 13', fsyncsMax: 3, atRisk: '14-at-0.damaged 14.snapshot', removed: '14.log', events: 'corruption-truncated' }],
-  ['a log that ends below its start offset loses its producers and epochs', {}, { logStartOffset: 17 }, { ...EMPTY, range: '17-17', scanned: 2, fsyncsMax: 2, removed: '10.log 12.log 12.snapshot 14.log 14.snapshot', events: 'only-deleted-records' }],
+  ['a log that ends below its start offset loses its producers and epochs', {}, { logStartOffset: 17 }, { ...EMPTY, range: '17-17', scanned: 2, fsyncsMax: 2, removed: '10.log 12.log 12.snapshot 14.log 14.snapshot .ottla_start_10', events: 'only-deleted-records' }],
   ['a log without files is reported if it had records', NO_LOG, { recoveryPoint: 11 }, { ...EMPTY, fsyncsMax: 1, events: 'files-missing' }],
   ['a log without files is recreated durably', NO_LOG, { ...CLEAN, recoveryPoint: 10 }, { ...EMPTY, fsyncsMax: 1 }],
   ['a log that ends below its recovery point is scanned again, without its checkpoint', MARKED, { recoveryPoint: 17 }, { scanned: 7, producers: WITHOUT_5, fsyncsMax: 11, removed: MARK, events: 'recovering-from-checkpoint flushed-records-lost' }],

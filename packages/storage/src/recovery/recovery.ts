@@ -193,9 +193,11 @@ class Recovery {
     const { names, logFiles, logStartOffset } = this.#options
     const marked = markedStartIn(names)
     const { baseOffset } = this.#segments[0]!
-    if (marked === null ? baseOffset <= logStartOffset : marked === baseOffset) return
+    const isKnown = marked === null ? baseOffset <= logStartOffset : marked === baseOffset
+    // No checkpoint may have the start of a log from an earlier release yet. Its first marker needs no fsync.
+    if (isKnown && (marked !== null || this.#segments.length === 1)) return
     moveStartMarker(logFiles, { to: baseOffset })
-    this.#hasUnsyncedChanges = true
+    if (!isKnown) this.#hasUnsyncedChanges = true
   }
 
   /** Whether the log has several segments and the first one contains no live records. */
