@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type BalancedBroker, type BalancedPartition, TooFewBrokersError } from '@ottla/balance'
+import { threeMachines } from '../testing/three-machines.ts'
 import { planReplicaCount } from './topic-replicas.ts'
 
 const broker = (id: number, rest: Partial<BalancedBroker> = {}): BalancedBroker => ({
@@ -68,4 +69,19 @@ test('reducing the replication factor removes a replica on a failed disk first',
   ]
   const brokers = [1, 2, 3].map((id) => broker(id))
   assert.deepEqual(planReplicaCount({ brokers, partitions }, { topic: 't', count: 2 })[0]!.replicas, [1, 3])
+})
+
+test('a topic that is raised to three replicas needs two in sync, like one that is created with three', async (t) => {
+  await using machines = await threeMachines()
+  const { ottla, time } = machines
+  await ottla('topic create created --replication-factor 3')
+  await ottla('topic create raised --replication-factor 1')
+  await ottla('topic alter raised --replication-factor 3 --execute')
+  await time.run(5_000)
+  assert.equal(JSON.parse(await ottla('topic describe raised --json'))[0].partitions[0].isr.length, 3)
+  for (const id of [2, 3]) await machines.stop(id)
+  const blocked = await ottla('topic list --under-min-isr')
+  assert.match(blocked, /created/)
+  t.todo('A topic that is raised to three replicas still needs only one in sync')
+  assert.match(blocked, /raised/)
 })

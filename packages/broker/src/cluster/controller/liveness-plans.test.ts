@@ -426,6 +426,29 @@ test('internal topics gain replicas as brokers join, unless their replication fa
   }
 })
 
+test('an internal topic needs two in-sync replicas from its third on, unless it or the brokers have a value', () => {
+  const ONE = { 'min.insync.replicas': '1' }
+  for (const [ofBrokers, ofTopic, expected] of [
+    [{}, {}, '2'],
+    [ONE, {}, undefined],
+    [{}, ONE, undefined],
+  ] as const) {
+    const metadata = new Metadata(ofBrokers)
+    metadata.come(1)
+    const sole = { replicas: [1], isr: [1] }
+    metadata.topicNamed('__consumer_offsets', [sole, sole])
+    metadata.configureTopic({ 'cleanup.policy': 'compact', ...ofTopic })
+    const topic = () => metadata.image.topicsById.get(TOPIC)!
+    const { configs } = topic()
+    const minimumWith = (id: number) => {
+      metadata.come(id)
+      return topic().defaults?.get('min.insync.replicas')
+    }
+    assert.deepEqual([2, 3, 4].map(minimumWith), [undefined, expected, expected])
+    assert.deepEqual([topic().configs, topic().partitions.length], [configs, 2])
+  }
+})
+
 test('replicas of internal topics are removed from an unregistered broker, and replaced if possible', () => {
   const metadata = new Metadata({})
   metadata.come(1, 2, 3, 4)

@@ -36,6 +36,7 @@ import { assignmentOf, changePartition, possibleLeaders } from './partition-chan
 import { editPartitions, editPartitionsInSlices, electionRules, type PartitionEdit } from './partition-writes.ts'
 import { placeableBroker, spreadOverRacks } from './placement.ts'
 import type { Plan } from './plan.ts'
+import { planGrownDefaults } from './topic-defaults.ts'
 
 /** The maximum number of partitions that an error message lists. */
 const NAMED_MAX = 3
@@ -206,7 +207,8 @@ function* planUnfence(
  * Internal topics are created with at most as many replicas as there were independent brokers. They gain replicas as
  * others join, up to the replication factor that a new topic would get now. The replicas are added through a
  * reassignment, so that the topics remain writable. A replica on an unregistered broker can never rejoin the ISR, so it
- * is replaced, or removed if there is no other broker.
+ * is replaced, or removed if there is no other broker. With its third replica, a topic gets the `min.insync.replicas` of
+ * a new topic.
  */
 function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
   const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
@@ -214,7 +216,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   const brokerCount = independentCount(image, brokers)
   const rulesOf = electionRules(image, config)
   const internal = [...image.topicsById.values()].filter((topic) => wantedReplicas(topic, config, 1) !== null)
-  return editPartitions(
+  const minimums = new Map<Uuid, ChangeSet>()
+  const sets = editPartitions(
     image,
     (partition, topic) => {
       const { index } = partition
@@ -229,6 +232,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const known = (ids: readonly number[]) => ids.flatMap((id) => placeableBroker(image, id) ?? [])
       const added = spreadOverRacks(known(rotation), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
+      const minimum = next.length > partition.replicas.length ? planGrownDefaults(topic, config, next.length) : null
+      if (minimum !== null) minimums.set(topic.id, minimum)
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
       // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so
       // that the number of replicas required to commit a record does not change.
@@ -238,6 +243,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
     },
     internal.map(({ id }) => id),
   )
+  // The defaults come first, because another controller could not tell that the topic has grown.
+  return [...minimums.values(), ...sets]
 }
 
 /**

@@ -4,7 +4,14 @@
  * chosen.
  */
 import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, topicSettingsWith, violation } from '@ottla/config'
-import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import {
+  type ChangeSet,
+  createdRevisionOf,
+  encodeTopic,
+  type MetadataImage,
+  type TopicImage,
+  topicKey,
+} from '@ottla/metadata'
 import type { ConfigChange } from '../commands/controller-client.ts'
 import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
 
@@ -57,6 +64,17 @@ export function namesDefault(name: string, requested: Values): boolean {
  */
 export function storedDefaults(configs: Values, defaults: Values): Values | undefined {
   return defaults.size > 0 || configs.has(MIN_IN_SYNC) ? defaults : undefined
+}
+
+/** Gives a topic that grows to this many replicas the defaults of a new one. Returns null if it needs none. */
+export function planGrownDefaults(topic: TopicImage, config: BrokerConfig, replicas: number): ChangeSet | null {
+  const { id, name, revision, configs, partitions, tierId } = topic
+  const added = replicationDefaults(config, replicas)
+  if (added.size === 0 || configs.has(MIN_IN_SYNC) || topic.defaults?.has(MIN_IN_SYNC)) return null
+  const defaults = new Map([...(topic.defaults ?? []), ...added])
+  const createdRevision = createdRevisionOf(topic)
+  const value = encodeTopic({ name, configs, defaults, partitionCount: partitions.length, createdRevision, tierId })
+  return { ifRevision: [{ key: topicKey(id), revision }], puts: [{ key: topicKey(id), value }], deletes: [] }
 }
 
 interface Alteration {
