@@ -179,10 +179,10 @@ class KnownGroups {
 
   /** Refreshes the list of groups, and retains their statistics. A dormant group is omitted, because it is no problem. */
   async list(client: Client, options: { signal?: AbortSignal } = {}): Promise<void> {
-    const [all, dormant] = await Promise.all([
-      withoutStats(client, options),
-      withoutStats(client, { ...options, states: ['Dormant'] }),
-    ])
+    const all = await withoutStats(client, options)
+    // Kafka before 2.6 reports no states, and cannot filter by them.
+    const hasEmpty = all.some(({ state }) => state === 'Empty')
+    const dormant = hasEmpty ? await withoutStats(client, { ...options, states: ['Dormant'] }) : []
     const listed = new Map(all.map((group) => [group.name, group]))
     for (const { name } of dormant) listed.delete(name)
     const isNew = ({ name }: GroupSummary): boolean => !this.#groups.has(name)

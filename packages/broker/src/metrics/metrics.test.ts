@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { NodeNetwork } from '@ottla/base/network'
 import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { DAY_MS, systemClock } from '@ottla/base/time'
 import { securedNetwork } from '@ottla/base/tls'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets, alterPartitionReassignments, createTopics, describeTopics } from '@ottla/client/admin'
@@ -252,6 +253,27 @@ test('a subscribed partition with records but no commit is counted, and rules ou
   await raw.request(Produce, 12, produceRequest(batchOf(), { partition: 0 }))
   const [sum, , unknown] = await lagOf()
   assert.deepEqual([sum, unknown], [1, 1])
+})
+
+test('a group that has been stopped for over seven days leaves the metrics until it commits again', async () => {
+  let days = 0
+  const clock = { monotonicMs: () => systemClock.monotonicMs(), wallMs: () => systemClock.wallMs() + days * DAY_MS }
+  const http = { host: '127.0.0.1', port: 0 }
+  await using broker = await Broker.start({ storage: 'memory', port: 0, http, ports: { clock } })
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await createTopics(client, [{ name: 't' }])
+  const commit = (group: string) =>
+    alterGroupOffsets(client, group, { offsets: [{ topic: 't', partition: 0, offset: 0 }] })
+  const groupsOn = async (day: number, ...committing: string[]) => {
+    days = day
+    for (const group of committing) await commit(group)
+    const { body } = await httpGet(broker.httpPort!, '/metrics')
+    return [...new Set(body.match(/(?<=consumergroup=")\w+/g))].sort()
+  }
+  assert.deepEqual(await groupsOn(0, 'daily', 'monthly'), ['daily', 'monthly'])
+  assert.deepEqual(await groupsOn(6.9, 'daily'), ['daily', 'monthly'])
+  assert.deepEqual(await groupsOn(7.1), ['daily'])
+  assert.deepEqual(await groupsOn(30, 'monthly'), ['monthly'])
 })
 
 test('the event loop delay is exposed as a histogram with cumulative buckets', async () => {
