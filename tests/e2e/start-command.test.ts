@@ -54,6 +54,18 @@ test('resolves the same data directory from a properties file encoded in Latin-1
   rmSync(parent, { recursive: true })
 })
 
+test('a broker says so if it uses log.dirs instead of the empty directory of --data', async () => {
+  const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
+  const [configured, given] = [join(parent, 'configured'), join(parent, 'given')]
+  const args = ['--data', given, '--set', `log.dirs=${configured}`, '--listen', '127.0.0.1:0']
+  await using broker = new Child([OTTLA, 'start', ...args])
+  await broker.untilPrinted(/^ready/m)
+  assert.deepEqual(await broker.stop(), CLEAN_EXIT, broker.errors)
+  assert.match(broker.errors, /--data \S+given has no effect: .* uses \S+configured/)
+  assert.deepEqual([existsSync(configured), existsSync(given)], [true, false])
+  rmSync(parent, { recursive: true })
+})
+
 test('starts with a configuration file that has only custom listener names', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')

@@ -335,7 +335,16 @@ async function resolvedOptions(parsed: StartArguments): Promise<StartOptions> {
   const resolved = await withNamedValues(image?.withImageEnvironment(options, process.env) ?? options)
   // The image's script has chosen the directory already, and knows which ones are on a volume.
   if (image !== null || resolved.storage === 'memory') return resolved
-  return withIntendedDirectory(resolved, { disk: new NodeDisk(), isShared: parsed.values.brokers !== undefined })
+  const intended = withIntendedDirectory(resolved, {
+    disk: new NodeDisk(),
+    isShared: parsed.values.brokers !== undefined,
+  })
+  if (resolved.dataDirectory !== undefined && intended !== resolved) {
+    const used = intended.dataDirectory ?? configFor(intended).config.logDirs.join()
+    const reason = `that directory has no data, so log.dirs takes precedence, and the broker uses ${used}`
+    logIgnored([{ key: `--data ${resolved.dataDirectory}`, reason, isWarning: true }], portsFor(intended).logger)
+  }
+  return intended
 }
 
 function explain(error: unknown): number {
