@@ -119,6 +119,33 @@ test('a replica whose oldest segment was removed during a restart fetches it aga
   await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
 })
 
+test('a replica whose middle segment has lost all its files fetches it again', async (t) => {
+  await using cluster = await SimulatedCluster.start({ seed: 'middle segment' })
+  const { time } = cluster
+  const client = await cluster.client()
+  await time.until(createTopics(client, [{ name: TOPIC, assignments: [[LEADER, FOLLOWER]] }]))
+  const state = () => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
+  const producer = new Producer(client)
+  for (const value of ['a', 'b', 'c']) {
+    const partitions = cluster.serving(LEADER)!.partitions()
+    if (value !== 'a') partitions.find(({ topicName }) => topicName === TOPIC)!.log.roll()
+    await time.until(producer.send(TOPIC, { partition: 0, value }))
+  }
+  await time.until(producer.close())
+  await cluster.stopBroker(LEADER)
+  const [disk, directory] = [cluster.disk(LEADER), `/data/${TOPIC}-0`]
+  for (const { name } of disk.list(directory)) if (/^0+1\./.test(name)) disk.remove(`${directory}/${name}`)
+  await cluster.startBroker(LEADER)
+  await time.untilTrue(() => state().isr.length === 2)
+  assert.deepEqual(await time.until(readValues(client, TOPIC)), ['a', 'b', 'c'], 'the other replica has the record')
+  await time.until(electLeaders(client, 'preferred'))
+  await time.run(NOTICED_MS)
+  const values = await time.until(readValues(client, TOPIC))
+  await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
+  t.todo('Consumers skip a middle segment whose files were all removed')
+  assert.deepEqual(values, ['a', 'b', 'c'])
+})
+
 test('a sole replica whose oldest segment was moved away has its records once that is put back', async (t) => {
   await using cluster = await SimulatedCluster.start({ seed: 'oldest segment' })
   const { time } = cluster
