@@ -78,7 +78,7 @@ export function SendAllDialog({ topic, partitions, search, queryString, onClose 
     search.again()
     return [t.allSent(sent, target), sent === wanted.length ? '' : t.notSent(wanted.length - sent)].join(' ')
   }
-  const command = ottlaCommand('produce', target || 'TOPIC', ['--json', '--file', `${topic}.jsonl`])
+  const command = ottlaCommand('produce', target || 'TOPIC', ['--json', '--schema', 'none', '--file', `${topic}.jsonl`])
   const isReady = target !== '' && scope !== null
   return h(
     ChangeDialog,

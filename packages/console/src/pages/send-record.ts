@@ -67,6 +67,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const key = usePart('key', { topic, target, original: record?.key, subjects })
   const value = usePart('value', { topic, target, original: record?.value, subjects })
   const encode = (['key', 'value'] as const).filter((name) => ({ key, value })[name].isEncoded)
+  const withSchema = (['key', 'value'] as const).filter((name) => ({ key, value })[name].topicSubject !== null)
   // The bytes of a key that the server encodes may differ from the record's.
   const own = record === undefined || key.isEncoded ? null : ownPartition(record, { topic, target, key: key.bytes })
   const partition = chosen ?? own ?? ''
@@ -97,7 +98,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     {
       title: record === undefined ? t.sendRecord : t.sendAgain,
       action: t.send,
-      command: commandOf(target, body, registry),
+      command: commandOf(target, body, { registry, withSchema }),
       ready: isReady,
       refusal,
       run,
@@ -204,11 +205,17 @@ function HeaderFields(props: {
   )
 }
 
+interface CommandOptions {
+  readonly registry: readonly string[]
+  /** The parts for which the topic has a schema. The command encodes them unless it is told not to. */
+  readonly withSchema: readonly ('key' | 'value')[]
+}
+
 /**
  * Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`.
  * Returns null if a schema has only a GUID, which the command does not take, or has not been chosen yet.
  */
-function commandOf(topic: string, record: NewRecord, registry: readonly string[]): string | null {
+export function commandOf(topic: string, record: NewRecord, { registry, withSchema }: CommandOptions): string | null {
   const { partition, key, headers = [], encode = [] } = record
   const choices = encode.map((part) => record[`${part}Schema`])
   if (choices.some((choice) => choice === undefined || choice.guid !== undefined)) return null
@@ -231,6 +238,9 @@ function commandOf(topic: string, record: NewRecord, registry: readonly string[]
   const schemas = encode.flatMap((part, index) => schemaOptions(choices[index]!, { topic, part }))
   if (record.protobufJson === true) schemas.push('--protobuf-json')
   if (schemas.length > 0) schemas.push(...registry)
+  for (const part of withSchema)
+    if (record[part] !== null && !encode.includes(part))
+      schemas.push(part === 'key' ? '--key-schema' : '--schema', 'none')
   const produce = (...options: string[]): string => ottlaCommand('produce', topic || 'TOPIC', [...options, ...schemas])
   if (line.length > COMMAND_LENGTH_MAX) return produce('--json', '--file', 'record.json')
   // Use printf if the line contains a backslash, because `echo` interprets backslashes in some shells.
