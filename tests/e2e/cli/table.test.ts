@@ -305,8 +305,6 @@ test('a topic of text is copied whole after the advice of its first run is follo
   assert.deepEqual(await statusOf('lines'), { lag: 0, rows: 2, rejectedRows: 0, problem: null })
 })
 
-const NO_REJECTED_RECORDS = `(select 0 _kafka_partition, 0 _offset, now() _timestamp, ''::blob _key, '' _key_text limit 0)`
-
 async function latest(table: string): Promise<string[]> {
   return await rowsOfView(await viewOf(table))
 }
@@ -318,9 +316,7 @@ function viewOf(table: string): Promise<string> {
 /** DuckDB's extension for Iceberg is not built in, so the view reads the files of the tables. */
 async function rowsOfView(sql: string): Promise<string[]> {
   const [, query] = /^CREATE OR REPLACE VIEW "\w+_latest" AS\n(.*);\n$/s.exec(sql)!
-  const onFiles = query!.replaceAll(/iceberg_scan\('.*?([^/]*)'\)/g, (_, table) =>
-    existsSync(lake.of(`${table}/data`)) ? filesOf(table) : NO_REJECTED_RECORDS,
-  )
+  const onFiles = query!.replaceAll(/iceberg_scan\('.*?([^/]*)'\)/g, (_, table) => filesOf(table))
   return await csv(`from (${onFiles}) order by all`)
 }
 

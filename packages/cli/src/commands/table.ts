@@ -7,6 +7,7 @@ import { ObjectStoreProblem } from '@ottla/bucket'
 import { openConfiguredObjects } from '@ottla/config/object-store'
 import {
   type Engine,
+  emptyFile,
   endpointResponse,
   latestViewOf,
   openTables,
@@ -186,7 +187,7 @@ export async function view(
   const { engine, engineCatalog: catalog } = options
   const namespace = place.catalog?.namespace.split('.') ?? null
   // The view must name that table from the start, or it would not notice the first rejected record.
-  const rejected = await tables.rejectedOf(name, REJECTED_LAYOUT).catch((cause: unknown) => {
+  const rejected = await tables.rejectedOf(name, { layout: REJECTED_LAYOUT, emptyFile }).catch((cause: unknown) => {
     throw new CommandError(`The view needs the table "${name}_rejected": ${errorMessageOf(cause)}`, { cause })
   })
   const { location, state } = found

@@ -67,6 +67,12 @@ export class DayFiles {
   }
 }
 
+/** A file that has the columns, and no row. */
+export function emptyFile(schema: StructType): ObjectSource {
+  const { pieces, file } = new ParquetFile(schema).finish()
+  return sourceOf(pieces, file.bytes)
+}
+
 function sourceOf(pieces: readonly Buffer[], size: number): ObjectSource {
   return {
     size,

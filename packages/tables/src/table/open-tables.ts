@@ -51,11 +51,11 @@ export async function openTables(options: TablesOptions): Promise<Tables> {
         ? null
         : { location: metadata.location, state: stateOf(metadata) }
     },
-    async rejectedOf(name, layout) {
+    async rejectedOf(name, { layout, emptyFile }) {
       const table = await IcebergTable.find(name, ports)
       if (table === null) throw new TableError(`The table "${name}" was dropped`, 'unusable')
       const found = await IcebergTable.find(rejectedName(name), ports)
-      const { metadata } = found ?? (await new RejectedTable(table, layout).findOrCreate())
+      const { metadata } = found ?? (await new RejectedTable(table, layout).createEmpty(emptyFile))
       if (!isRejectedFrom(metadata, table.metadata)) return null
       return { location: metadata.location, schema: currentSchema(metadata) }
     },

@@ -17,13 +17,14 @@ import { standingOf } from './file-names.ts'
 import { IcebergTable } from './iceberg-table.ts'
 import { jsonProperty, lastForeignChange } from './progress.ts'
 import { storedFilesOf } from './stored-files.ts'
-import type { Append, Layout, RejectedRecords } from './topic-table.ts'
+import type { Append, EmptyFile, Layout, RejectedRecords } from './topic-table.ts'
 
 /** In the topic's table: the batch of its last commit of offsets, if that has one. */
 const BATCH = 'ottla.rejected-batch'
 /** In this table: the UUID of the topic's table, and the sequence number of the last batch that was delivered. */
 const SOURCE = 'ottla.rejected-from'
 const DELIVERED = 'ottla.delivered'
+const COLUMNS_FILE = 'columns.parquet'
 
 interface Batch {
   /** The sequence number of the commit in the topic's table. */
@@ -93,6 +94,16 @@ export class RejectedTable {
     }
     table.checkWritable()
     this.#table = table
+    return table
+  }
+
+  /**
+   * Creates the table for a view. A reader of its folder takes the columns from a Parquet file, and fails if there is
+   * none. No snapshot lists this file, and the sweep leaves a file with such a name alone.
+   */
+  async createEmpty(emptyFile: EmptyFile): Promise<IcebergTable> {
+    const table = await this.findOrCreate()
+    await table.ports.storage.write(table.folder('data') + COLUMNS_FILE, emptyFile(currentSchema(table.metadata)))
     return table
   }
 

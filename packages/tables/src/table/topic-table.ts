@@ -18,8 +18,14 @@ export interface Tables extends AsyncDisposable {
    * The table of the rejected records of the table `name`, which is created if it is missing. Null if another table has
    * its name: the sync then stops instead of rejecting a record.
    */
-  rejectedOf(name: string, layout: Layout): Promise<{ readonly location: string; readonly schema: Schema } | null>
+  rejectedOf(
+    name: string,
+    creation: { readonly layout: Layout; readonly emptyFile: EmptyFile },
+  ): Promise<{ readonly location: string; readonly schema: Schema } | null>
 }
+
+/** Returns a Parquet file that has these columns, and no row. */
+export type EmptyFile = (schema: Schema) => ObjectSource
 
 export type RollbackRemedy = 'replay' | 'force-replay' | 'skip'
 
