@@ -100,6 +100,22 @@ test('a registry that cannot be read stops the command, unless the cluster has n
   assert.match(await guarded(['produce', 'orders'], { file: 'a\n', code: 3 }), /401/)
 })
 
+test('a user who can read neither the registry nor its topic must opt out of schemas', async () => {
+  const settings = {
+    'registry.token': 'secret',
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  }
+  await using own = await TestCluster.start({ settings, topics: [{ name: 'orders' }, { name: 'denied' }] })
+  const guarded = ottlaAt(own.bootstrap)
+  for (const topic of ['_schemas', 'denied'])
+    await guarded(['acl', 'add', 'User:other', '--topic', topic, '--allow', 'write'])
+  assert.match(await guarded(['produce', 'orders'], { file: 'a\n', code: 3 }), /401.*--schema none/s)
+  assert.equal(await guarded(['produce', 'orders', '--schema', 'none'], { file: 'b\n' }), '')
+  assert.equal(await guarded(['consume', 'orders']), 'b\n')
+  assert.match(await guarded(['produce', 'denied'], { file: 'a\n', code: 6 }), /^ottla: .*TOPIC_AUTHORIZATION_FAILED/)
+})
+
 test("a broker without a registry has no schemas, even if it stores another registry's topic", async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const plain = ottlaAt(broker.bootstrap)

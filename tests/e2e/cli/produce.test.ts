@@ -183,3 +183,31 @@ test('sends more lines from one read than may be pending at once', async () => {
   await cluster.ottla(['produce', 't'], { file: '\n'.repeat(120_000) })
   assert.match(await cluster.ottla(['topic', 'offsets', 't']), /\b120000\b/)
 })
+
+test('stops at a timestamp that the topic would delete at once, also if the first record creates it', async () => {
+  const settings = { 'log.retention.time.basis': 'timestamp', 'log.retention.hours': '48' }
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
+  const ottla = ottlaAt(broker.bootstrap)
+  await ottla(['topic', 'create', 'aging'])
+  await ottla(['topic', 'create', 'kept', '--config', 'retention.time.basis=append'])
+  await ottla(['topic', 'create', 'longer', '--config', `retention.ms=${96 * 3_600_000}`])
+  const [recent, old] = [1, 72].map((hours) => new Date(Date.now() - hours * 3_600_000).toISOString())
+  const inputs = (at: string | undefined) => ({
+    '--json': `{"value":"a","timestamp":"${at}"}`,
+    '--timestamp-field at': `{"at":"${at}"}`,
+    '--csv --timestamp-field at': `at\n${at}\n`,
+  })
+  for (const [options, file] of Object.entries(inputs(old))) {
+    for (const topic of ['aging', 'absent'])
+      assert.match(
+        await ottla(`produce ${topic} ${options}`.split(' '), { file, code: 1 }),
+        new RegExp(`Line \\d: the topic "${topic}" would delete a record of ${old?.slice(0, 10)}.*basis=append`),
+      )
+    for (const topic of ['kept', 'longer']) await ottla(`produce ${topic} ${options}`.split(' '), { file })
+  }
+  assert.equal(await ottla(['consume', 'aging']), '')
+  for (const [options, file] of Object.entries(inputs(recent)))
+    await ottla(`produce aging ${options}`.split(' '), { file })
+  for (const topic of ['aging', 'kept', 'longer'])
+    assert.equal((await ottla(['consume', topic])).match(/\n/g)?.length, 3)
+})

@@ -5,13 +5,13 @@
 import { aborted, printable } from '@ottla/base'
 import { type Timers, withTimeout } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeCluster, describeConfigs, describeTopics } from '@ottla/client/admin'
+import { describeTopics } from '@ottla/client/admin'
 import { BrokersUnreachableError } from '@ottla/client/errors'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
 import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
-import type { CsvInput, CsvOptions, TopicRules } from '../csv/csv-input.ts'
+import type { CsvInput, CsvOptions } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
 import { type LineParser, type NumberedRecord, onlyText, parseHeaders, plainLines } from '../input-records.ts'
 import { checkEncoding, inputLines, wholeInput } from '../input-text.ts'
@@ -23,6 +23,7 @@ import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/r
 import type { Part } from '../schemas/topic-schemas.ts'
 import { type Rerun, SentLines } from '../sent-lines.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
+import { NO_RULES, rulesOf, type TopicRules } from '../topic-rules.ts'
 
 export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly file?: string
@@ -46,8 +47,6 @@ export interface ProduceOptions extends EncodingOptions, CsvOptions {
 
 /** How long an interrupted command waits for pending records to be acknowledged, in ms. */
 const LAST_WAIT_MS_MAX = 10_000
-/** How long the command waits for the topic's settings, in ms. */
-const CONFIGS_WAIT_MS_MAX = 5_000
 const SPACE = 32
 /** A longer line may exceed the topic's max.message.bytes. */
 const USUAL_LINE_BYTES_MAX = 64 * 1024
@@ -89,10 +88,12 @@ export async function produce(context: CommandContext, topic: string, given: Pro
     options.csv === true ? await openCsv(context, { ...options, ignored }, schemas) : linesOf(context, options, schemas)
   const { file = '-', json = false, quiet = false, whole = false } = options
   const partitionCount = await checkTopic(context, client, { topic, partition: options.partition, quiet })
-  const source =
-    'preview' in input
-      ? { records: await input.records(await rulesOf(client, { topic, isNew: partitionCount === 0, options, signal })) }
-      : input
+  const { compression = 'none', timestampField } = options
+  const rules =
+    'preview' in input || json || timestampField !== undefined
+      ? await rulesOf(client, { topic, isNew: partitionCount === 0, isCompressed: compression !== 'none', signal })
+      : NO_RULES
+  const source = 'preview' in input ? { records: await input.records(rules) } : input
   await using producer = new Producer(client, producerOptions(options))
   // Show no progress line for interactive input, because it would mix with what the user types.
   const isTyped = file === '-' && streams.inputIsTerminal
@@ -104,7 +105,12 @@ export async function produce(context: CommandContext, topic: string, given: Pro
   const sending =
     'records' in source
       ? sender.sendRecords(untilAborted(source.records, signal))
-      : sender.sendLines(untilAborted(source, signal), { parse: parse!, encode: schemas?.encode ?? null, ignored })
+      : sender.sendLines(untilAborted(source, signal), {
+          parse: parse!,
+          encode: schemas?.encode ?? null,
+          ignored,
+          rules,
+        })
   await sending.catch((error) => {
     ended = error
   })
@@ -231,33 +237,11 @@ function rerunOf(
   }
 }
 
-/** A topic that the first record creates gets the broker's settings. The size of a compressed record is not known. */
-async function rulesOf(
-  client: Client,
-  { topic, isNew, options, signal }: { topic: string; isNew: boolean; options: ProduceOptions; signal: AbortSignal },
-): Promise<TopicRules> {
-  const broker = isNew ? (await describeCluster(client, { signal }).catch(() => null))?.brokers[0] : undefined
-  const settings = await settingsOf(
-    client,
-    broker === undefined ? { type: 'topic', name: topic } : { type: 'broker', name: String(broker.nodeId) },
-    signal,
-  )
-  const limit = settings.get('max.message.bytes') ?? settings.get('message.max.bytes') ?? Infinity
-  return {
-    needsKey: (settings.get('cleanup.policy') ?? settings.get('log.cleanup.policy'))?.includes('compact') ?? false,
-    recordBytesMax: (options.compression ?? 'none') === 'none' ? Number(limit) : Infinity,
-  }
-}
-
-/** Returns no settings if they cannot be read, because producing does not need that permission. */
-async function settingsOf(
-  client: Client,
-  resource: { readonly type: 'topic' | 'broker'; readonly name: string },
-  signal: AbortSignal,
-): Promise<Map<string, string | null>> {
-  const call = { signal, timeoutMs: CONFIGS_WAIT_MS_MAX }
-  const [described] = await describeConfigs(client, [resource], call).catch(() => [])
-  return new Map(described?.entries.map(({ name, value }) => [name, value]))
+interface LineReading {
+  readonly parse: LineParser
+  readonly encode: RecordEncoder | null
+  readonly ignored: LineRanges
+  readonly rules: TopicRules
 }
 
 interface LineSenderOptions {
@@ -298,16 +282,14 @@ class LineSender {
    * Resolves at the end of the input, or after a record has failed. Rejects for an invalid line, or when the signal
    * aborts.
    */
-  sendLines(
-    chunks: AsyncIterable<readonly Buffer[]>,
-    { parse, encode, ignored }: { parse: LineParser; encode: RecordEncoder | null; ignored: LineRanges },
-  ): Promise<void> {
+  sendLines(chunks: AsyncIterable<readonly Buffer[]>, { parse, encode, ignored, rules }: LineReading): Promise<void> {
     return this.#sendAll(chunks, async (lines) => {
       for (const line of lines) {
         if (this.sent.hasFailed) return
         const number = this.nextLine!
         const isSkipped = ignored.has(number) || (encode !== null && line.every((byte) => byte <= SPACE))
         const parsed = isSkipped ? null : parse(line, number)
+        if (parsed?.timestampMs !== undefined) rules.checkTimestamp(parsed.timestampMs, number)
         const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
         this.nextLine = number + 1
         if (record !== null && this.#add(record, number, line.length)) await this.#confirm(record, line.length)

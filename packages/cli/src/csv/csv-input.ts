@@ -19,6 +19,7 @@ import { type LineRange, withSkippedLines } from '../line-ranges.ts'
 import { countOf, countText, Progress } from '../output.ts'
 import { timestampReader } from '../record-fields.ts'
 import { type RecordSchemas, throwEncodingError } from '../schemas/record-encoding.ts'
+import { NO_RULES, type TopicRules } from '../topic-rules.ts'
 import { type CellOptions, CellReader } from './cells.ts'
 import { Header, type Warn } from './header.ts'
 import { type Dialect, isBlank, linesOf, type Row } from './row.ts'
@@ -34,12 +35,6 @@ export interface CsvOptions extends RowOptions, ColumnOptions, CellOptions {
   readonly partition?: number
   readonly quiet?: boolean
   readonly protobufJson?: boolean
-}
-
-/** What the broker would reject in the middle of a file. */
-export interface TopicRules {
-  readonly needsKey: boolean
-  readonly recordBytesMax: number
 }
 
 /** The rows of data in a part of the input. */
@@ -58,7 +53,6 @@ interface Checked {
   readonly preview: readonly string[]
 }
 
-const NO_RULES: TopicRules = { needsKey: false, recordBytesMax: Number.POSITIVE_INFINITY }
 const PREVIEW_RECORDS = 10
 /** What a batch adds to its only record, at most, and a record to each of its headers. */
 const BATCH_OVERHEAD_BYTES = 82
@@ -349,6 +343,7 @@ export class CsvInput {
           : `Fill its cell, or skip the row with --ignore-lines ${linesOf(row)}`
       throw new InputError(line, `the row has no key, which a compacted topic requires. ${remedy}`)
     }
+    if (record.timestampMs !== undefined) rules.checkTimestamp(record.timestampMs, line)
     // Counting bytes is slow, and a character has at most three.
     if (3 * lengthOf(record) + this.#overheadBytes <= recordBytesMax) return
     const bytes = Buffer.byteLength(record.key ?? '') + Buffer.byteLength(record.value ?? '') + this.#overheadBytes

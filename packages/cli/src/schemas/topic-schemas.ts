@@ -24,15 +24,15 @@ const WAIT_MS_MAX = 10_000
 const ABSENT_CODES: readonly unknown[] = [40_401, 40_402]
 
 /**
- * Returns the parts that have a subject. A registry that cannot be read is an error if it was configured, or if the
- * cluster shows that it has schemas.
+ * Returns the parts that have a subject. A registry that cannot be read is an error, unless it is the built-in
+ * one and the cluster shows that it has no schemas.
  */
 export async function registeredParts(
   context: CommandContext,
   client: Client,
   { topic, parts, options }: SchemaSearch,
 ): Promise<Part[]> {
-  const { signal, streams } = context
+  const { signal } = context
   const registry = await registryOf(context, options)
   // Apache Kafka has no registry, and would log an error for an HTTP request.
   if (registry.isAssumed && !(await isOttla(client, { signal, timeoutMs: WAIT_MS_MAX }))) return []
@@ -44,13 +44,14 @@ export async function registeredParts(
     signal.throwIfAborted()
     // This broker serves no registry.
     if (registry.isAssumed && cause instanceof SchemaRegistryError && cause.status === 404) return []
-    const [store] = registry.isAssumed ? await describeTopics(client, [SCHEMAS_TOPIC], { signal }) : []
-    if (store?.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') return []
-    const message = `Cannot find out whether "${topic}" has a schema: ${errorMessageOf(cause)}\n${REGISTRY_ADVICE}. To send records without a schema, add --schema none`
-    if (store?.error?.error !== 'TOPIC_AUTHORIZATION_FAILED') throw new UnavailableError(message, { cause })
-    // This user can learn nothing about schemas, and the cluster may have none.
-    streams.writeError(`Warning: ${message}\n`)
-    return []
+    const errorOf = async (name: string) => (await describeTopics(client, [name], { signal }))[0]?.error?.error
+    if (registry.isAssumed && (await errorOf(SCHEMAS_TOPIC)) === 'UNKNOWN_TOPIC_OR_PARTITION') return []
+    // This user can store nothing, and the producer's error has the remedy.
+    if ((await errorOf(topic)) === 'TOPIC_AUTHORIZATION_FAILED') return []
+    throw new UnavailableError(
+      `Cannot find out whether "${topic}" has a schema: ${errorMessageOf(cause)}\n${REGISTRY_ADVICE}. To send records without a schema, add --schema none`,
+      { cause },
+    )
   }
 }
 

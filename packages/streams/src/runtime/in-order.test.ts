@@ -266,7 +266,7 @@ for (const [rule, basis, until, ages, isRefused] of [
         await fixture.broker.time.sleep(1000)
       }
       await running.close()
-      assert.match(await outcome, isRefused ? /"sink" would delete a result.* raise retention.ms/ : /^closed$/)
+      assert.match(await outcome, isRefused ? /"sink" would delete a record.* raise retention.ms/ : /^closed$/)
       const [end] = await listOffsets(fixture.client, [{ topic: sink.name, partition: 0, at: 'end' }])
       assert.equal(end!.offset === 0, isRefused)
     }))

@@ -2,12 +2,11 @@
  * Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones,
  * and has limits.
  */
-import { formatIsoTime } from '@ottla/base/time'
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { InstanceContext } from './context.ts'
 import { StreamsError } from './errors.ts'
-import { type Retention, retentionOf } from './retention.ts'
+import { expiryOf, type Retention, retentionOf } from './retention.ts'
 import { refusalOf } from './topic-limits.ts'
 
 /**
@@ -96,9 +95,7 @@ export class OutputTimes {
   }
 
   #checkAge(topic: string, { timeMs, nowMs }: { timeMs: number; nowMs: number }): void {
-    const retention = this.#retentions.get(topic) ?? null
-    if (retention === null || timeMs >= nowMs - retention.retentionMs) return
-    const text = `The topic "${topic}" would delete a result of ${formatIsoTime(timeMs)} at once, because it counts retention from the timestamp`
-    throw new StreamsError('invalid-topic', `${text}. ${retention.advice}, and start again`)
+    const expiry = expiryOf(this.#retentions.get(topic) ?? null, { topic, timeMs, nowMs })
+    if (expiry !== null) throw new StreamsError('invalid-topic', `The ${expiry}, and start again`)
   }
 }

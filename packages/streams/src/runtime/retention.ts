@@ -1,4 +1,5 @@
-/** Decides whether a topic deletes records by the timestamps that their producer sets. Pure. */
+/** Decides whether a topic would delete a record at once, because of the timestamp that its producer has set. Pure. */
+import { formatIsoTime } from '@ottla/base/time'
 
 export interface Retention {
   readonly retentionMs: number
@@ -18,4 +19,13 @@ export function retentionOf(configs: ReadonlyMap<string, string | null>): Retent
     ? 'retention.time.basis=append'
     : 'message.timestamp.type=LogAppendTime'
   return { retentionMs, advice: `Set ${setting} on the topic, or raise retention.ms (now ${retentionMs})` }
+}
+
+/** Returns why the topic would lose a record with this timestamp, and the remedy. Null if it keeps the record. */
+export function expiryOf(
+  retention: Retention | null,
+  { topic, timeMs, nowMs }: { readonly topic: string; readonly timeMs: number; readonly nowMs: number },
+): string | null {
+  if (retention === null || timeMs >= nowMs - retention.retentionMs) return null
+  return `topic "${topic}" would delete a record of ${formatIsoTime(timeMs)} at once, because it counts retention from the timestamp. ${retention.advice}`
 }
