@@ -6,7 +6,15 @@ import type { Fold } from '../operators/windowed.ts'
 import { checkedFunction } from './options.ts'
 
 /** A decimal number. An exponent needs a point or a sign, which no hexadecimal id has. */
-const NUMERAL = /^\s*[+-]?(?:\d+(?:e[+-]\d+)?|(?:\d+\.\d*|\.\d+)(?:e[+-]?\d+)?)\s*$/i
+const NUMERAL = /^[+-]?(?:\d+(?:e[+-]\d+)?|(?:\d+\.\d*|\.\d+)(?:e[+-]?\d+)?)$/i
+/** The ways in which files write a number, and the number that each means. The first that fits both strings decides. */
+const NOTATIONS: readonly (readonly [form: RegExp, numberOf: (text: string) => number])[] = [
+  [NUMERAL, Number],
+  [/^[+-]?(?:\d+|\d{1,3}(?:,\d{3})+)(?:\.\d+)?$/, (text) => Number(text.replaceAll(',', ''))],
+  [/^[+-]?(?:\d+|\d{1,3}(?:\.\d{3})+)(?:,\d+)?$/, (text) => Number(text.replaceAll('.', '').replace(',', '.'))],
+]
+/** What files write instead of a missing number. */
+const NO_NUMBER = /^(?:|NA|N\/A|#N\/A|NaN|NULL|\\N)$/i
 
 /**
  * Folds values of type `V` into an accumulator `A`, which is stored, and from which the result `R` is computed. The
@@ -256,15 +264,22 @@ function extreme<V>(
   return { version, start: () => null, add, merge }
 }
 
-/** Throws for numbers in text, such as the cells of a CSV file, whose order as text differs from their order as numbers. */
+/**
+ * Throws for numbers in text, such as the cells of a CSV file, whose order as text differs from their order as numbers,
+ * and for a number beside a missing one, which would otherwise be the lowest or the highest.
+ */
 export function isBelow(left: Ordered, right: Ordered): boolean {
   const isLower = left < right
-  if (typeof left !== 'string' || typeof right !== 'string' || !NUMERAL.test(left) || !NUMERAL.test(right))
-    return isLower
-  if (isLower ? Number(left) <= Number(right) : Number(left) >= Number(right)) return isLower
+  if (typeof left !== 'string' || typeof right !== 'string') return isLower
+  const [one, other] = [left.trim(), right.trim()]
+  const fits = (form: RegExp, text: string): boolean => form.test(text) || NO_NUMBER.test(text)
+  const [, numberOf] = NOTATIONS.find(([form]) => fits(form, one) && fits(form, other)) ?? []
+  if (numberOf === undefined || (NO_NUMBER.test(one) && NO_NUMBER.test(other))) return isLower
+  const [x, y] = [one, other].map((text) => (NO_NUMBER.test(text) ? NaN : numberOf(text))) as [number, number]
+  if (isLower ? x <= y : x >= y) return isLower
   throw withRemedy(
     new TypeError(`The strings "${left}" and "${right}" have one order as text, and another as numbers`),
-    'Convert them with Number() in the callback of the aggregator. To compare them as text, put a letter before each',
+    'Convert them with Number() in the callback of the aggregator, and return null for a missing one, with skipNulls. To compare them as text, put a letter before each',
   )
 }
 

@@ -21,7 +21,21 @@ async function aggregateOf(
 const itself = (cell: string): string => cell
 
 test('numbers in text are not ordered as text if that gives another result', async () => {
-  for (const cells of ['95 450', '450 95', '-1 -2', '9.5 10.25', '2 1.5e3', '2 1e+21', '.9 0.7'])
+  for (const cells of [
+    '95 450',
+    '450 95',
+    '-1 -2',
+    '9.5 10.25',
+    '2 1.5e3',
+    '2 1e+21',
+    '.9 0.7',
+    '9,5 45,0',
+    '950 1,200',
+    '1.209,49 95',
+    '450 NA',
+    'null 7',
+    ' 450',
+  ])
     for (const aggregator of [max(itself), min(itself), topN(1, itself)])
       await assert.rejects(aggregateOf(aggregator, cells.split(' ')), /one order as text.* Number\(\)/, cells)
   assert.equal(await aggregateOf(max(Number), ['95', '450']), 450)
@@ -34,7 +48,11 @@ test('dates, padded ids, hexadecimal ids and words are ordered as text', async (
     '1e50 2000',
     '450x 95x',
     'x450 x95',
-    '450 NA',
+    'DE NA',
+    'NA null',
+    '1984 Emma',
+    '1.900 2',
+    '1,2,3 10,2',
     '1 1.0',
   ]) {
     const [lower, higher] = cells.split(' ') as [string, string]

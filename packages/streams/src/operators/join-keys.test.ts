@@ -30,6 +30,26 @@ const KEYS: Record<string, [left: unknown[], right: unknown[], outcome: RegExp |
   'a Date and its text': [[new Date(0)], ['1970-01-01T00:00:00.000Z'], /Date 1970.* on the left/],
   'objects and texts': [[{ id: 1 }, { id: 2 }], ['a', 'b'], /object \{ id: \d \} on the left/],
   'arrays and objects': [[[1], [2]], [{ id: 1 }, { id: 2 }], /array \[ \d \] on the left/],
+  'a number after a placeholder of text': [['', 42], ['7', '42'], /number 42 on the left, and the string '42'/],
+  'a number and its text in an array': [[['a', 1]], [['a', '1']], /array \[ 'a', 1 \] on the left/],
+  'a number and its text in an object': [
+    [{ a: { y: 1 }, b: 2 }],
+    [{ b: 2, a: { y: '1' } }],
+    /\{ y: '1' \}.* on the right/,
+  ],
+  'parts of several types': [
+    [
+      ['n', 1],
+      ['n', 2],
+      [null, 1],
+      ['s', 'b'],
+    ],
+    [
+      ['s', 'a'],
+      ['s', 'b'],
+    ],
+    '3+1',
+  ],
   'a placeholder before the first key': [[0, 0, 'b'], ['a', 'b'], '2+1'],
   'keys of several types': [[1, 2, 'x', 'y', 7], ['a', 'b', 7], '4+2'],
   'short and long ids': [[2n ** 60n, 2n ** 61n, 2], [1, 2], '2+1'],

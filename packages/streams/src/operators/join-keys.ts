@@ -1,6 +1,7 @@
 /**
  * Stops a join whose keys cannot match: the two sides have keys of different types, or a table's records have none. The
- * tasks of an instance share what they have seen. One key of the same type on both sides ends the check.
+ * tasks of an instance share what they have seen. The check ends when the sides have an equal key, or two keys each of one
+ * type. One key does not show the type of its side, because it may be a placeholder for a missing one.
  */
 
 import { inspect, types } from 'node:util'
@@ -12,10 +13,11 @@ import { KEYLESS_KEY, ROWS } from './tables.ts'
 
 /** Each side remembers this many keys. */
 const SAMPLED_KEYS_MAX = 2 * PAGE_ENTRIES
-/** One odd key, such as a placeholder for a missing one, does not show the type of its side. */
-const TELLING_KEYS_MIN = 2
+/** Each side remembers this many types. Composite keys can have any number. */
+const TYPES_MAX = 16
 
 export type JoinSide = 0 | 1
+type Parts = Readonly<Record<string, unknown>>
 
 export interface JoinedTable {
   readonly name: string
@@ -24,10 +26,17 @@ export interface JoinedTable {
   readonly hasRecordKeys: boolean
 }
 
+/** The keys of one side that have the same type. */
+interface KeyType {
+  readonly first: unknown
+  /** Whether the side has had another key of this type. */
+  isUsual: boolean
+}
+
 export class JoinKeys {
   readonly #name: string
   /** The types of each side's keys, and some of the keys, by their text. */
-  readonly #sides = [0, 1].map(() => ({ types: new Set<string>(), keys: new Map<string, unknown>() }))
+  readonly #sides = [0, 1].map(() => ({ types: [] as KeyType[], keys: new Map<string, unknown>() }))
   /** The partitions of the tables whose keys have been added. */
   readonly #sampled = new WeakSet<ReadonlyStore>()
   #canMatch = false
@@ -39,10 +48,9 @@ export class JoinKeys {
   /** Called for each key that reaches the join. */
   check(side: JoinSide, key: unknown): void {
     if (this.#canMatch || key === null) return
-    const text = this.#add(side, key)
-    const [own, { keys }] = [this.#sides[side]!, this.#sides[1 - side]!]
-    if (this.#canMatch || !(keys.has(text) || Math.min(own.keys.size, keys.size) >= TELLING_KEYS_MIN)) return
-    const other = keys.get(text) ?? keys.values().next().value
+    const alike = this.#add(side, key)
+    if (this.#canMatch || (alike === undefined && !this.#sharesNoType())) return
+    const other = alike ?? this.#sides[1 - side]!.types[0]!.first
     const [left, right] = (side === 0 ? [key, other] : [other, key]).map((one) => `${typeOf(one)} ${inspect(one)}`)
     throw withRemedy(
       new TypeError(
@@ -85,14 +93,37 @@ export class JoinKeys {
     )
   }
 
-  #add(side: JoinSide, key: unknown): string {
-    const own = this.#sides[side]!
-    const [type, text] = [typeOf(key), textOf(key)]
-    own.types.add(type)
-    if (own.keys.size < SAMPLED_KEYS_MAX) own.keys.set(text, key)
-    this.#canMatch ||= this.#sides[1 - side]!.types.has(type)
-    return text
+  /** The parts of composite keys do not count here, because they may have a different type in each key. */
+  #sharesNoType(): boolean {
+    const [left, right] = this.#sides.map(({ types }) => new Set(types.map(({ first }) => typeOf(first))))
+    return this.#sides.every(({ keys }) => keys.size > 1) && left!.isDisjointFrom(right!)
   }
+
+  /** Returns the other side's key with the same text, if there is one. */
+  #add(side: JoinSide, key: unknown): unknown {
+    const [own, other] = [this.#sides[side]!, this.#sides[1 - side]!]
+    const text = textOf(key)
+    const type = own.types.find(({ first }) => !differInType(first, key))
+    if (type !== undefined) type.isUsual ||= textOf(type.first) !== text
+    else if (own.types.length < TYPES_MAX) own.types.push({ first: key, isUsual: false })
+    if (own.keys.size < SAMPLED_KEYS_MAX) own.keys.set(text, key)
+    const alike = other.keys.get(text)
+    this.#canMatch ||=
+      (alike !== undefined && !differInType(alike, key)) ||
+      (type?.isUsual === true && other.types.some(({ first, isUsual }) => isUsual && !differInType(first, key)))
+    return alike
+  }
+}
+
+/** Composite keys differ if a part that both have does. A null has any type. */
+function differInType(one: unknown, other: unknown): boolean {
+  if (one == null || other == null) return false
+  if (typeOf(one) !== typeOf(other)) return true
+  return isComposite(one) && Object.entries(one).some(([name, part]) => differInType(part, (other as Parts)[name]))
+}
+
+function isComposite(key: unknown): key is Parts {
+  return key !== null && ['array', 'object'].includes(typeOf(key))
 }
 
 /** JSON gives a bigint only for an integer that a number cannot hold, so both occur among the ids of one topic. */
@@ -104,10 +135,13 @@ function typeOf(key: unknown): string {
 
 /** The text that a key of another type would have if it meant the same. */
 function textOf(key: unknown): string {
-  if (typeof key !== 'object') return String(key)
-  return isBytes(key)
-    ? Buffer.from(key as Uint8Array).toString()
-    : types.isDate(key)
-      ? key.toJSON()
-      : canonicalText(key)
+  if (isComposite(key)) return canonicalText(withTextParts(key))
+  return isBytes(key) ? Buffer.from(key as Uint8Array).toString() : types.isDate(key) ? key.toJSON() : String(key)
+}
+
+function withTextParts(key: Parts): unknown {
+  const partOf = (part: unknown): unknown => (part == null ? part : textOf(part))
+  return Array.isArray(key)
+    ? key.map(partOf)
+    : Object.fromEntries(Object.entries(key).map(([name, part]) => [name, partOf(part)]))
 }
