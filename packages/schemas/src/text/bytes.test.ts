@@ -43,3 +43,25 @@ test('all bytes are printed so that they are read back', async () => {
   assert.equal(unambiguousText(Buffer.from('hello')), 'hello')
   assert.deepEqual(['hello', '\\x00a', 'AQID'].map(unambiguousBlob), ['hello', '\\x00a', '\\x41\\x51\\x49\\x44'])
 })
+
+test('base64 in lines, or long and without padding, has two readings too', () => {
+  const bytes = Buffer.from(Array.from({ length: 100 }, (_, index) => index * 37))
+  const inLines = (width: number, end: string) =>
+    bytes
+      .toString('base64')
+      .match(RegExp(`.{1,${width}}`, 'g'))!
+      .join(end)
+  for (const text of [
+    inLines(76, '\n'),
+    `${inLines(64, '\r\n')}\r\n`,
+    `${inLines(999, '')}\n`,
+    bytes.toString('base64url'),
+  ]) {
+    assert.throws(() => read(text), /--bytes base64/)
+    assert.deepEqual(BYTES_FORMS.base64(text), bytes)
+    assert.equal(String(read(unambiguousText(Buffer.from(text)))), text)
+  }
+  for (const text of ['test\n', 'some\nword\n', 'abc', 'a-name-in-the-lower-row', 'AnIdentifierInCamelCase'])
+    assert.equal(String(read(text)), text)
+  assert.throws(() => read(`${'A'.repeat(76)}\n`.repeat(100_000)), /--bytes base64/)
+})

@@ -20,6 +20,10 @@ const UNESCAPED = /^[ !#-&(-[\]-~]*$/
 const OCTAL_ESCAPE = /\\(\\|[0-3][0-7]{2})/g
 /** With the padding that encoders write. */
 const BASE64 = /^(?=.)[\w+/-]*([AQgw]==|[AEIMQUYcgkosw048]=)?$/
+/** The lengths at which the encoders of MIME, PEM and databases wrap their lines. */
+const LINE_LENGTHS = [60, 64, 76]
+/** The encoders for URLs write no padding. Every other short word would fit that, so this needs a length and both cases. */
+const UNPADDED = /^(?=.*[a-z])(?=.*[A-Z])(?=.{16})[\w+/-]+$/
 
 export const BYTES_FORMS: Readonly<Record<BytesForm, BytesOf>> = {
   raw: (text) => Buffer.from(utf8Text(text)),
@@ -82,14 +86,25 @@ function hexBytes(text: string): Buffer {
   return Buffer.from(digits, 'hex')
 }
 
-/** Accepts both alphabets, with or without padding, as Protobuf's libraries do. Throws ValueError. */
-export function base64Bytes(text: string): Buffer {
+/** Accepts both alphabets, with or without padding, as Protobuf's libraries do, and wrapped lines. Throws ValueError. */
+export function base64Bytes(given: string): Buffer {
+  const text = unwrapped(given)
   if (!/^[\w+/-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1) throw wrongType('base64', text)
   return Buffer.from(text, 'base64')
 }
 
-function isBase64(text: string): boolean {
+function isBase64(given: string): boolean {
+  const text = UNPADDED.test(given) ? given.padEnd(Math.ceil(given.length / 4) * 4, '=') : unwrapped(given)
   return text.length % 4 === 0 && BASE64.test(text)
+}
+
+/** Joins the lines of base64. A single line with a line break counts only if it is padded, because words end so too. */
+function unwrapped(text: string): string {
+  if (!text.includes('\n')) return text
+  const lines = text.replace(/\r?\n$/, '').split(/\r?\n/)
+  const isFull = ({ length }: string): boolean => LINE_LENGTHS.includes(length)
+  const isWrapped = lines.length === 1 ? lines[0]!.endsWith('=') : lines.slice(0, -1).every(isFull)
+  return isWrapped ? lines.join('') : text
 }
 
 function isOctal(text: string): boolean {
