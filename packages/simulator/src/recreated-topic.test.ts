@@ -152,9 +152,9 @@ for (const protocol of ['classic', 'consumer'] as const) {
       (await committed()).every((offset) => offset === 0),
       'none, or the beginning of the new topic',
     )
-    assert.deepEqual([await next(), await next()], ['u', 'v'])
+    assert.deepEqual([await next(), await next(), await next()], ['u', 'v', 'w'])
     assert.deepEqual(await committed(), [2])
-    assert.deepEqual([await next(), await next(), await next()], ['w', 'x', 'y'])
+    assert.deepEqual([await next(), await next()], ['x', 'y'])
   })
 }
 
