@@ -63,7 +63,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'topic offsets': ['orders', '! typo'],
   'topic export': ['orders --to $FILES/export'],
   'topic delete-records': ['orders --before end --dry-run'],
-  produce: ['orders --csv -f $FILES/rows.csv --dry-run', '! typo --csv -f $FILES/rows.csv --dry-run'],
+  produce: ['orders --csv -f $FILES/rows.csv --schema none --dry-run', '! typo --csv -f $FILES/rows.csv --dry-run'],
   consume: ['orders --from beginning', '! typo'],
   'schema list': [''],
   'schema get': ['orders-value'],
