@@ -19,6 +19,9 @@ import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
 const NANOS_PER_SECOND = 1_000_000_000n
+/** The range of a Timestamp in timestamp.proto: the years 1 to 9999. */
+const SECONDS_MIN = -62_135_596_800n
+const SECONDS_MAX = 253_402_300_799n
 /** The same nesting limit as in protobufjs. It prevents infinite recursion on circular values. */
 const DEPTH_MAX = 100
 
@@ -31,6 +34,9 @@ interface Names {
   /** protobufjs recomputes a full name on each access. */
   readonly isTimestamp: boolean
 }
+
+/** A 64-bit integer, as protobufjs takes it. */
+type Halves = Record<'low' | 'high', number>
 
 export class MessageWriter {
   readonly #input: Input
@@ -63,6 +69,7 @@ export class MessageWriter {
       stored[field.name] = part(name, () => this.#field(field, given, depth + 1))
     }
     check(type, stored)
+    if (names.isTimestamp) part('seconds', () => checkSeconds(stored['seconds'] as Halves | undefined))
     return stored
   }
 
@@ -221,6 +228,12 @@ function integer(type: string, value: unknown): unknown {
   if (bits === 32) return Number(exact)
   const [low, high] = [BigInt.asIntN(32, exact), BigInt.asIntN(32, exact >> 32n)]
   return { low: Number(low), high: Number(high), unsigned: isUnsigned }
+}
+
+function checkSeconds({ low, high }: Halves = { low: 0, high: 0 }): void {
+  const seconds = (BigInt(high) << 32n) + BigInt(low >>> 0)
+  if (seconds < SECONDS_MIN || seconds > SECONDS_MAX)
+    throw new ValueError(`a Timestamp is within the years 1 to 9999, but ${seconds} seconds are not. Check the unit`)
 }
 
 function timestamp(value: unknown): Properties {

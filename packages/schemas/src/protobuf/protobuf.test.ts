@@ -52,6 +52,15 @@ test('values of each type round-trip', () => {
   assert.deepEqual(moved({ at: date }), { ...ZERO, at: '1969-12-31T23:59:59.999000000Z' })
 })
 
+test("rejects a Timestamp whose seconds are outside Protobuf's range, as milliseconds are", () => {
+  const [first, last] = [-62_135_596_800, 253_402_300_799]
+  assert.deepEqual(moved({ at: { seconds: first } }), { ...ZERO, at: '0001-01-01T00:00:00.000000000Z' })
+  assert.deepEqual(moved({ at: { seconds: last, nanos: 5 } }), { ...ZERO, at: '9999-12-31T23:59:59.000000005Z' })
+  assert.deepEqual(moved({ at: {} }), { ...ZERO, at: '1970-01-01T00:00:00.000000000Z' })
+  for (const seconds of [first - 1, last + 1, 1_709_294_400_000, 2n ** 62n])
+    assert.throws(() => moved({ at: { seconds } }), /at\.seconds.*the years 1 to 9999/, `${seconds}`)
+})
+
 test('handles 64-bit integers exactly, or rejects them', () => {
   const large = { id: -(2n ** 63n), bigNumber: 2n ** 64n - 1n, fixed: 2n ** 63n }
   assert.deepEqual(moved(large, { longs: 'bigint' }), { ...EMPTY, low: 0, ...large })
