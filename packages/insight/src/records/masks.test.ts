@@ -205,6 +205,37 @@ test('a path holds through the names that an encoding puts into it', () => {
   for (const [text, expected] of rows) assert.equal(hide.json(text), expected)
 })
 
+test("the members of an Any and of a map's entry are recognized if their names have escapes", () => {
+  for (const form of [
+    '{"detail":{"type\\u005furl":"a/shop.Login","value":X},"b":{"value":1}}',
+    '{"detail":{"value":X,"type\\u0055rl":"a/shop.Login"}}',
+    '[{"k\\u0065y":"card","value":{"number":X}},{"k\\u0065y":"order","value":{"number":1}}]',
+    '[{"key":"card","v\\u0061lue":{"number":X}}]',
+    '[{"key":{"\\u0073tring":"card"},"value":{"number":X}}]',
+    '{"name":{"\\u0073tring":"password"},"value":X}',
+  ])
+    assert.equal(hide.json(form.replaceAll('X', '"x"')), form.replaceAll('X', '"•••"'))
+  const any = '{"type\\u005furl":"a/shop.Login","value":"x"}'
+  assert.equal(new Masks({ hidden: ['password'], shown: [] }).json(any), any.replace('"x"', '"•••"'))
+})
+
+test('masks a string that is the base64 of JSON with a masked field', () => {
+  const base64 = (text: string) => Buffer.from(text).toString('base64')
+  const isMasked = (name: string, text: string) => hide.applied(JSON.stringify({ [name]: text }), 'value').masked
+  const json = '{"password":"x?>?>"}'
+  for (const text of [
+    ...[json, `[${json}]`, `[\n${json}]`, '{\n  "card": {"number": 1}\n}', `{"a":"${base64(json)}"}`].map(base64),
+    Buffer.from(json).toString('base64url'),
+    base64(json).replace(/.{8}/g, '$&\r\n'),
+  ]) {
+    assert.equal(hide.json(JSON.stringify({ data: text, a: 1 })), '{"data":"•••","a":1}', text)
+    assert.equal(hide.applied(text, 'value').text, '•••', text)
+  }
+  assert.ok(isMasked('card', base64('{"number":1}')))
+  assert.ok(!isMasked('order', base64('{"number":1}')))
+  for (const text of ['eyelash', 'Wyoming', base64('{"a":1}')]) assert.ok(!isMasked('card', text), text)
+})
+
 test("a name holds in each of Protobuf's spellings", () => {
   const text = '{"card_number":1,"cardNumber":1,"card-number":1,"_card_number":1,"card":1}'
   for (const hidden of ['card_number', 'cardNumber'])

@@ -48,6 +48,10 @@ const NO_VALUE = [']', '}', ',', ':']
 const TOKENS_MAX = 200_000
 /** Matches text that looks like JSON, possibly truncated or embedded in a JSON string, at any depth. */
 const LIKE_JSON = /^[\s"\\]*(?:\{|\[\s*[{["\\])/
+/** Matches base64, in either alphabet, whose first two bytes can begin a JSON object or array. */
+const BASE64_OF_JSON = /^(?:e[wy]|W[wy13])[\w+/=\r\n-]+$/
+/** Matches the JSON escape of an ASCII letter or an underscore, which no serializer needs. */
+const ESCAPED_LETTER = /\\u00[4-7]/
 /** Matches a name-value pair, including forms such as `User{name=Ann}`. */
 const PAIR = /[\w"']\s*[:=]/
 
@@ -205,6 +209,10 @@ export class Masks {
     if (progress.begun.length > 0 && CONTROL.test(text)) return MASK_TEXT
     const root = (): PathState => new PathState(path.slice(-1), { isRoot: true, isShown: false, progress })
     if (LIKE_JSON.test(text)) return this.#json(text, root()) ?? MASK_TEXT
+    if (BASE64_OF_JSON.test(text)) {
+      const decoded = Buffer.from(text, 'base64').toString()
+      if ((this.#json(decoded, root()) ?? decoded) !== decoded) return MASK_TEXT
+    }
     const at = text.indexOf('{')
     if (at < 0 || !PAIR.test(text.slice(at))) {
       const word = this.#hiddenWordIn(text)
@@ -374,7 +382,7 @@ export class Masks {
       texts.push(`${token}${colon}`, value, after)
     }
     const hasName = named.values().some((names) => names === 'one')
-    const isWrapper = texts.length === 3 && STRING_WRAPPER.test(texts[0]!)
+    const isWrapper = texts.length === 3 && STRING_WRAPPER.test(withPlainLetters(texts[0]!))
     tokens.names = hasName && !isObject ? 'some' : hasName && isWrapper ? 'one' : null
     return (named.size === 0 ? texts : withoutNamed(texts, named)).join('')
   }
@@ -425,8 +433,9 @@ class Tokens {
   constructor(text: string, budget: { tokens: number }) {
     this.#text = text
     this.#budget = budget
-    this.mayHaveAny = text.includes('"type_url"') || text.includes('"typeUrl"')
-    this.mayHaveEntries = /"value"/i.test(text)
+    const hasEscapes = ESCAPED_LETTER.test(text)
+    this.mayHaveAny = hasEscapes || text.includes('"type_url"') || text.includes('"typeUrl"')
+    this.mayHaveEntries = hasEscapes || /"value"/i.test(text)
   }
 
   /** Looks ahead at the object that has just been opened. The first call scans the whole text. */
@@ -453,7 +462,7 @@ class Tokens {
         if (entry && value[0] === '"' && (entry.key === undefined || /key/i.test(previous))) entry.key = value
         lastName = previous
       }
-      previous = token
+      previous = withPlainLetters(token)
     }
     return objects
   }
@@ -484,6 +493,12 @@ class Tokens {
     this.#token.lastIndex = this.#at
     return this.#token.exec(this.#text)?.[0] ?? null
   }
+}
+
+/** Spells out the escaped letters of a name's token, so that a pattern can match it. */
+function withPlainLetters(token: string): string {
+  if (!ESCAPED_LETTER.test(token)) return token
+  return token.replace(/\\(?:u[\dA-Fa-f]{4}|.)/g, (code) => textOf(`"${code}"`)?.match(/^\w$/)?.[0] ?? code)
 }
 
 /** Returns the unescaped content of a JSON string. Null if the token is not a string. */
