@@ -3,7 +3,7 @@
  * is wrong and the data is intact, so each message names that setting.
  */
 import { resolve } from 'node:path'
-import type { Disk } from '@ottla/base/disk'
+import { type Disk, DiskError } from '@ottla/base/disk'
 import { type BrokerConfig, parseMetadataStore, type StoreNames, storeNamesOf } from '@ottla/config'
 import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import { type LogDirectory, LogDirectoryError } from '../partition/storage/log-directories.ts'
@@ -44,15 +44,33 @@ export function checkOwners(directories: readonly LogDirectory[], owner: Owner):
       `Cannot use the data directories together: "${first!.path}" belongs to cluster ${first!.clusterId}, and "${other.path}" belongs to cluster ${other.clusterId}. Remove the wrong one from log.dirs`,
     )
   if (first !== undefined && first.clusterId !== owner.clusterId) {
-    if (readMetaProperties(owner.disk, first.path).isOfKafka)
-      throw new LogDirectoryError(
-        `Cannot use the data directory "${first.path}": Apache Kafka has formatted it. Ottla needs no kafka-storage.sh, so start it on an empty directory. To keep Kafka's records, see docs/operate/migration.md`,
-      )
+    checkNotOfKafka(owner.disk, first.path)
     throw new OtherClusterError(
       `Cannot use the data directory "${first.path}": it belongs to cluster ${first.clusterId}, but ${mismatchOf(owner)}`,
     )
   }
   for (const directory of directories) directory.checkOwner(owner)
+}
+
+/**
+ * Rejects a directory of Apache Kafka before a lock or a new embedded store is created in it. If a store exists,
+ * `checkOwners` decides. Throws LogDirectoryError.
+ */
+export function checkBeforeNewStore(paths: readonly string[], disk: Disk): void {
+  try {
+    if (paths.some((path) => disk.exists(`${path}/${STORE_FILE_NAME}`))) return
+    for (const path of paths) checkNotOfKafka(disk, path)
+  } catch (error) {
+    // Opening the directory reports this error, with advice.
+    if (!(error instanceof DiskError)) throw error
+  }
+}
+
+function checkNotOfKafka(disk: Disk, path: string): void {
+  if (readMetaProperties(disk, path).isOfKafka)
+    throw new LogDirectoryError(
+      `Cannot use the data directory "${resolve(path)}": Apache Kafka has formatted it. Ottla needs no kafka-storage.sh, so start it on an empty directory. To keep Kafka's records, see docs/operate/migration.md`,
+    )
 }
 
 function mismatchOf({ clusterId, external }: Owner): string {

@@ -80,6 +80,9 @@ test('a directory that Kafka has formatted is rejected with that reason, and not
   ports.disk.makeDirectory('/a')
   ports.disk.replaceFile('/a/meta.properties', Buffer.from(lines.join('\n')))
   await assert.rejects(run('/a'), /Apache Kafka has formatted it\. .* start it on an empty directory/)
+  await assert.rejects(run('/new,/a'), /"\/a": Apache Kafka has formatted it/)
+  assert.deepEqual(ports.disk.list('/a'), [{ name: 'meta.properties', isDirectory: false }])
+  assert.equal(ports.disk.exists('/new'), false)
 })
 
 test('a broker without a copy of the metadata suspects a typo if its etcd prefix is empty', async () => {

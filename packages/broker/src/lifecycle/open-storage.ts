@@ -20,7 +20,7 @@ import { copyPathsIn } from '../cluster/history/copy-paths.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { HistoryCheck } from './check-history.ts'
-import { externalStoreOf } from './directory-owners.ts'
+import { checkBeforeNewStore, externalStoreOf } from './directory-owners.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { findMetadataDirectory } from './metadata-directory.ts'
 
@@ -56,9 +56,11 @@ export async function openStorage(
   { ports, lifetime, newNodeIds = [], isRestart = false }: OpenOptions,
 ): Promise<BrokerStorage> {
   const { disk, random } = ports
+  const external = externalStoreOf(config)
+  if (external === null) checkBeforeNewStore(config.logDirs, disk)
   const syncs = new SyncQueue(disk, { directories: config.logDirs, clock: ports.clock })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const [paths, external] = [directories.map(({ path }) => path), externalStoreOf(config)]
+  const paths = directories.map(({ path }) => path)
   const storePath = external === null ? await findMetadataDirectory(paths, ports) : paths[0]!
   const opened = await lifetime.open(
     ports.openStore(storePath, config, { purpose: isRestart ? 'restart' : 'start', logger: ports.logger }),
