@@ -118,6 +118,23 @@ test('the record at which a loop throws comes again, also after a commit', () =>
     assert.deepEqual(await rest(application), ['a2', 'b1'])
   }))
 
+test('the record at which a loop throws comes again before its lock expires', (t) =>
+  runApplication(async (application) => {
+    await setUp(application)
+    const consumer = await application.open().shareConsumer(JOINING)
+    await assert.rejects(async () => {
+      for await (const _ of consumer.records()) throw new Error('No')
+    }, /No/)
+    const thrownMs = application.time.monotonicMs()
+    for await (const record of consumer.records()) {
+      record.accept()
+      if (`${record.value}` === 'a') break
+    }
+    const waitedMs = application.time.monotonicMs() - thrownMs
+    t.todo('A record stays locked if the loop of a share consumer throws')
+    assert.ok(waitedMs < 10_000, `${waitedMs} ms`)
+  }))
+
 test('the record that a loop has when the consumer closes uses no delivery', () =>
   runApplication(async (application) => {
     await setUp(application)

@@ -65,3 +65,14 @@ test('base64 in lines, or long and without padding, has two readings too', () =>
     assert.equal(String(read(text)), text)
   assert.throws(() => read(`${'A'.repeat(76)}\n`.repeat(100_000)), /--bytes base64/)
 })
+
+for (const [kind, text] of [
+  ['is short', '3q2-7w'],
+  ['has one letter case', 'AAAAAAAAAAAAAAAAAAAAAQ'],
+] as const) {
+  test(`base64 without padding that ${kind} is not taken for text`, (t) => {
+    assert.equal(BYTES_FORMS.base64(text).toString('base64url'), text)
+    t.todo('Base64 without padding can be stored as text in a bytes field')
+    assert.throws(() => read(text), /--bytes base64/)
+  })
+}

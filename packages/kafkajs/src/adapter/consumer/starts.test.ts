@@ -1,19 +1,23 @@
 /** Tests, through the public API, that a group without `fromBeginning` skips nothing that arrives after its first start. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import type * as Api from '../../../types/index.js'
 import { range, type Stage, staged } from '../testing/stage.ts'
 
-function scenario(name: string, body: (stage: Stage) => Promise<void>): void {
+function scenario(name: string, body: (stage: Stage, t: TestContext) => Promise<void>): void {
   const settings = { 'offsets.topic.num.partitions': '1', 'transaction.state.log.num.partitions': '1' }
-  test(name, () => staged(body, { settings }))
+  test(name, (t) => staged((stage) => body(stage, t), { settings }))
 }
 
 /** Runs a new consumer for a while, and returns the partitions and offsets that it has received. */
-async function read(stage: Stage, config: Api.ConsumerRunConfig = {}): Promise<string[]> {
+async function read(
+  stage: Stage,
+  config: Api.ConsumerRunConfig = {},
+  topic: string | RegExp = stage.name,
+): Promise<string[]> {
   const consumer = stage.consumer()
   await consumer.connect()
-  await consumer.subscribe({ topics: [stage.name] })
+  await consumer.subscribe({ topics: [topic] })
   const received: string[] = []
   const eachMessage: Api.EachMessageHandler = async ({ partition, message }) =>
     void received.push(`${partition}:${message.offset}`)
@@ -58,6 +62,17 @@ for (const autoCommit of [true, false]) {
     assert.deepEqual(await read(stage, { autoCommit }), [...(autoCommit ? [] : ['0:1']), '0:2', '1:2'])
   })
 }
+
+scenario('a regular expression reads all of a topic that is created while its group is stopped', async (stage, t) => {
+  const [pattern, topic] = [new RegExp(`^${stage.name}`), `${stage.name}-new`]
+  await stage.filled(1)
+  assert.deepEqual(await read(stage, {}, pattern), [])
+  await stage.admin.createTopics({ topics: [{ topic, numPartitions: 1 }] })
+  await (await stage.producer()).send({ topic, messages: [{ value: 'v' }] })
+  const received = await read(stage, {}, pattern)
+  t.todo('A stopped group misses the first records of a topic that is created meanwhile')
+  assert.deepEqual(received, ['0:0'])
+})
 
 scenario('a group whose next messages were deleted continues with the oldest stored one', async (stage) => {
   await stage.filled(1)
