@@ -123,16 +123,17 @@ async function queryUntil(
 
 /**
  * Returns the start position of each partition. If all records of a partition are older than the timestamp, its end
- * offset is returned.
+ * offset is returned. A timestamp is looked up among all records, because its offset may lie beyond an open transaction.
  */
 export async function startOffsets(
   client: Client,
   topicPartitions: readonly { readonly topic: string; readonly partition: number }[],
   { at, ...options }: OffsetOptions & { readonly at: OffsetSpec },
 ): Promise<number[]> {
+  const lookup = typeof at === 'string' ? options : ({ ...options, isolation: 'read_uncommitted' } as const)
   const queryOffsets = async (spec: OffsetSpec): Promise<number[]> => {
     const queries = topicPartitions.map(({ topic, partition }) => ({ topic, partition, at: spec }))
-    return (await listOffsets(client, queries, options)).map(({ offset }) => offset)
+    return (await listOffsets(client, queries, lookup)).map(({ offset }) => offset)
   }
   if (typeof at === 'string') return await queryOffsets(at)
   // The end offset is requested first, so that records that arrive between the two requests are not skipped.

@@ -291,21 +291,31 @@ async function resolvePositions(
 ): Promise<PartitionPosition[]> {
   const names = new Set(assignments.map((assignment) => assignment.topic))
   for (const name of names) await client.metadata.find(name, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
-  const resolve = async (at: (assignment: Assignment) => OffsetSpec | number | undefined): Promise<number[]> => {
+  const resolve = async (
+    at: (assignment: Assignment) => OffsetSpec | number | undefined,
+    isolation: Isolation,
+  ): Promise<number[]> => {
     const wanted = assignments.map(at)
     const queries = assignments.flatMap(({ topic, partition }, index) => {
       const spec = wanted[index]
       return spec === undefined || typeof spec === 'number' ? [] : [{ topic, partition, at: spec }]
     })
-    const found = await listOffsets(client, queries, options)
+    const found = await listOffsets(client, queries, { ...options, isolation })
     return wanted.map((spec) =>
       spec === undefined ? Number.POSITIVE_INFINITY : typeof spec === 'number' ? spec : found.shift()!.offset,
     )
   }
+  // A timestamp is looked up among all records, because its offset may lie beyond an open transaction.
+  const resolveBound = async (bound: 'from' | 'until'): Promise<number[]> => {
+    const isTime = (one: Assignment): boolean => typeof one[bound] === 'object'
+    const times = await resolve((one) => (isTime(one) ? one[bound] : undefined), 'read_uncommitted')
+    const others = await resolve((one) => (isTime(one) ? undefined : one[bound]), options.isolation)
+    return assignments.map((one, index) => (isTime(one) ? times : others)[index]!)
+  }
   // Requests end offsets only if necessary: a leaderless partition would delay all other partitions.
-  const ends = await resolve((assignment) => (needsEnd(client, assignment) ? 'end' : undefined))
-  const from = await resolve((assignment) => assignment.from)
-  const until = await resolve((assignment) => assignment.until)
+  const ends = await resolve((one) => (needsEnd(client, one) ? 'end' : undefined), 'read_uncommitted')
+  const from = await resolveBound('from')
+  const until = await resolveBound('until')
   // If all records are older than the timestamp, reading starts at the end offset that was looked up just before.
   const orEnd = (offset: number, index: number): number => (offset < 0 ? ends[index]! : offset)
   return assignments.map(({ topic, partition }, index) => {

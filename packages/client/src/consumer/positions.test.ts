@@ -5,6 +5,7 @@ import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import type { ClientEvent } from '../client-events.ts'
 import type { Kafka } from '../kafka.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { Assignment } from './assigned-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 async function setUp({ open, time }: Application, names = ['t']) {
@@ -56,6 +57,38 @@ test('a group whose offsets are all 0 has started, and reads an added partition 
     await admin.createPartitions([{ name: 't', total: 2 }])
     await send('t', 1, 'a')
     assert.deepEqual(await read(), ['a'])
+  }))
+
+test('an open transaction does not move the position of a timestamp, for a reader or a seek', () =>
+  runApplication(async ({ open, time }) => {
+    const kafka = open()
+    await (await kafka.admin()).createTopics([{ name: 't' }])
+    const send = (value: string, timestampMs: number) => kafka.send('t', { value, timestampMs })
+    await send('a', 1000)
+    const committing = (await kafka.producer({ transactionalId: 'open' })).transaction(async (transaction) => {
+      await transaction.send('t', { value: 'b', timestampMs: 2000 })
+      await send('c', 3000)
+      await send('d', 4000)
+      await time.sleep(20_000)
+    })
+    await time.sleep(1000)
+    const read = async (range: Pick<Assignment, 'from' | 'until'>): Promise<string> => {
+      const reader = await kafka.reader({ assignments: [{ topic: 't', partition: 0, ...range }] })
+      return (await Array.fromAsync(reader.records(), ({ value }) => value)).join()
+    }
+    const seek = async (): Promise<string> => {
+      const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+      await consumer.seek({ timestampMs: 4000 })
+      return `${(await consumer.records().next()).value?.value}`
+    }
+    const results = await Promise.all([
+      read({ from: 'beginning', until: { timestampMs: 4000 } }),
+      read({ from: { timestampMs: 4000 }, until: { timestampMs: 9000 } }),
+      read({ from: 'beginning', until: 'end' }),
+      seek(),
+    ])
+    await committing
+    assert.deepEqual(results, ['a,b,c', 'd', 'a', 'd'])
   }))
 
 test('a consumer that never commits gets its start back, but the group shows no offset that could look stuck', async () => {
