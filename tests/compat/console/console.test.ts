@@ -491,7 +491,7 @@ describe('the console', available, () => {
     await page.getByRole('link', { name: 'Settings' }).click()
     await page
       .getByRole('listitem')
-      .filter({ hasText: 'A segment is deleted when its newest record' })
+      .filter({ hasText: 'A segment is deleted this long after' })
       .getByRole('button')
       .click()
     await page.getByRole('dialog').getByLabel('Value').fill('2h')

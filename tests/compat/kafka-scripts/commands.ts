@@ -166,7 +166,12 @@ export async function runCommands(run: ScriptRunner): Promise<Record<string, Out
   }
   for (const line of [...TOPICS, ...CLUSTER, ...CONFIGS, ...RECORDS, ...GROUPS]) await runLine(line)
   await using client = await openClient({ bootstrap: broker.bootstrap, clientId: 'web' })
-  await using member = await GroupConsumer.join(client, { group: 'live', topics: ['lines'], protocol: 'classic' })
+  await using member = await GroupConsumer.join(client, {
+    group: 'live',
+    topics: ['lines'],
+    protocol: 'classic',
+    autoCommit: false,
+  })
   await waitUntil('the assignment', () => member.assignment.length > 0)
   for (const line of ACTIVE_GROUP) await runLine(line)
   return outcomes
