@@ -88,25 +88,6 @@ scenario('a job whose result is rejected runs once, and its caller learns why', 
   assert.deepEqual([runs, await values(fixture, 'dlq.mails')], [Object.keys(results), Object.keys(results)])
 })
 
-test('another worker repeats a job whose worker closes before the result is stored', (t) =>
-  runApplication(async (fixture) => {
-    const down = Object.assign(new Error('The registry is down'), { blame: 'transient' })
-    const [worker, caller] = [fixture.open(), fixture.open().queue('mails', { ...TEXT, result: formats.text })]
-    const ran = deferred<void>()
-    const result = textAfter(() => {
-      ran.resolve()
-      return Promise.reject(down)
-    })
-    void worker.queue('mails', { ...TEXT, result }).work(() => 'sent')
-    const added = await caller.add('mail')
-    await ran.promise
-    await worker.close()
-    void caller.work(() => 'sent again')
-    const outcome = await caller.result(added).catch(String)
-    t.todo('A job is dead if its worker stops while the result cannot be stored')
-    assert.equal(outcome, 'sent again')
-  }))
-
 for (const [rule, outageMs, closeMs, outcome] of [
   ['a result is stored after an outage', 100_000, null, 'sent'],
   ['a job is dead if its result cannot be stored for five minutes', 400_000, null, 'JobFailedError'],
