@@ -58,7 +58,7 @@ export async function testEnvironments(t: TestContext, project: TempDirectory, n
     for (const mode of ['read', 'write']) {
       const args = ['--require', preload, bundles.of('main.cjs'), broker.bootstrap, written, mode]
       const { errors } = await run(process.execPath, args)
-      assert.match(errors, /^\w+( \[\w+\])?: Cannot use the codec lz4: .* no WebAssembly/m, mode)
+      assert.match(errors, /^[\w$]+( \[\w+\])?: Cannot use the codec lz4: .* no WebAssembly/m, mode)
     }
   })
 

@@ -270,7 +270,9 @@ export async function migration(page: ManualPage): Promise<void> {
 }
 
 export async function tieredStorage(page: ManualPage): Promise<void> {
-  const settings = [...bucketSettings(page), 'log.initial.task.delay.ms=0', 'log.retention.check.interval.ms=200']
+  // Old timestamps stand in for the day that the page's local retention takes.
+  const retention = ['log.retention.check.interval.ms=200', 'log.retention.time.basis=timestamp']
+  const settings = [...bucketSettings(page), 'log.initial.task.delay.ms=0', ...retention]
   await using broker = await startBroker(page, { settings })
   await page.run('topic create')
   const old = { ...SEGMENT_RECORD, timestampMs: Date.now() - DAY_MS }
