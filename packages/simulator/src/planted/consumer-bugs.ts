@@ -118,12 +118,12 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'keys-ignore-interrupt',
     focus,
-    what: 'A record that is queued behind its key is still handled after a stop, or after a pause has skipped an earlier record',
+    what: 'A record that is queued behind its key is still handled after a pause',
     edits: [
       {
         file: `${GROUP}/keyed-handling.ts`,
         from: 'this.#delivery.admitsClaimed',
-        to: "this.#delivery.lease.state !== 'void' && !this.#delivery.progress.isPaused",
+        to: "this.#delivery.lease.state !== 'void'",
       },
     ],
   },
