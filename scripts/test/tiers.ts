@@ -61,7 +61,10 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     { files: within('packages/backup/src', 'create', 'restore', 'backup.model'), cores: 0.5 },
     { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
-    { name: 'storage, config', files: ['packages/{storage,bucket,backup,config}/src/**/*', `${BROKER}/testing/**/*`] },
+    {
+      name: 'storage, config',
+      files: ['packages/{storage,bucket,backup,setup,config}/src/**/*', `${BROKER}/testing/**/*`],
+    },
     { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share-partition}/**/*`] },
     { name: 'broker: whole', files: [`${BROKER}/*`, `${BROKER}/{integration,lifecycle}/*`] },
     {
@@ -201,7 +204,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'process/exit-deadline',
         ),
         ...within('packages/bench/src', 'child', 'start-budget'),
-        ...within('packages/cli/src', 'completion', 'run'),
+        ...within('packages/cli/src', 'program/completion', 'run'),
         'packages/client/src/producer/missing-codec',
         'packages/ottla/src/code-cache',
         'packages/protocol/src/records/crc32c',

@@ -62,3 +62,16 @@ function resolveEscapes(text: string, line: number): string {
     return ESCAPES[escaped] ?? escaped
   })
 }
+
+/** Writes Java's properties format. It is ASCII, because Java reads such a file as Latin-1. */
+export function propertiesText(settings: Readonly<Record<string, string>>): string {
+  const unicode = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  const escaped = (value: string): string =>
+    value
+      .replaceAll('\\', '\\\\')
+      .replaceAll(/[^\n -~]/g, unicode)
+      .replaceAll('\n', '\\n\\\n  ')
+  return Object.entries(settings)
+    .map(([name, value]) => `${name}=${escaped(value)}\n`)
+    .join('')
+}

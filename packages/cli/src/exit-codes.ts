@@ -25,6 +25,7 @@ export const EXIT_CODES_HELP = `Exit codes:
 const CODES: Readonly<Record<string, number>> = {
   UsageError: EXIT_USAGE,
   AccessInputError: EXIT_USAGE,
+  SetupInputError: EXIT_USAGE,
   AddressError: EXIT_USAGE,
   TlsSettingsError: EXIT_USAGE,
   ServiceError: EXIT_USAGE,
@@ -37,6 +38,7 @@ const CODES: Readonly<Record<string, number>> = {
   GROUP_ID_NOT_FOUND: EXIT_NOT_FOUND,
   TRANSACTIONAL_ID_NOT_FOUND: EXIT_NOT_FOUND,
   BROKER_ID_NOT_REGISTERED: EXIT_NOT_FOUND,
+  MissingFileError: EXIT_NOT_FOUND,
   ENOENT: EXIT_NOT_FOUND,
   'missing-topic': EXIT_NOT_FOUND,
   TOPIC_ALREADY_EXISTS: EXIT_EXISTS,

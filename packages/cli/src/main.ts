@@ -6,8 +6,8 @@ import { ExitDeadline, endProcess, onTerminationSignal } from '@ottla/base/proce
 import { holdProcess, processStdio } from '@ottla/base/terminal'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { securedNetwork } from '@ottla/base/tls'
+import { readClustersFile } from './connection/named-clusters.ts'
 import type { CommandContext } from './context.ts'
-import { readClustersFile } from './named-clusters.ts'
 import { runCommand } from './run.ts'
 
 const disk = new NodeDisk()
@@ -43,7 +43,7 @@ const running = runCommand(process.argv.slice(2), {
     const { runShellCommand } = await import('@ottla/base/child-processes')
     return await runShellCommand(command, variables)
   },
-  openMachine: async () => (await import('./setup/node-machine.ts')).nodeMachine,
+  openMachine: async () => (await import('@ottla/setup/node-machine.ts')).nodeMachine,
   exitDeadline: (options) => new ExitDeadline(options),
   ...(streams.inputIsTerminal ? { readSecretLine, openPrompt } : {}),
   ...(streams.inputIsTerminal && streams.outputIsTerminal ? { openTerminal } : {}),

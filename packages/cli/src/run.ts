@@ -6,8 +6,8 @@ import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorText, exitCodeOf } from './exit-codes.ts'
-import { counterpartOf } from './other-tools.ts'
-import { buildProgram, pathOf } from './program.ts'
+import { counterpartOf } from './program/other-tools.ts'
+import { buildProgram, pathOf } from './program/program.ts'
 
 /**
  * Other commands succeed when their reader leaves, as `head` does. With these, exit code 0 lets a script stop a broker,

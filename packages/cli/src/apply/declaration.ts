@@ -3,8 +3,8 @@
  */
 import type { Acl, UserCredential } from '@ottla/client/admin'
 import { aclsOf, checkedAcl } from '@ottla/insight/access'
-import { parseKnown } from '../arguments.ts'
-import { PARTITIONS_MAX, REPLICAS_MAX } from '../command-options.ts'
+import { parseKnown } from '../arguments/arguments.ts'
+import { PARTITIONS_MAX, REPLICAS_MAX } from '../program/command-options.ts'
 import { Fields } from './fields.ts'
 import { parseYaml } from './yaml.ts'
 

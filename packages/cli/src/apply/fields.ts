@@ -1,6 +1,6 @@
 /** Reads the fields of a YAML mapping whose scalars are text or null. Errors name the place in the file. */
 import { AccessInputError } from '@ottla/insight/access'
-import { parseWhole, UsageError } from '../arguments.ts'
+import { parseWhole, UsageError } from '../arguments/arguments.ts'
 
 export class Fields {
   readonly #values: ReadonlyMap<unknown, unknown>

@@ -17,10 +17,10 @@ import {
 import { canonical, TOPIC_KEYS } from '@ottla/config'
 import { retryChange } from '@ottla/insight/changes'
 import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
+import { settingWarnings } from '../cluster/setting-warnings.ts'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { countOf } from '../output.ts'
-import { settingWarnings } from '../setting-warnings.ts'
+import { countOf } from '../output/output.ts'
 import type { Change, Planning } from './change.ts'
 import type { DeclaredTopic } from './declaration.ts'
 

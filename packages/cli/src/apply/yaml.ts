@@ -1,7 +1,7 @@
 /** Parses YAML. An error has a position, but never quotes the file, which may contain a password by mistake. */
 import { decodeText, withLineFeeds } from '@ottla/base'
 import { type Document, type ErrorCode, isAlias, LineCounter, parseDocument, visit, YAMLError } from 'yaml'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 
 /** Replaces the parser's messages that can quote the file. */
 const REASONS: Partial<Record<ErrorCode, string>> = {

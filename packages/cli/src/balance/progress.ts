@@ -6,7 +6,7 @@ import type { MoveProgress } from '@ottla/balance'
 import type { Stdio } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
 import { errorText } from '../exit-codes.ts'
-import { bytesText } from '../output.ts'
+import { bytesText } from '../output/output.ts'
 
 const BAR_WIDTH = 24
 const LINE_INTERVAL_MS = 10_000

@@ -3,7 +3,7 @@ import { keyOf, type Request, readAssignments, type Weakened, weakenedBy } from 
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'
-import { countOf } from '../output.ts'
+import { countOf } from '../output/output.ts'
 
 const NAMED_MAX = 10
 

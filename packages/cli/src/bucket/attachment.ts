@@ -26,7 +26,7 @@ import { type Client, isRetriable } from '@ottla/client'
 import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { bytesText, countOf, json, Progress } from '../output.ts'
+import { bytesText, countOf, json, Progress } from '../output/output.ts'
 import { lossText, offsetsText, partitionsWithoutObjects, withoutObjectsText } from './selection.ts'
 
 export interface Attachment {

@@ -15,7 +15,7 @@ import {
   type StoredTopic,
 } from '@ottla/bucket'
 import { openConfiguredObjects } from '@ottla/config/object-store'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { NotFoundError } from '../exit-codes.ts'
 

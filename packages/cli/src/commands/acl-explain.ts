@@ -3,7 +3,7 @@ import { type AccessDecision, type AccessExplanation, explainAccess } from '@ott
 import { type AccessOptions, accessQueryOf, labelOf, ruleText } from '@ottla/insight/access'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { DeniedError } from '../exit-codes.ts'
-import { fields, json, table } from '../output.ts'
+import { fields, json, table } from '../output/output.ts'
 
 export interface ExplainOptions extends BrokerOptions, AccessOptions {
   readonly json?: boolean

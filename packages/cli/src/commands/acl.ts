@@ -15,7 +15,7 @@ import {
 import { addAcls, errorsOf, planAclRemoval, removeAcls } from '@ottla/insight/changes'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { json, NOTHING_DELETED, table } from '../output.ts'
+import { json, NOTHING_DELETED, table } from '../output/output.ts'
 
 export interface ResourceOptions extends BrokerOptions, ResourceNames {
   readonly json?: boolean

@@ -8,9 +8,9 @@ import { type Change, type Planning, PRUNABLE } from '../apply/change.ts'
 import { type Declaration, parseDeclaration } from '../apply/declaration.ts'
 import { topicChanges } from '../apply/topic-changes.ts'
 import { type UserPlanning, userChanges } from '../apply/user-changes.ts'
-import { parseKnown, UsageError } from '../arguments.ts'
+import { parseKnown, UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { countOf, json, table } from '../output.ts'
+import { countOf, json, table } from '../output/output.ts'
 
 export interface ApplyOptions extends BrokerOptions {
   readonly execute?: boolean

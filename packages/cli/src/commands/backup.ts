@@ -18,10 +18,10 @@ import {
 import { aborted, printable, randomUuid, systemRandom } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { withConsoleBroker } from '@ottla/server/console-broker'
-import { parseListenAddress, parsePair } from '../arguments.ts'
+import { parseListenAddress, parsePair } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { bytesText, countOf, json, Progress, table } from '../output.ts'
+import { bytesText, countOf, json, Progress, table } from '../output/output.ts'
 
 interface Choice {
   readonly topic?: readonly string[]

@@ -16,13 +16,13 @@ import {
 } from '@ottla/client/admin'
 import { BrokersUnreachableError, UnsupportedVersionError } from '@ottla/client/errors'
 import { retryChange } from '@ottla/insight/changes'
-import { UsageError } from '../arguments.ts'
-import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { alterConfigs, changesOf, printWithoutEffect } from '../arguments/config-changes.ts'
+import { checkSelection, selectedBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
-import { warnOfStoppedBrokers } from '../omissions.ts'
-import { bytesText, json, table } from '../output.ts'
-import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
+import { warnOfStoppedBrokers } from '../output/omissions.ts'
+import { bytesText, json, table } from '../output/output.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
 async function openClient(

@@ -13,7 +13,7 @@ import {
   type StoredTopic,
 } from '@ottla/bucket'
 import { describeCluster } from '@ottla/client/admin'
-import { parsePair, UsageError } from '../arguments.ts'
+import { parsePair, UsageError } from '../arguments/arguments.ts'
 import { type Attachment, attachAll } from '../bucket/attachment.ts'
 import { isGone, openBucket, type SelectionOptions, selectTopics } from '../bucket/selection.ts'
 import type { BrokerOptions, CommandContext } from '../context.ts'

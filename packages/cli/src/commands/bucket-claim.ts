@@ -2,11 +2,11 @@
 
 import { hasFailed } from '@ottla/base/objects'
 import { claimBucket, initializeBucket, parsePosition } from '@ottla/bucket'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { openBucket } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { json } from '../output.ts'
+import { json } from '../output/output.ts'
 
 export interface ClaimOptions {
   readonly cluster: string

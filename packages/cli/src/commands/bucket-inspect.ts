@@ -25,7 +25,7 @@ import {
 } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { bytesText, countOf, json, table } from '../output.ts'
+import { bytesText, countOf, json, table } from '../output/output.ts'
 
 const SKIP = '"ottla bucket rebuild --skip-lost" lets consumers skip these offsets'
 const REMEDIES: Readonly<Record<BucketFinding['kind'], string>> = {

@@ -10,7 +10,7 @@ import {
   rebuildManifest,
   recoverPartition,
 } from '@ottla/bucket'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import {
   lossText,
   offsetsText,
@@ -23,7 +23,7 @@ import {
 } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { countOf, json } from '../output.ts'
+import { countOf, json } from '../output/output.ts'
 
 export interface RebuildOptions extends SelectionOptions {
   readonly skipLost?: boolean

@@ -6,8 +6,8 @@ import { ClusterMemory } from '@ottla/insight/cluster'
 import type { ClientActivity, ClientGap, ClientList, ClientSummary } from '@ottla/insight/views'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { ONLY_VISIBLE_TOPICS } from '../omissions.ts'
-import { type Cell, json, spanText, table } from '../output.ts'
+import { ONLY_VISIBLE_TOPICS } from '../output/omissions.ts'
+import { type Cell, json, spanText, table } from '../output/output.ts'
 
 export interface ListOptions extends BrokerOptions {
   readonly topic?: string

@@ -33,14 +33,14 @@ import {
   withTraffic,
 } from '@ottla/balance'
 import type { Client } from '@ottla/client'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { warnOfWeakened } from '../balance/weakened.ts'
+import { type BrokerSelection, checkSelection, selectedBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { bytesText, type Cell, countOf, json, table } from '../output.ts'
-import { type BrokerSelection, checkSelection, selectedBrokers } from '../registered-brokers.ts'
+import { bytesText, type Cell, countOf, json, table } from '../output/output.ts'
 
 export interface BalanceOptions extends BrokerOptions {
   readonly execute?: boolean

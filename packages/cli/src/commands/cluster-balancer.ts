@@ -4,10 +4,10 @@
  */
 import { Balancer, type BalancerStatus, describeBalancer, keyOf, type ReasonedMove } from '@ottla/balance'
 import { pause } from '@ottla/base/time'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { bytesText, countOf, json, table } from '../output.ts'
+import { bytesText, countOf, json, table } from '../output/output.ts'
 import type { BalanceOptions } from './cluster-balance.ts'
 
 /** The defaults are those of the brokers' settings. */

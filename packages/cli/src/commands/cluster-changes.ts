@@ -1,11 +1,11 @@
 /** Implements `ottla cluster elect-leaders` and `features`. */
 import { describeFeatures, electLeaders, updateFeatures } from '@ottla/client/admin'
 import { retryChange } from '@ottla/insight/changes'
-import { parsePair, parseWhole, UsageError } from '../arguments.ts'
+import { parsePair, parseWhole, UsageError } from '../arguments/arguments.ts'
+import { parseTopicPartitions, resolvePartitions } from '../arguments/topic-partitions.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { json, table } from '../output.ts'
-import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
+import { json, table } from '../output/output.ts'
 
 const LEVEL_MAX = 32_767
 /** Errors that mean that a partition already has the requested leader. */

@@ -11,9 +11,9 @@ import {
   StoreRolledBack,
 } from '@ottla/broker/recovery'
 import { type ExternalLocation, parseMetadataStore, type StoreNames, storeNamesOf } from '@ottla/config'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
-import { countOf, fields, json, table } from '../output.ts'
+import { countOf, fields, json, table } from '../output/output.ts'
 
 export interface RecoverOptions {
   readonly execute?: boolean

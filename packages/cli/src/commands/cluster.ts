@@ -2,10 +2,10 @@
 import type { Client } from '@ottla/client'
 import { adminRequest, describeCluster } from '@ottla/client/admin'
 import { DescribeLoad } from '@ottla/protocol/apis/10012-describe-load.ts'
+import { registeredBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { warnOfStoppedBrokers } from '../omissions.ts'
-import { fields, json, table } from '../output.ts'
-import { registeredBrokers } from '../registered-brokers.ts'
+import { warnOfStoppedBrokers } from '../output/omissions.ts'
+import { fields, json, table } from '../output/output.ts'
 
 const VERSION_MS_MAX = 5_000
 

@@ -3,9 +3,9 @@
  * acknowledges each record once it is written.
  */
 import { ShareConsumer } from '@ottla/client/consumer'
-import { UsageError } from '../arguments.ts'
-import { ByteSink } from '../byte-sink.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
+import { ByteSink } from '../output/byte-sink.ts'
 import { type ConsumeOptions, decoderOf, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
 /**

@@ -16,11 +16,17 @@ import {
   markedBatches,
 } from '@ottla/client/consumer'
 import { readerOf } from '@ottla/insight/offsets'
-import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
-import { ByteSink } from '../byte-sink.ts'
+import { parsePartitions, parsePosition, UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
-import { compileFormat, type PrintableRecord, type RecordWriter, writeEscapedJson, writeJson } from '../format.ts'
-import { Progress } from '../output.ts'
+import { ByteSink } from '../output/byte-sink.ts'
+import {
+  compileFormat,
+  type PrintableRecord,
+  type RecordWriter,
+  writeEscapedJson,
+  writeJson,
+} from '../output/format.ts'
+import { Progress } from '../output/output.ts'
 import { type BoundedBatch, batchesUntil } from '../reading/group-until.ts'
 import { type ReadRange, rangesOf } from '../reading/ranges.ts'
 import type { RecordDecoder } from '../schemas/record-decoding.ts'

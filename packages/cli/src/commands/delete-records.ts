@@ -7,11 +7,11 @@ import {
   type PlannedDeletion,
   planRecordDeletion,
 } from '@ottla/insight/changes'
-import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
+import { parsePartitions, parsePosition, UsageError } from '../arguments/arguments.ts'
+import { resolvePartitions } from '../arguments/topic-partitions.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { json, NOTHING_DELETED, table } from '../output.ts'
-import { resolvePartitions } from '../topic-partitions.ts'
+import { json, NOTHING_DELETED, table } from '../output/output.ts'
 
 export interface DeleteRecordsOptions extends BrokerOptions {
   readonly before: string

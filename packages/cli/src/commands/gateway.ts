@@ -1,7 +1,7 @@
 /** Implements `ottla gateway token`. It needs no broker. */
 import { type GatewayTokenOptions, gatewayToken } from '@ottla/client/gateway-token'
-import { parseDuration, UsageError } from '../arguments.ts'
-import { clientProperties } from '../client-properties.ts'
+import { parseDuration, UsageError } from '../arguments/arguments.ts'
+import { clientProperties } from '../connection/client-properties.ts'
 import { type CommandContext, print } from '../context.ts'
 
 export interface TokenOptions extends Pick<GatewayTokenOptions, 'read' | 'write' | 'work' | 'subject'> {

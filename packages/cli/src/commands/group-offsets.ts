@@ -1,12 +1,12 @@
 /** Implements `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts implements `reset-offsets`. */
 import { deleteGroupOffsets } from '@ottla/client/admin'
+import { offsetsFile, offsetsFileWithTimes } from '../arguments/offsets-file.ts'
+import { parseTopicPartitions, partitionsOf } from '../arguments/topic-partitions.ts'
+import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
-import { offsetsFile, offsetsFileWithTimes } from '../offsets-file.ts'
-import { warnOfHiddenTopics, warnOfUndeletable } from '../omissions.ts'
-import { NOTHING_DELETED, table } from '../output.ts'
-import { parseTopicPartitions, partitionsOf } from '../topic-partitions.ts'
+import { warnOfHiddenTopics, warnOfUndeletable } from '../output/omissions.ts'
+import { NOTHING_DELETED, table } from '../output/output.ts'
 
 export async function exportOffsets(
   context: CommandContext,

@@ -11,10 +11,10 @@ import { describeTopics, listOffsets } from '@ottla/client/admin'
 import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf } from '@ottla/client/consumer'
 import { Producer, sizeOf } from '@ottla/client/producer'
 import { checkDeletion, errorsOf, executeRecordDeletion } from '@ottla/insight/changes'
+import { committedOffsets } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { committedOffsets } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
+import { countOf, json, table } from '../output/output.ts'
 import { commitOf, outlastsOffsets, type Progress, progressOf, replayedPrefix } from './replay-progress.ts'
 
 type Options = BrokerOptions & {

@@ -1,8 +1,8 @@
 /** Implements `ottla group settings` and `alter`. A group can have settings before it exists. */
 import { describeConfigs } from '@ottla/client/admin'
-import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
+import { alterConfigs, changesOf, printWithoutEffect } from '../arguments/config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { json, table } from '../output.ts'
+import { json, table } from '../output/output.ts'
 
 export async function show(
   context: CommandContext,

@@ -17,12 +17,17 @@ import {
 import { partitionKey } from '@ottla/client/consumer'
 import { ClusterMemory } from '@ottla/insight/cluster'
 import { uncommittedPartitions } from '@ottla/insight/groups'
-import { parseKnown } from '../arguments.ts'
+import { parseKnown } from '../arguments/arguments.ts'
+import { describeGroup } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { warnOfHiddenGroups, warnOfHiddenTopics, warnOfMissingCoordinators, warnOfUndeletable } from '../omissions.ts'
-import { countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
+import {
+  warnOfHiddenGroups,
+  warnOfHiddenTopics,
+  warnOfMissingCoordinators,
+  warnOfUndeletable,
+} from '../output/omissions.ts'
+import { countOf, fields, json, NOTHING_DELETED, table } from '../output/output.ts'
 
 const STATES = [
   ...['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Assigning', 'Reconciling', 'Stable', 'NotReady', 'Dead'],

@@ -18,13 +18,13 @@ import {
 } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
 import { retryChange } from '@ottla/insight/changes'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { parseTopicPartitions } from '../arguments/topic-partitions.ts'
+import { TRANSACTIONS_TOPIC } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { TRANSACTIONS_TOPIC } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
-import { warnOfHiddenTopics } from '../omissions.ts'
-import { json, table } from '../output.ts'
-import { parseTopicPartitions } from '../topic-partitions.ts'
+import { warnOfHiddenTopics } from '../output/omissions.ts'
+import { json, table } from '../output/output.ts'
 
 const MS_IN_MINUTE = 60_000
 /**

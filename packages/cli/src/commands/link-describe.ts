@@ -13,7 +13,7 @@ import {
 } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
+import { countOf, json, table } from '../output/output.ts'
 import { mustExist } from './link.ts'
 import {
   type AcceptOptions,

@@ -12,7 +12,7 @@ import {
   listTopics,
   type MirrorDescription,
 } from '@ottla/client/admin'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, errorText } from '../exit-codes.ts'
 import { alter, mustExist } from './link.ts'

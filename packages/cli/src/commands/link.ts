@@ -16,12 +16,12 @@ import {
   surveySource,
 } from '@ottla/client/admin'
 import { retryChange } from '@ottla/insight/changes'
-import { UsageError } from '../arguments.ts'
-import { clientProperties } from '../client-properties.ts'
-import { fileSettings } from '../client-settings.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { clientProperties } from '../connection/client-properties.ts'
+import { fileSettings } from '../connection/client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, DeniedError, throwFirst } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
+import { countOf, json, table } from '../output/output.ts'
 import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
 
 interface CreateOptions extends BrokerOptions, AcceptOptions {

@@ -6,10 +6,10 @@ import { printable } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { jsonBytes } from '@ottla/insight/record-json'
 import { type DumpedFields, type DumpedLine, type DumpedValue, dumpedFiles, dumpFile } from '@ottla/storage/inspection'
-import { UsageError } from '../arguments.ts'
-import { ByteSink } from '../byte-sink.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
+import { ByteSink } from '../output/byte-sink.ts'
 
 export interface DumpCommandOptions {
   readonly records?: boolean

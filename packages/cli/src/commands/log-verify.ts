@@ -5,7 +5,7 @@
 import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { bytesText, countOf, countText } from '../output.ts'
+import { bytesText, countOf, countText } from '../output/output.ts'
 
 export interface VerifyCommandOptions {
   readonly deep?: boolean

@@ -9,21 +9,21 @@ import { describeTopics } from '@ottla/client/admin'
 import { BrokersUnreachableError } from '@ottla/client/errors'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
-import { isLikelySeconds, parseEscapes, UsageError } from '../arguments.ts'
+import { isLikelySeconds, parseEscapes, UsageError } from '../arguments/arguments.ts'
+import { resolvePartitions } from '../arguments/topic-partitions.ts'
 import type { CommandContext } from '../context.ts'
 import type { CsvInput, CsvOptions } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
-import { type LineParser, type NumberedRecord, onlyText, parseHeaders, plainLines } from '../input-records.ts'
-import { checkEncoding, inputLines, wholeInput } from '../input-text.ts'
-import { untilAborted } from '../interruption.ts'
-import { LineRanges } from '../line-ranges.ts'
-import { LINE_BYTES_MAX } from '../lines.ts'
-import { countOf, Progress } from '../output.ts'
+import { type LineParser, type NumberedRecord, onlyText, parseHeaders, plainLines } from '../input/input-records.ts'
+import { checkEncoding, inputLines, wholeInput } from '../input/input-text.ts'
+import { untilAborted } from '../input/interruption.ts'
+import { LineRanges } from '../input/line-ranges.ts'
+import { LINE_BYTES_MAX } from '../input/lines.ts'
+import { type Rerun, SentLines } from '../input/sent-lines.ts'
+import { NO_RULES, rulesOf, type TopicRules } from '../input/topic-rules.ts'
+import { countOf, Progress } from '../output/output.ts'
 import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/record-encoding.ts'
 import type { Part } from '../schemas/topic-schemas.ts'
-import { type Rerun, SentLines } from '../sent-lines.ts'
-import { resolvePartitions } from '../topic-partitions.ts'
-import { NO_RULES, rulesOf, type TopicRules } from '../topic-rules.ts'
 
 export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly file?: string
@@ -408,7 +408,7 @@ async function parserOf(
 ): Promise<LineParser> {
   const parse = options.json === true ? jsonParser(context, options, { leftOut, schemas }) : plainParser(options)
   if ((options.keyField ?? options.timestampField) === undefined) return parse
-  return await (await import('../record-fields.ts')).withFields(parse, {
+  return await (await import('../input/record-fields.ts')).withFields(parse, {
     options,
     keySchema: schemas?.parts.get('key'),
   })

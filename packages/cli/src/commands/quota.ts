@@ -2,10 +2,10 @@
 import { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from '@ottla/client/admin'
 import { checkQuotaChange } from '@ottla/insight/access'
 import { retryChange } from '@ottla/insight/changes'
-import { parseRate, UsageError } from '../arguments.ts'
+import { parseRate, UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { bytesText, json, table } from '../output.ts'
+import { bytesText, json, table } from '../output/output.ts'
 
 export interface EntityOptions extends BrokerOptions {
   readonly user?: string

@@ -19,15 +19,15 @@ import {
   listTopics,
   type ReassignmentOutcome,
 } from '@ottla/client/admin'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { type PlannedReplicas, parseReassignment } from '../arguments/reassignment-file.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { checkRequests } from '../balance/weakened.ts'
+import { registeredBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
-import { type PlannedReplicas, parseReassignment } from '../reassignment-file.ts'
-import { registeredBrokers } from '../registered-brokers.ts'
+import { countOf, json, table } from '../output/output.ts'
 
 export interface ReassignOptions extends BrokerOptions {
   readonly execute?: boolean

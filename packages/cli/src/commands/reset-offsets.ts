@@ -14,14 +14,14 @@ import {
   planOffsetReset,
   type ResetTarget,
 } from '@ottla/insight/changes'
-import { parseDuration, parsePosition, UsageError } from '../arguments.ts'
+import { parseDuration, parsePosition, UsageError } from '../arguments/arguments.ts'
+import { parseOffsetsFile } from '../arguments/offsets-file.ts'
+import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../arguments/topic-partitions.ts'
+import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
-import { parseOffsetsFile } from '../offsets-file.ts'
-import { warnOfHiddenTopics } from '../omissions.ts'
-import { json, table } from '../output.ts'
-import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../topic-partitions.ts'
+import { warnOfHiddenTopics } from '../output/omissions.ts'
+import { json, table } from '../output/output.ts'
 
 export interface ResetOptions extends BrokerOptions {
   readonly topic?: readonly string[]

@@ -15,11 +15,11 @@ import {
   storeWarnings,
   unavoidableShortfalls,
 } from '@ottla/insight/restart'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { checkSelection, selectedBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
-import { checkSelection, selectedBrokers } from '../registered-brokers.ts'
+import { countOf, json, table } from '../output/output.ts'
 import { controllerLast, RollingRestart, type Step } from '../restart/rolling-restart.ts'
 import { brokersText, degradedText, shortfallText, waitForCluster } from '../restart/waits.ts'
 

@@ -12,10 +12,10 @@ import {
   settingPath,
   subjectPath,
 } from '@ottla/client/registry'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { countOf, json, table } from '../output.ts'
+import { countOf, json, table } from '../output/output.ts'
 import type { CheckResult } from '../schemas/compatibility-check.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 import type { FileOptions, SchemaFile } from '../schemas/schema-files.ts'

@@ -5,10 +5,10 @@
 import { aborted } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { serveStandalone } from '@ottla/server/standalone'
-import { parseListenAddress, parsePair, UsageError } from '../arguments.ts'
-import { clientProperties } from '../client-properties.ts'
+import { parseListenAddress, parsePair, UsageError } from '../arguments/arguments.ts'
+import { clientProperties } from '../connection/client-properties.ts'
+import { resolveBootstrap } from '../connection/named-clusters.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { resolveBootstrap } from '../named-clusters.ts'
 
 export interface ServeOptions extends BrokerOptions {
   readonly listen: string

@@ -5,13 +5,8 @@
 import { createPrivateKey } from 'node:crypto'
 import { join, resolve } from 'node:path'
 import { assert } from '@ottla/base'
-import { applicationSettings } from '../application-settings.ts'
-import { UsageError } from '../arguments.ts'
-import { type CommandContext, print } from '../context.ts'
-import { ExistsError, NotFoundError } from '../exit-codes.ts'
-import { table } from '../output.ts'
-import { type Authority, issue, newAuthority } from '../setup/certificate-authority.ts'
-import { caProblem, certificateProblem, certificatesIn, expiryOf } from '../setup/certificates.ts'
+import { type Authority, issue, newAuthority } from '@ottla/setup/certificate-authority.ts'
+import { caProblem, certificateProblem, certificatesIn, expiryOf } from '@ottla/setup/certificates.ts'
 import {
   type Certificates,
   type Cluster,
@@ -20,11 +15,17 @@ import {
   type HostFile,
   PORTS,
   parseCluster,
-} from '../setup/host-file.ts'
-import type { Machine } from '../setup/machine.ts'
-import { type ClusterOptions, hostsOf, newCluster } from '../setup/new-cluster.ts'
+} from '@ottla/setup/host-file.ts'
+import type { Machine } from '@ottla/setup/machine.ts'
+import { type ClusterOptions, hostsOf, newCluster } from '@ottla/setup/new-cluster.ts'
+import { parsePair, UsageError } from '../arguments/arguments.ts'
+import { applicationSettings } from '../connection/application-settings.ts'
+import { type CommandContext, print } from '../context.ts'
+import { ExistsError, NotFoundError } from '../exit-codes.ts'
+import { table } from '../output/output.ts'
 
-export interface CreateOptions extends ClusterOptions {
+export interface CreateOptions extends Omit<ClusterOptions, 'set'> {
+  readonly set?: readonly string[]
   readonly hosts?: string
   readonly addHosts?: string
   readonly renew?: boolean
@@ -83,7 +84,7 @@ async function createCluster(job: Job, names: string): Promise<HostFile[]> {
     throw new ExistsError(
       `${directory} already has a cluster, and nothing was changed. Use --add-hosts or --renew for it, or another directory for a new cluster`,
     )
-  const cluster = newCluster(machine, names, options)
+  const cluster = newCluster(machine, names, { ...options, set: (options.set ?? []).map(parsePair) })
   const name = authorityNameOf(cluster)
   const authority = name === null ? null : await newAuthority(`Ottla CA ${cluster.id}`, nowMs)
   const ca = options.certificates === undefined ? authority!.certificate : caIn(machine, options.certificates)

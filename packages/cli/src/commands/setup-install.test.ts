@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
-import { issue, newAuthority } from '../setup/certificate-authority.ts'
+import { issue, newAuthority } from '@ottla/setup/certificate-authority.ts'
 import { type FakeHost, FakeSite, WAL } from '../testing/fake-hosts.ts'
 
 const NAMES = ['kafka1', 'kafka2', 'kafka3']

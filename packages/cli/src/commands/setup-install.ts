@@ -12,12 +12,8 @@
 import { join, resolve } from 'node:path'
 import { assert, decodeText, errorMessageOf } from '@ottla/base'
 import { describeCluster } from '@ottla/client/admin'
-import { type CommandContext, print } from '../context.ts'
-import { CommandError, DeniedError } from '../exit-codes.ts'
-import { untilAborted } from '../interruption.ts'
-import { table } from '../output.ts'
-import { expiryOf, tlsOf } from '../setup/certificates.ts'
-import { EtcdMembers, type Replacement } from '../setup/etcd-members.ts'
+import { expiryOf, tlsOf } from '@ottla/setup/certificates.ts'
+import { EtcdMembers, type Replacement } from '@ottla/setup/etcd-members.ts'
 import {
   type Accounts,
   type FileChange,
@@ -27,13 +23,17 @@ import {
   type Target,
   withoutSecrets,
   writeFiles,
-} from '../setup/file-changes.ts'
-import { CLUSTER_ID_FILE, checkHost, DATA_DIRECTORIES, dataIn, foreignDataText } from '../setup/host-checks.ts'
-import { type HostFile, PORTS, parseHostFile } from '../setup/host-file.ts'
-import { HostStatus } from '../setup/host-status.ts'
-import type { Machine } from '../setup/machine.ts'
-import { serviceOf, systemctl } from '../setup/services.ts'
-import { ETCD_DATA, ETCD_SETTINGS, type EtcdBootstrap, isEtcdMember, withBootstrap } from '../setup/system-files.ts'
+} from '@ottla/setup/file-changes.ts'
+import { CLUSTER_ID_FILE, checkHost, DATA_DIRECTORIES, dataIn, foreignDataText } from '@ottla/setup/host-checks.ts'
+import { type HostFile, PORTS, parseHostFile } from '@ottla/setup/host-file.ts'
+import type { Machine } from '@ottla/setup/machine.ts'
+import { serviceOf, systemctl } from '@ottla/setup/services.ts'
+import { ETCD_DATA, ETCD_SETTINGS, type EtcdBootstrap, isEtcdMember, withBootstrap } from '@ottla/setup/system-files.ts'
+import { type CommandContext, print } from '../context.ts'
+import { CommandError, DeniedError } from '../exit-codes.ts'
+import { untilAborted } from '../input/interruption.ts'
+import { table } from '../output/output.ts'
+import { HostStatus } from './setup-status.ts'
 
 export interface InstallOptions {
   readonly replace?: boolean

@@ -2,7 +2,7 @@
 import { printable } from '@ottla/base'
 import { planReset } from '@ottla/streams/reset'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { NOTHING_DELETED } from '../output.ts'
+import { NOTHING_DELETED } from '../output/output.ts'
 
 export async function reset(
   context: CommandContext,

@@ -26,10 +26,10 @@ import {
   unreadWarningOf,
   type ValueFormat,
 } from '@ottla/tables'
-import { parseListenAddress, parseWholeNamePattern, UsageError } from '../arguments.ts'
+import { parseListenAddress, parseWholeNamePattern, UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
-import { json, Progress, table } from '../output.ts'
+import { json, Progress, table } from '../output/output.ts'
 import { type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 
 interface WarehouseOptions extends BrokerOptions {

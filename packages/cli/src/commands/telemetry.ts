@@ -4,10 +4,10 @@
 
 import type { Client } from '@ottla/client'
 import { type ConfigChange, describeConfigs, listConfigResources } from '@ottla/client/admin'
-import { parseDuration, UsageError } from '../arguments.ts'
-import { alterConfigs } from '../config-changes.ts'
+import { parseDuration, UsageError } from '../arguments/arguments.ts'
+import { alterConfigs } from '../arguments/config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { json, table } from '../output.ts'
+import { json, table } from '../output/output.ts'
 
 export interface SetOptions extends BrokerOptions {
   readonly metrics?: string

@@ -11,10 +11,10 @@ import type { Disk, DiskFile } from '@ottla/base/disk'
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
 import { Fetcher, PartitionPosition } from '@ottla/client/consumer'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { table } from '../output/output.ts'
 
 interface ExportOptions extends BrokerOptions {
   readonly to: string

@@ -5,7 +5,7 @@
 
 import type { Client } from '@ottla/client'
 import { type ConfigEntry, createTopics, describeConfigs, describeTopics, type NewTopic } from '@ottla/client/admin'
-import { fileSettings } from '../client-settings.ts'
+import { fileSettings } from '../connection/client-settings.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 

@@ -5,10 +5,10 @@ import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs, listLeaderless, listTopics, type TopicDescription } from '@ottla/client/admin'
 import { isUnderReplicated, replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
-import { parseWholeNamePattern } from '../arguments.ts'
+import { parseWholeNamePattern } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { warnOfHiddenTopics } from '../omissions.ts'
-import { countOf, json, table } from '../output.ts'
+import { warnOfHiddenTopics } from '../output/omissions.ts'
+import { countOf, json, table } from '../output/output.ts'
 
 const MIN_IN_SYNC = 'min.insync.replicas'
 /** A leader that has just died is listed until its session expires, and must not delay the command for long. */

@@ -5,11 +5,11 @@ import { formatIsoTime } from '@ottla/base/time'
 import type { OffsetSpec } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
 import { offsetsWherePossible } from '@ottla/insight/offsets'
-import { parsePosition, UsageError } from '../arguments.ts'
+import { parsePosition, UsageError } from '../arguments/arguments.ts'
+import { resolvePartitions } from '../arguments/topic-partitions.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { json, table } from '../output.ts'
-import { resolvePartitions } from '../topic-partitions.ts'
+import { json, table } from '../output/output.ts'
 
 export async function offsets(
   context: CommandContext,

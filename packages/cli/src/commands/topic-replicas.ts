@@ -11,9 +11,9 @@ import {
   TooFewBrokersError,
 } from '@ottla/balance'
 import { describeTopics } from '@ottla/client/admin'
+import type { PlannedReplicas } from '../arguments/reassignment-file.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import type { PlannedReplicas } from '../reassignment-file.ts'
 import { checkThrottle, executeReassignment, type ReassignOptions } from './reassign.ts'
 
 export async function alterReplicas(

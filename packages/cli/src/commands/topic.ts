@@ -17,12 +17,12 @@ import {
 import { checkDeletion, errorsOf, retryChange } from '@ottla/insight/changes'
 import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { offsetsWherePossible } from '@ottla/insight/offsets'
-import { parsePair, UsageError } from '../arguments.ts'
-import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
+import { parsePair, UsageError } from '../arguments/arguments.ts'
+import { alterConfigs, changesOf, printWithoutEffect } from '../arguments/config-changes.ts'
+import { settingWarnings } from '../cluster/setting-warnings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
-import { settingWarnings } from '../setting-warnings.ts'
+import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output/output.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']

@@ -4,12 +4,12 @@
 import { formatIsoTime } from '@ottla/base/time'
 import { describeTransactions, errorOf, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { errorCode } from '@ottla/protocol'
-import { parseDuration, parseKnown } from '../arguments.ts'
+import { parseDuration, parseKnown } from '../arguments/arguments.ts'
+import { hasNoTransactions } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { hasNoTransactions } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { warnOfMissingCoordinators } from '../omissions.ts'
-import { fields, json, table } from '../output.ts'
+import { warnOfMissingCoordinators } from '../output/omissions.ts'
+import { fields, json, table } from '../output/output.ts'
 
 /** The states in which a transaction still lacks its end marker in at least one partition. */
 const OPEN_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort']

@@ -9,7 +9,7 @@ import { trustClock } from '@ottla/client/admin'
 import { BrokersUnreachableError, UnsupportedVersionError } from '@ottla/client/errors'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { table } from '../output/output.ts'
 
 export async function trustClocks(context: CommandContext, { bootstrap }: BrokerOptions): Promise<void> {
   await using client = await context.openClient(bootstrap)

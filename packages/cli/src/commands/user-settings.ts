@@ -5,11 +5,11 @@ import { addressText } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { enabledMechanisms } from '@ottla/insight/access'
 import { credentialsOf } from '@ottla/insight/changes'
-import { applicationSettings, type ClientKind } from '../application-settings.ts'
-import { UsageError } from '../arguments.ts'
+import { certificatesIn } from '@ottla/setup/certificates.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { applicationSettings, type ClientKind } from '../connection/application-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { certificatesIn } from '../setup/certificates.ts'
 
 export interface SettingsOptions extends BrokerOptions {
   readonly for: ClientKind

@@ -8,12 +8,12 @@ import {
   unusableName,
 } from '@ottla/insight/access'
 import { credentialsOf, errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
-import { inputLines } from '../input-text.ts'
-import { untilAborted } from '../interruption.ts'
-import { json, table } from '../output.ts'
+import { inputLines } from '../input/input-text.ts'
+import { untilAborted } from '../input/interruption.ts'
+import { json, table } from '../output/output.ts'
 
 export interface MechanismOptions extends BrokerOptions {
   readonly mechanism?: Mechanism

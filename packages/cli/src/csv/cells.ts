@@ -2,7 +2,7 @@
 import { errorMessageOf } from '@ottla/base'
 import { InputError } from '@ottla/insight/record-json'
 import { type Destination, TextError, type TextOptions, TextReader, type TextType } from '@ottla/schemas/text'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { DATABASE_NULL } from './escaped-rows.ts'
 import { type Header, shown, type Warn } from './header.ts'
 import { type NullOptions, NullRule } from './nulls.ts'

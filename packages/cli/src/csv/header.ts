@@ -3,7 +3,7 @@
  * error. A row that only looks odd is loaded, with a warning.
  */
 import { InputError } from '@ottla/insight/record-json'
-import { countOf } from '../output.ts'
+import { countOf } from '../output/output.ts'
 import { linesOf, type Row } from './row.ts'
 
 /** Prints a warning, once for each `cause`. */

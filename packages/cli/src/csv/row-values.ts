@@ -2,7 +2,7 @@
 import { nearest } from '@ottla/base'
 import type { FieldType, NamedField, RecordFields } from '@ottla/schemas/field-types'
 import { TextError } from '@ottla/schemas/text'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { CommandError } from '../exit-codes.ts'
 import type { PartSchema } from '../schemas/record-encoding.ts'
 import { type CellReader, type Column, cellError } from './cells.ts'

@@ -1,5 +1,5 @@
 /** What the splitters of a CSV file take and return. */
-import { rangeText } from '../line-ranges.ts'
+import { rangeText } from '../input/line-ranges.ts'
 
 export interface Row {
   readonly cells: readonly string[]

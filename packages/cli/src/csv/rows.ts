@@ -4,8 +4,8 @@
  */
 import { InputError } from '@ottla/insight/record-json'
 import { CsvError, parse } from 'csv-parse/sync'
-import { parseEscapes, UsageError } from '../arguments.ts'
-import { bytesText } from '../output.ts'
+import { parseEscapes, UsageError } from '../arguments/arguments.ts'
+import { bytesText } from '../output/output.ts'
 import { splitEscaped } from './escaped-rows.ts'
 import { type Dialect, isBlank, type Quotes, type Row, type Split } from './row.ts'
 import { CR, LF, lineEndsIn, ROW_BYTES_MAX, type TextOptions, textBlocks } from './text-blocks.ts'

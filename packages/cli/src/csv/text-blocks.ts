@@ -1,9 +1,9 @@
 /** Turns the bytes of a CSV file into blocks of whole lines in UTF-8. A line ends with LF, CR LF or CR. */
 import { isUtf8 } from 'node:buffer'
 import { InputError } from '@ottla/insight/record-json'
-import { textInput } from '../input-text.ts'
-import type { LineRanges } from '../line-ranges.ts'
-import { bytesText } from '../output.ts'
+import { textInput } from '../input/input-text.ts'
+import type { LineRanges } from '../input/line-ranges.ts'
+import { bytesText } from '../output/output.ts'
 
 /** The limit of a row. It is reached if a quote is never closed, or if the file is no text. */
 export const ROW_BYTES_MAX = 8 * 1024 * 1024

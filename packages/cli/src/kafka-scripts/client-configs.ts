@@ -4,7 +4,7 @@ import { alterQuotas, listQuotas, listUserCredentials } from '@ottla/client/admi
 import { errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { ADDRESS_QUOTA_NAMES, CLIENT_QUOTA_NAMES, QUOTA_ENTITY_TYPES, type QuotaEntity } from '@ottla/protocol'
 import { isScram, SCRAM_ITERATIONS_MIN } from '@ottla/protocol/sasl'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { doubleText } from './java-text.ts'
 import { parseChoice } from './options.ts'

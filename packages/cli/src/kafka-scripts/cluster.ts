@@ -5,7 +5,7 @@
 import { systemRandom } from '@ottla/base'
 import { adminRequest, describeCluster, errorOf } from '@ottla/client/admin'
 import { DescribeQuorum } from '@ottla/protocol/apis/55-describe-quorum.ts'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { CONNECTION_OPTIONS, clientFile, connect, connectTo } from './connection.ts'

@@ -13,7 +13,7 @@ import {
   listTopics,
 } from '@ottla/client/admin'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { alterClients, type Changes, describeClients, type Entity, isOfClients } from './client-configs.ts'

@@ -1,9 +1,9 @@
 /** Connects a script to its cluster, with the client settings of its files and options. */
 import { decodeText, jaasFileOf, parseJaasFile, parseProperties } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { parsePair } from '../arguments.ts'
-import { clientProperties, type PropertiesFile } from '../client-properties.ts'
-import { settingsOf } from '../client-settings.ts'
+import { parsePair } from '../arguments/arguments.ts'
+import { clientProperties, type PropertiesFile } from '../connection/client-properties.ts'
+import { settingsOf } from '../connection/client-settings.ts'
 import type { CommandContext } from '../context.ts'
 import { parseInteger, type ScriptOptions } from './options.ts'
 

@@ -2,11 +2,11 @@
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer, GroupConsumer } from '@ottla/client/consumer'
-import { UsageError } from '../arguments.ts'
-import { ByteSink } from '../byte-sink.ts'
-import type { ClientProperties } from '../client-properties.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { writeOut } from '../commands/consume.ts'
+import type { ClientProperties } from '../connection/client-properties.ts'
 import type { CommandContext } from '../context.ts'
+import { ByteSink } from '../output/byte-sink.ts'
 import {
   CONNECTION_OPTIONS,
   clientFile,

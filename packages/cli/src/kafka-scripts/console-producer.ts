@@ -2,10 +2,10 @@
  * kafka-console-producer.sh. Unlike Kafka's, it stops and fails at a record that is not stored, even without --sync.
  */
 import type { ProducerRecord } from '@ottla/client/producer'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { produce } from '../commands/produce.ts'
 import { CommandError } from '../exit-codes.ts'
-import type { LineParser } from '../input-records.ts'
+import type { LineParser } from '../input/input-records.ts'
 import {
   CONNECTION_OPTIONS,
   clientFile,

@@ -4,8 +4,8 @@ import { adminRequest, endOffsets, errorOf, type GroupDescription } from '@ottla
 import { partitionKey } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
 import type { CommandContext } from '../context.ts'
-import { committedOffsets, describeGroup } from '../coordinators.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { columnsText } from './java-text.ts'
 

@@ -1,9 +1,9 @@
 /** Formats records as Kafka's DefaultMessageFormatter does. */
 import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer'
 import { isLogAppendTime } from '@ottla/protocol/records'
-import { UsageError } from '../arguments.ts'
-import type { ByteSink } from '../byte-sink.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { CommandError } from '../exit-codes.ts'
+import type { ByteSink } from '../output/byte-sink.ts'
 import { parseChoice } from './options.ts'
 
 export type MessageFormatter = (record: ConsumerRecord, to: { batch: FetchedBatch; sink: ByteSink }) => void

@@ -1,7 +1,7 @@
 /**
  * Parses arguments as Kafka's scripts do: an option has one or two hyphens, and takes its value after `=` or a space.
  */
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 
 /** Whether an option takes no value, one, an optional one, or one each time that it is repeated. */
 export type OptionKinds<Name extends string> = Readonly<Record<Name, 'flag' | 'value' | 'optional' | 'list'>>

@@ -1,7 +1,7 @@
 /**
  * Implements `ottla kafka-script NAME ARGUMENT…`, which the container image links under the names of Kafka's scripts.
  */
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK } from '../exit-codes.ts'
 import { exceptionText } from './java-text.ts'

@@ -1,7 +1,7 @@
 /** kafka-topics.sh. */
 import type { Client } from '@ottla/client'
 import { createPartitions, createTopics, deleteTopics, listTopics, type NewTopic } from '@ottla/client/admin'
-import { parsePair, parseWholeNamePattern, UsageError } from '../arguments.ts'
+import { parsePair, parseWholeNamePattern, UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, EXIT_FAILED, throwFirst } from '../exit-codes.ts'
 import { CONNECTION_OPTIONS, connect } from './connection.ts'

@@ -5,9 +5,9 @@
 import type { Client } from '@ottla/client'
 import { type Isolation, listOffsets } from '@ottla/client/admin'
 import { type ReadBatches, startsOfLast } from '@ottla/insight/offsets'
-import { type Position, UsageError } from '../arguments.ts'
+import { type Position, UsageError } from '../arguments/arguments.ts'
+import { resolvePartitions, type TopicPartitions } from '../arguments/topic-partitions.ts'
 import { CommandError } from '../exit-codes.ts'
-import { resolvePartitions, type TopicPartitions } from '../topic-partitions.ts'
 
 export interface Selection {
   readonly selected: readonly TopicPartitions[]

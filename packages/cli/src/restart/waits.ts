@@ -4,7 +4,7 @@ import { errorMessageOf } from '@ottla/base'
 import { type Client, isRetriable } from '@ottla/client'
 import { type Replication, readReplication, type Shortfall } from '@ottla/insight/restart'
 import { CommandError } from '../exit-codes.ts'
-import { countOf } from '../output.ts'
+import { countOf } from '../output/output.ts'
 
 const POLL_MS = 500
 /** A wait that is shorter is not reported, and a longer one at most this often. */

@@ -8,7 +8,7 @@ import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/r
 import { FormatError, splitSchemaId } from '@ottla/schemas'
 import { unambiguousText } from '@ottla/schemas/text'
 import type { CommandContext } from '../context.ts'
-import type { PrintableRecord } from '../format.ts'
+import type { PrintableRecord } from '../output/format.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from './registry-access.ts'
 import { throwWithExitCode } from './subjects.ts'
 

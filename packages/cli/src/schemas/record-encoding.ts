@@ -15,7 +15,7 @@ import {
   numberTimes,
   strictBytes,
 } from '@ottla/schemas/text'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { type RegistryOptions, registryOf } from './registry-access.ts'
 import { idPath, parseSubjectVersion, throwWithExitCode, versionPath } from './subjects.ts'

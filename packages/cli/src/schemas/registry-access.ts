@@ -7,10 +7,10 @@ import { systemTimers } from '@ottla/base/time'
 import { parseBootstrap, retryRequest } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { builtInAddress, type RegistryAddress, RegistryConnection } from '@ottla/client/registry'
-import { UsageError } from '../arguments.ts'
-import { clientProperties } from '../client-properties.ts'
+import { UsageError } from '../arguments/arguments.ts'
+import { clientProperties } from '../connection/client-properties.ts'
+import { resolveBootstrap } from '../connection/named-clusters.ts'
 import type { BrokerOptions, CommandContext } from '../context.ts'
-import { resolveBootstrap } from '../named-clusters.ts'
 
 export interface RegistryOptions extends BrokerOptions {
   readonly registry?: string
@@ -93,7 +93,7 @@ async function tokenOf(
   if (source !== 'OAUTHBEARER') return null
   const values = { get: (name: string) => setting(name) ?? undefined }
   const readFile = (path: string): Buffer => context.disk.readFile(path)
-  const { registryToken } = await import('../identity-provider.ts')
+  const { registryToken } = await import('../connection/identity-provider.ts')
   // The settings are checked at the first request, because a command such as `ottla sql` may never need the registry.
   let token: ReturnType<typeof registryToken> | undefined
   return () => {

@@ -1,7 +1,7 @@
 /** Parses the arguments that name subject versions, and maps registry errors to exit codes. */
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { subjectPath } from '@ottla/client/registry'
-import { UsageError } from '../arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { DeniedError, NotFoundError, UnavailableError } from '../exit-codes.ts'
 import { REGISTRY_ADVICE } from './registry-access.ts'
 

@@ -6,7 +6,7 @@ import { printable } from '@ottla/base'
 import { withoutFormulas } from '@ottla/insight/csv-cell'
 import { unambiguousBlob } from '@ottla/schemas/text'
 import type { QueryResult, ResultColumn } from '@ottla/sql'
-import { padded, widthOf } from '../text-width.ts'
+import { padded, widthOf } from '../output/text-width.ts'
 
 export type TextFormat = 'table' | 'csv' | 'jsonl'
 

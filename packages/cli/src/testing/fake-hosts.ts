@@ -7,9 +7,9 @@ import { posix } from 'node:path'
 import { MemoryDisk } from '@ottla/base/disk'
 import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
 import { systemClock } from '@ottla/base/time'
+import type { Machine, Permissions } from '@ottla/setup/machine.ts'
 import type { CommandContext } from '../context.ts'
 import { runCommand } from '../run.ts'
-import type { Machine, Permissions } from '../setup/machine.ts'
 import { fakeStreams } from './cli-fixture.ts'
 
 interface Member {

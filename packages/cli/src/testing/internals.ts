@@ -1,6 +1,7 @@
 /**
  * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
  */
-export { parseRate } from '../arguments.ts'
+
+export { nodeMachine } from '@ottla/setup/node-machine.ts'
+export { parseRate } from '../arguments/arguments.ts'
 export { runCommand } from '../run.ts'
-export { nodeMachine } from '../setup/node-machine.ts'

@@ -3,4 +3,4 @@
  * file.
  */
 export type { Command, Option } from 'commander'
-export { buildProgram } from '../program.ts'
+export { buildProgram } from '../program/program.ts'

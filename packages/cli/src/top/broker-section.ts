@@ -2,7 +2,7 @@
  * The table of brokers. If a host has several brokers, each host has a row with its totals, followed by its brokers.
  */
 import type { BrokerSummary, HostSummary } from '@ottla/insight/views'
-import { bytesText, countOf, countText } from '../output.ts'
+import { bytesText, countOf, countText } from '../output/output.ts'
 import { type Column, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
 import type { ClusterStats } from './readings.ts'
 import type { Span } from './styled-text.ts'

@@ -1,7 +1,7 @@
 /** Lays out a page as screen lines. It has no side effects. */
 
 import { printable } from '@ottla/base'
-import { widthOf } from '../text-width.ts'
+import { widthOf } from '../output/text-width.ts'
 import type { Column, Page, Row, Section } from './page.ts'
 import { colorized, fit, type Span, wrapped } from './styled-text.ts'
 

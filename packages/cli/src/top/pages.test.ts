@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Content, GroupSummary } from '@ottla/insight/views'
-import { spanText } from '../output.ts'
+import { spanText } from '../output/output.ts'
 import { pageOf, recordPage } from './pages.ts'
 
 function linesOf(value: Pick<Content, 'as' | 'text'>, columns = 80): string[] {

@@ -14,8 +14,8 @@ import type {
   UnknownReason,
   Verdict,
 } from '@ottla/insight/views'
-import { missingCoordinatorsText, ONLY_VISIBLE_TOPICS } from '../omissions.ts'
-import { bytesText, countOf, countText, spanText } from '../output.ts'
+import { missingCoordinatorsText, ONLY_VISIBLE_TOPICS } from '../output/omissions.ts'
+import { bytesText, countOf, countText, spanText } from '../output/output.ts'
 import { brokerSection } from './broker-section.ts'
 import { type Column, type Page, type Row, type Section, textOrDash, UNKNOWN, WIDE } from './page.ts'
 import type { ClusterStats, Overview, PageLocation, Reading, TopicStats } from './readings.ts'

@@ -5,7 +5,7 @@
 import { BoundedMap, errorMessageOf } from '@ottla/base'
 import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
-import { spanText } from '../output.ts'
+import { spanText } from '../output/output.ts'
 import { type Choice, type Layout, layoutOf, linesOf } from './layout.ts'
 import type { Page } from './page.ts'
 import { pageOf, recordPage } from './pages.ts'

@@ -1,6 +1,6 @@
 /** Truncates, wraps and colours text for a terminal, and escapes control characters in user data. */
 import { printable } from '@ottla/base'
-import { graphemes, padded, widthOf } from '../text-width.ts'
+import { graphemes, padded, widthOf } from '../output/text-width.ts'
 
 export type Style = 'plain' | 'dim' | 'strong' | 'good' | 'warning' | 'bad' | 'chosen'
 

@@ -1,7 +1,7 @@
 /** Planted bugs in cluster links. See bugs.ts. */
 import type { PlantedBug } from './plant.ts'
 
-const PROMOTION = 'packages/cli/src/link-promotion.test.ts'
+const PROMOTION = 'packages/cli/src/commands/link-promotion.test.ts'
 
 export const LINK_BUGS: readonly PlantedBug[] = [
   {

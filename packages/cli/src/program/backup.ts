@@ -1,0 +1,82 @@
+/** Defines the `ottla backup` command and its options. program.ts assembles the full command tree. */
+import type { Command } from 'commander'
+import { parseRate } from '../arguments/arguments.ts'
+import {
+  addSetOption,
+  brokerCommand,
+  brokerGroup,
+  collect,
+  REPLICAS_MAX,
+  type Runner,
+  wholeUpTo,
+} from './command-options.ts'
+
+const KEEP_MAX = 1_000_000
+const PORT_MAX = 65_535
+
+const CREATE_HELP = `
+Copies the topics with their settings, the groups' offsets, the schemas, ACLs and quotas of a running cluster, which may also be
+Apache Kafka. It needs only read permissions. Later runs copy only what is new, and share the rest by hard links. A backup that
+could not be completed is not listed, and the exit code is not 0. In a PATTERN, * matches any text. See docs/operate/backup.md.`
+
+const RESTORE_HELP = `
+Restores topics with their offsets, settings and replication, and the offsets of their groups. Without --topic, it restores all
+topics, and also the ACLs and quotas. The topics must not exist, and their consumers must be stopped. The brokers fetch the records
+from this machine, with TLS and a one-time password. After an interruption, run the same command again.`
+
+const SERVE_HELP = `
+Starts a read-only broker on 127.0.0.1, with the console and the schema registry, until you press Ctrl-C. Give its address to
+"ottla sql" or "ottla consume" with --bootstrap. Meanwhile, every user of this machine can read the backup.`
+
+export function addBackup(program: Command, run: Runner): void {
+  const backup = brokerGroup(program, 'backup', 'back up a running cluster, and restore topics (preview)')
+  const load = () => import('../commands/backup.ts')
+  const offline = (name: string, description: string): Command =>
+    backup.command(`${name} <directory>`).description(`${description}; needs no broker`)
+  selecting(brokerCommand(backup, 'create <directory>', 'add a backup of the cluster to a directory'))
+    .option('--keep <count>', 'afterwards, remove all but this many backups', wholeUpTo(KEEP_MAX, 1))
+    .option('--rate-limit <rate>', 'bytes per second to read at most, such as 50MB', parseRate)
+    .option('--full', 'copy everything again, and share no file with earlier backups')
+    .option('--json', 'print JSON')
+    .addHelpText('after', CREATE_HELP)
+    .action((directory, options) => run(async (context) => (await load()).create(context, directory, options)))
+  offline('list', 'list the backups in a directory')
+    .option('--backup <id>', 'list the topics of this backup')
+    .option('--json', 'print JSON')
+    .action((directory, options) => run(async (context) => (await load()).list(context, directory, options)))
+  offline('verify', 'check every file of the backups against its checksum')
+    .option('--backup <id>', 'only this backup')
+    .action((directory, options) => run(async (context) => (await load()).verify(context, directory, options)))
+  addSetOption(
+    choosing(brokerCommand(backup, 'restore <directory>', 'restore topics from a backup')),
+    'override a setting of the restored topics',
+  )
+    .option(
+      '--replication-factor <count>',
+      'replicas of each partition (default: as in the backup)',
+      wholeUpTo(REPLICAS_MAX, 1),
+    )
+    .option('--skip-group <pattern>', 'do not restore the offsets of these groups; may be repeated', collect)
+    .option(
+      '--listen <host:port>',
+      'where this machine serves the backup (default: a free port, on its address towards the brokers)',
+    )
+    .option('--advertise <host:port>', 'the address to which the brokers connect, if it differs')
+    .option('--execute', 'restore; without it, only show the plan')
+    .addHelpText('after', RESTORE_HELP)
+    .action((directory, options) => run(async (context) => (await load()).restore(context, directory, options)))
+  choosing(offline('serve', 'serve a backup read-only, to the console and to clients'))
+    .option('--port <port>', 'the port (default: a free one)', wholeUpTo(PORT_MAX, 0))
+    .addHelpText('after', SERVE_HELP)
+    .action((directory, options) => run(async (context) => (await load()).serve(context, directory, options)))
+}
+
+function selecting(command: Command): Command {
+  return command
+    .option('--topic <pattern>', 'only these topics; may be repeated', collect)
+    .option('--exclude <pattern>', 'not these topics; may be repeated', collect)
+}
+
+function choosing(command: Command): Command {
+  return selecting(command).option('--backup <id>', 'the backup (default: the newest one that has the topics)')
+}

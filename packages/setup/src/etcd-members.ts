@@ -1,0 +1,189 @@
+/**
+ * Inspects the cluster's etcd, and replaces this host's member, through etcd's HTTP API.
+ *
+ * Invariant: a member that has served, and has lost its data, never starts under its old id, because Raft relies on the
+ * votes and entries of that id. It holds whenever another member or a broker answers. If none does, an empty host cannot
+ * be told from the first host of a new cluster, and the command's report says so.
+ */
+import { errorMessageOf } from '@ottla/base'
+import { retry } from '@ottla/base/time'
+import { tlsOf } from './certificates.ts'
+import { type HostFile, PORTS } from './host-file.ts'
+import type { Machine } from './machine.ts'
+import { clientUrlOf, type EtcdBootstrap, firstBootstrap, peerUrlOf } from './system-files.ts'
+
+interface Member {
+  /** In decimal. */
+  readonly id: string
+  /** It is empty until a member that was added has started. */
+  readonly name?: string
+  readonly peerURLs: readonly string[]
+  /** A member publishes these through a quorum, before it serves its first client. */
+  readonly clientURLs?: readonly string[]
+}
+
+export interface Replacement {
+  readonly bootstrap: EtcdBootstrap
+  /** Null if an interrupted run has already removed the member. */
+  readonly oldId: string | null
+  /** The host through which the members are changed. */
+  readonly survivor: string
+}
+
+export const RESPONSE_MS_MAX = 3_000
+/** etcd rejects a change of its members until they have been connected for five seconds. */
+const CHANGE_ATTEMPTS_MAX = 30
+const CHANGE_BACKOFF_MS = 1_000
+
+export class EtcdMembers {
+  readonly #machine: Machine
+  readonly #file: HostFile
+
+  constructor(machine: Machine, file: HostFile) {
+    this.#machine = machine
+    this.#file = file
+  }
+
+  /** Returns the hosts whose member runs, with or without a quorum. */
+  async running(): Promise<string[]> {
+    const { etcdMembers } = this.#file.cluster
+    const views = await Promise.all(etcdMembers.map((name) => this.#viewOf(peerUrlOf(name))))
+    return etcdMembers.filter((_, index) => views[index] !== null)
+  }
+
+  /** Returns the hosts whose member has a quorum, and no alarm. */
+  async healthy(): Promise<string[]> {
+    const { etcdMembers } = this.#file.cluster
+    const answers = await Promise.all(etcdMembers.map((name) => this.#isHealthy(clientUrlOf(name))))
+    return etcdMembers.filter((_, index) => answers[index])
+  }
+
+  /** Decides how this host's member starts without data. Throws Error if it must be replaced instead. */
+  async bootstrap({ hasBrokerJoined }: { readonly hasBrokerJoined: boolean }): Promise<EtcdBootstrap> {
+    // The brokers are asked first, because in a new cluster they answer only after the members.
+    const hadQuorum = hasBrokerJoined || (await this.#doesBrokerAnswer())
+    const owns = (await this.#viewsOfOthers()).map((members) => members.find((member) => this.#isOwn(member)))
+    if (hadQuorum && owns.length === 0)
+      throw new Error(
+        `This cluster has already run, but etcd does not answer on ${this.#otherNames.join(' and ')}. Start it there, and check that ports 2379 and 2380 are open. If this machine replaces a dead one, also add --replace`,
+      )
+    if (owns.some((own) => own === undefined || own.clientURLs?.length))
+      throw new Error(
+        `${this.#name} has already been a member of this cluster's etcd, but this machine lacks that member's data. If it replaces a dead machine, add --replace`,
+      )
+    return { ...firstBootstrap(this.#file), state: owns.some((own) => !own!.name) ? 'existing' : 'new' }
+  }
+
+  /** Throws Error unless the member is unreachable, and all others are healthy. Changes nothing. */
+  async planReplacement(): Promise<Replacement> {
+    const unhealthy = (names: readonly string[]) =>
+      new Error(
+        `Cannot replace the etcd member ${this.#name}: all other members must be healthy, and this is not true of ${names.join(' and ')}. ` +
+          'Start them, and check that ports 2379 and 2380 are open. If two members are lost, see docs/operate/etcd.md',
+      )
+    // A healthy member has just read through a quorum, so its list of members is current.
+    const healthy = await this.healthy()
+    const survivor = this.#otherNames.find((name) => healthy.includes(name))
+    if (survivor === undefined) {
+      const running = await this.running()
+      const down = this.#otherNames.filter((name) => !running.includes(name))
+      throw unhealthy(down.length > 0 ? down : this.#otherNames)
+    }
+    const members = await this.#membersAt(peerUrlOf(survivor))
+    const others = members.filter((member) => !this.#isOwn(member))
+    const answers = await Promise.all(others.map(({ clientURLs }) => this.#isHealthy(clientURLs?.[0])))
+    if (answers.includes(false))
+      throw unhealthy(others.filter((_, index) => !answers[index]).map(({ name, peerURLs }) => name || peerURLs[0]!))
+    const oldId = members.find((member) => this.#isOwn(member))?.id ?? null
+    for (const other of others) {
+      if (oldId !== null && (await this.#isConnected(other, oldId)))
+        throw new Error(
+          `Cannot replace the etcd member ${this.#name}: it is alive, and connected to ${other.name}. If its machine has just stopped, try again in ten seconds`,
+        )
+    }
+    const entries = [...others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`), `${this.#name}=${this.#peerUrl}`]
+    return { bootstrap: { state: 'existing', members: entries }, oldId, survivor }
+  }
+
+  /** Each attempt reads the members first, because the outcome of the previous attempt may be unknown. */
+  async replace({ oldId, survivor }: Replacement, signal: AbortSignal): Promise<void> {
+    const api = `${clientUrlOf(survivor)}/v3/cluster/member`
+    const attempt = async (): Promise<void> => {
+      const own = (await this.#membersAt(peerUrlOf(survivor))).find((member) => this.#isOwn(member))
+      if (own !== undefined && own.id !== oldId) return
+      if (own !== undefined) await this.#call(`${api}/remove`, { ID: oldId })
+      await this.#call(`${api}/add`, { peerURLs: [this.#peerUrl] })
+    }
+    const canRetry = (_: unknown, failures: number): boolean => failures < CHANGE_ATTEMPTS_MAX
+    try {
+      await retry(attempt, { timers: this.#machine.timers, canRetry, backoffMs: () => CHANGE_BACKOFF_MS, signal })
+    } catch (error) {
+      throw new Error(
+        `Cannot replace the etcd member ${this.#name}: ${errorMessageOf(error)}. You can run this command again`,
+      )
+    }
+  }
+
+  get #name(): string {
+    return this.#file.host.name
+  }
+
+  get #peerUrl(): string {
+    return peerUrlOf(this.#name)
+  }
+
+  get #otherNames(): string[] {
+    return this.#file.cluster.etcdMembers.filter((name) => name !== this.#name)
+  }
+
+  #isOwn({ peerURLs }: Member): boolean {
+    return peerURLs.includes(this.#peerUrl)
+  }
+
+  /** A broker listens only after it has read its cluster from etcd. */
+  async #doesBrokerAnswer(): Promise<boolean> {
+    const { cluster, listener } = this.#file
+    const urls = cluster.hosts.map(({ name }) => new URL(`https://${name}:${PORTS.clients}/live`))
+    const asked = urls.map((url) => this.#machine.http({ url, tls: tlsOf(listener), timeoutMs: RESPONSE_MS_MAX }))
+    return (await Promise.allSettled(asked)).some(({ status }) => status === 'fulfilled')
+  }
+
+  async #viewsOfOthers(): Promise<Member[][]> {
+    const views = await Promise.all(this.#otherNames.map((name) => this.#viewOf(peerUrlOf(name))))
+    // A member that has just started knows no members yet.
+    return views.filter((view): view is Member[] => view !== null && view.length > 0)
+  }
+
+  #viewOf(peerUrl: string): Promise<Member[] | null> {
+    return this.#membersAt(peerUrl).catch(() => null)
+  }
+
+  /** The peer port answers even without a quorum. Its ids are numbers of 64 bits, which JSON.parse would round. */
+  async #membersAt(peerUrl: string): Promise<Member[]> {
+    return JSON.parse((await this.#call(`${peerUrl}/members`)).replaceAll(/"id":(\d+)/g, '"id":"$1"')) ?? []
+  }
+
+  async #isHealthy(clientUrl: string | undefined): Promise<boolean> {
+    if (clientUrl === undefined) return false
+    return /"health":"true"/.test(await this.#call(`${clientUrl}/health`).catch(() => ''))
+  }
+
+  /** The old member's name now leads to this machine, so only the other members know whether it still runs. */
+  async #isConnected(member: Member, id: string): Promise<boolean> {
+    const metrics = await this.#call(`${member.clientURLs![0]}/metrics`)
+    return new RegExp(`^etcd_network_active_peers\\{.*Remote="${BigInt(id).toString(16)}".*\\} [1-9]`, 'm').test(
+      metrics,
+    )
+  }
+
+  async #call(url: string, body?: object): Promise<string> {
+    const reply = await this.#machine.http({
+      url: new URL(url),
+      tls: tlsOf(this.#file.etcd ?? this.#file.listener),
+      timeoutMs: RESPONSE_MS_MAX,
+      ...(body && { body: JSON.stringify(body) }),
+    })
+    if (reply.status !== 200) throw new Error(`${url} has answered ${reply.status} ${reply.body.trim()}`)
+    return reply.body
+  }
+}

@@ -1,0 +1,116 @@
+/** Turns the options of `ottla setup create` into the description of a cluster. It writes nothing. */
+import { errorMessageOf, parseProperties, propertiesText, systemRandom } from '@ottla/base'
+import { HOST_ID_STEP, isEveryAddress, isLoopback, isSecret, loadConfig, parseMetadataStore } from '@ottla/config'
+import { certificatesIn } from './certificates.ts'
+import { MissingFileError, SetupInputError } from './errors.ts'
+import { type Cluster, DATABASE_FILES, FORMAT, type Host, isHostName, SETTINGS_DIRECTORY } from './host-file.ts'
+import type { Machine } from './machine.ts'
+import { serverProperties } from './system-files.ts'
+
+export interface ClusterOptions {
+  readonly racks?: string
+  readonly postgres?: string
+  readonly certificates?: string
+  readonly set?: readonly (readonly [name: string, value: string])[]
+}
+
+/** Fewer hosts cannot lose one and keep two replicas. It is also the size of etcd. */
+const HOSTS_MIN = 3
+const PASSWORD_BYTES = 24
+const ID_BYTES = 8
+/** The unit's own arguments would override these settings. */
+const SET_BY_UNIT = ['log.dirs', 'log.dir', 'cluster.id.file']
+
+/** Throws SetupInputError or MissingFileError. */
+export function newCluster(machine: Machine, names: string, options: ClusterOptions): Cluster {
+  const hosts = hostsOf(names, { racks: options.racks, firstId: 1 })
+  if (hosts.length < HOSTS_MIN)
+    throw new SetupInputError(`A cluster needs at least ${HOSTS_MIN} hosts, so that it can lose one`)
+  const random = (bytes: number): string => systemRandom.bytes(bytes).toString('hex')
+  const cluster: Cluster = {
+    format: FORMAT,
+    id: random(ID_BYTES),
+    hosts,
+    etcdMembers: options.postgres === undefined ? acrossRacks(hosts).slice(0, HOSTS_MIN) : [],
+    postgres: options.postgres === undefined ? null : databaseOf(machine, options.postgres),
+    hasCompanyCa: options.certificates !== undefined,
+    settings: [],
+    passwords: { admin: random(PASSWORD_BYTES), broker: random(PASSWORD_BYTES) },
+  }
+  return withSettings(cluster, options.set ?? [])
+}
+
+/** Numbers the hosts of a comma-separated list from `firstId`. Throws SetupInputError. */
+export function hostsOf(list: string, { racks, firstId }: { racks: string | undefined; firstId: number }): Host[] {
+  const itemsOf = (text: string): string[] => text.split(',').map((item) => item.trim())
+  const names = itemsOf(list.toLowerCase())
+  const rackNames = racks === undefined ? null : itemsOf(racks)
+  if (firstId + names.length > HOST_ID_STEP)
+    throw new SetupInputError(`A cluster has at most ${HOST_ID_STEP - 1} hosts`)
+  if (rackNames !== null && (rackNames.length !== names.length || rackNames.includes('')))
+    throw new SetupInputError(`--racks needs one name for each of the ${names.length} hosts`)
+  return names.map((name, index) => {
+    if (!isHostName(name))
+      throw new SetupInputError(
+        `"${name}" is not a host name or an IPv4 address. Give no port, and use a name for IPv6`,
+      )
+    if (isLoopback(name) || isEveryAddress(name))
+      throw new SetupInputError(`Other machines cannot reach a host at ${name}`)
+    if (names.indexOf(name) !== index) throw new SetupInputError(`The host ${name} is listed twice`)
+    return { name, nodeId: firstId + index, rack: rackNames?.[index] ?? null }
+  })
+}
+
+/** Returns the first host of each rack, then the second of each, and so on. */
+function acrossRacks(hosts: readonly Host[]): string[] {
+  const placeInRack = (host: Host): number => hosts.filter(({ rack }) => rack === host.rack).indexOf(host)
+  return hosts.toSorted((a, b) => placeInRack(a) - placeInRack(b)).map(({ name }) => name)
+}
+
+/** Reads the files that the URL names, and replaces their paths with those on a host. */
+function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgres']> {
+  if (!/^postgres(ql)?:/.test(url))
+    throw new SetupInputError('Invalid --postgres: expected postgres://user@host/database')
+  let location: ReturnType<typeof parseMetadataStore>
+  try {
+    location = parseMetadataStore(url)
+  } catch (error) {
+    throw new SetupInputError(`Invalid --postgres: ${errorMessageOf(error)}`)
+  }
+  if (location.type === 'postgres' && location.password !== null && 'text' in location.password)
+    throw new SetupInputError(
+      'Other users can see a password in --postgres. Put it in a file, and add password-file=FILE',
+    )
+  const files: Record<string, string> = {}
+  const onHosts = url.replaceAll(/(?<=[?&])([\w-]+)=([^&]*)/g, (pair, option: string, value: string) => {
+    if (!Object.hasOwn(DATABASE_FILES, option) || pair === 'sslrootcert=system') return pair
+    const path = decodeURIComponent(value)
+    const text = machine.read(path)
+    if (text === null) throw new MissingFileError(`The file ${path} does not exist (${option} in --postgres)`)
+    files[option] = option === 'sslrootcert' ? certificatesIn(text) : text
+    if (files[option].trim() === '')
+      throw new SetupInputError(`The file ${path} is empty or invalid (${option} in --postgres)`)
+    return `${option}=${SETTINGS_DIRECTORY}/${DATABASE_FILES[option]}`
+  })
+  return { url: onHosts, files }
+}
+
+function withSettings(cluster: Cluster, pairs: NonNullable<ClusterOptions['set']>): Cluster {
+  const host = cluster.hosts[0]!
+  const taken = [...SET_BY_UNIT, ...parseProperties(serverProperties({ cluster, host })).map(({ key }) => key)]
+  const settings = pairs.map(([name, value]) => {
+    if (taken.includes(name)) throw new SetupInputError(`--set cannot change ${name}, which the installation sets`)
+    if (isSecret(name, value))
+      throw new SetupInputError(`Other users can see a secret in --set. Add ${name} to server.properties on the hosts`)
+    return propertiesText({ [name]: value }).trimEnd()
+  })
+  const complete = { ...cluster, settings }
+  try {
+    const text = serverProperties({ cluster: complete, host })
+    const [ignored] = loadConfig({ files: [{ name: '--set', text }] }).ignored
+    if (ignored !== undefined) throw new SetupInputError(`A broker would ignore ${ignored.key}: ${ignored.reason}`)
+  } catch (error) {
+    throw new SetupInputError(errorMessageOf(error))
+  }
+  return complete
+}
