@@ -237,7 +237,6 @@ function ownName(node: Declaration): string {
 function commentOf(node: Node): string {
   return rawComment(node)
     .replaceAll(/^\s*\* ?/gm, '')
-    .replace('@deprecated', '**Deprecated.**')
     .trim()
     .replaceAll(/([^\n])\n(?=[^\n -])/g, '$1 ')
 }

@@ -5,7 +5,7 @@
 
 import type { MetricDefinition } from '@ottla/base/metrics'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { DEPRECATED_METRIC_NAMES, METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
+import { METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
 import {
   BALANCER_METRICS,
   HEALTH_METRICS,
@@ -25,7 +25,6 @@ export async function metricsPage(): Promise<string> {
     metrics: Object.entries<MetricDefinition>(section.metrics),
   }))
   const ofServices = (await Promise.all(SERVICES.map(serviceMetrics))).flat()
-  const deprecated = Array.from(DEPRECATED_METRIC_NAMES, ([name, former]) => [code(former), code(name)])
   return page('Metrics', [
     `Every metric that a broker exposes at \`/metrics\` when it is started with \`--http HOST:PORT\`. Names in parentheses are those of the
 corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for dashboards and alerts.`,
@@ -46,9 +45,6 @@ corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for d
     '## Iceberg tables',
     'Reported by [`ottla table sync --listen HOST:PORT`](../develop/tables.md#run-it-continuously).',
     metricTable(Object.entries(TABLE_METRICS)),
-    '## Deprecated names',
-    'These metrics are also exposed under their former names, with the same labels and values.',
-    table(['deprecated name', 'use instead'], deprecated),
   ])
 }
 

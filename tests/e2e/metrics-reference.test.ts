@@ -21,7 +21,6 @@ const ROWS = new Map(
     { type, labels },
   ]),
 )
-const DEPRECATED = new Map(Array.from(PAGE.matchAll(/^\| `(\w+)` \| `(\w+)` \|$/gm), ([, old, name]) => [old!, name!]))
 
 async function scrape(): Promise<string> {
   using directory = new TempDirectory('metrics')
@@ -58,24 +57,11 @@ describe('the metrics of a running broker', () => {
       assert.match(exposed, new RegExp(`^ottla_${feature}_`, 'm'))
     }
     for (const [, name, type, samples] of exposed.matchAll(/^# TYPE (\S+) (\w+)\n((?:[^#].*\n)*)/gm)) {
-      const row = ROWS.get(DEPRECATED.get(name!) ?? name!)
+      const row = ROWS.get(name!)
       assert.equal(row?.type, type, name!)
       for (const [, label] of samples!.matchAll(/[{,](\w+)="/g)) {
         assert.ok(label === 'le' || row!.labels!.includes(`\`${label}\``), `${name} has the label ${label}`)
       }
-    }
-  })
-
-  test('a renamed metric is also exposed under its deprecated name, with the same samples', () => {
-    const samplesOf = (name: string): string[] =>
-      Array.from(exposed.matchAll(new RegExp(`^${name}([ {].*)$`, 'gm')), ([, sample]) => sample!)
-    for (const old of [
-      'ottla_logins_total',
-      'ottla_cleaner_partitions_keeping_deletions',
-      'ottla_client_metrics_left_out_total',
-    ]) {
-      assert.notDeepEqual(samplesOf(old), [], old)
-      assert.deepEqual(samplesOf(old), samplesOf(DEPRECATED.get(old)!))
     }
   })
 })

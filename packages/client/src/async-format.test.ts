@@ -4,7 +4,6 @@ import { type Deferred, deferred } from '@ottla/base'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import type { AsyncFormat } from './formats.ts'
-import type { LateFormat, Sends } from './legacy/deprecated-types.ts'
 import { settled } from './testing/fake-broker.ts'
 import { transactionFixture } from './testing/transaction-fixture.ts'
 import { TypedTopic } from './typed-topic.ts'
@@ -115,21 +114,4 @@ test('asynchronous deserialization rejects only if the schema registry is unavai
   assert.equal((await tombstone).value, null)
   assert.match((await topic.decode(record('bad'))).error!.message, /offset 7 of "t-0": It is bad/)
   await assert.rejects(topic.decode(record('away')), SchemaRegistryError)
-})
-
-test('the deprecated names LateFormat, isLate and Sends still work', async () => {
-  const value: LateFormat<string> = {
-    isLate: true,
-    encode: (text, { headers }) => {
-      headers.push({ key: 'format', value: 'late' })
-      return text
-    },
-    decode: async (bytes) => bytes.toString(),
-  }
-  const topic = new TypedTopic('t', { value })
-  const encoded = topic.encode({ value: 'a' })
-  assert.ok(encoded instanceof Promise)
-  assert.deepEqual((await encoded).headers, [{ key: 'format', value: 'late' }])
-  const to: Sends = { send: async (name) => assert.fail(`Sent to ${name}`) }
-  await assert.rejects(topic.send(to, { value: 'a' }), /Sent to t/)
 })

@@ -6,7 +6,6 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { ClientEvent } from './client-events.ts'
 import { ProcessingTimeoutError } from './errors.ts'
 import { Kafka } from './kafka.ts'
-import type { ClientFacts } from './legacy/deprecated-types.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 
@@ -48,8 +47,7 @@ test('emits events for connections, retries and throttling, and updates the send
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
   throttle(50)
   await settled(time, producer.send('t', { value: 'c' }), 2000)
-  assert.deepEqual(types(), ['connected', 'connected', 'send-retried', 'send-repeated', 'throttled'])
-  assert.deepEqual(events[3] satisfies ClientFacts | undefined, { ...events[2], type: 'send-repeated' })
+  assert.deepEqual(types(), ['connected', 'connected', 'send-retried', 'throttled'])
   assert.match(events[2]!.message, /Retrying 2 records for "t-0": .*NOT_ENOUGH_REPLICAS/)
   broker.hangUp()
   await time.settle()
@@ -58,7 +56,7 @@ test('emits events for connections, retries and throttling, and updates the send
   const { recordsSent, recordsFailed, bytesSent, connectionCount, bufferedBytes, eventCounts } = client.metrics()
   assert.deepEqual([recordsSent, recordsFailed, connectionCount, bufferedBytes], [3, 0, 0, 0])
   assert.ok(bytesSent > 100)
-  assert.deepEqual([eventCounts['send-retried'], eventCounts['send-repeated']], [1, 1])
+  assert.equal(eventCounts['send-retried'], 1)
   await settled(time, kafka.close())
   assert.equal(events.at(-1), lost)
 })

@@ -57,14 +57,6 @@ export type ClientEventData =
       readonly recordCount: number
       readonly error: Error
     }
-  /** Deprecated: use `send-retried`. This event is emitted after each `send-retried` event, with the same fields. */
-  | {
-      readonly type: 'send-repeated'
-      readonly topic: string
-      readonly partition: number
-      readonly recordCount: number
-      readonly error: Error
-    }
   /** A consumer's position is out of range and was reset. Records may be skipped or redelivered. */
   | {
       readonly type: 'offset-reset'
@@ -159,7 +151,6 @@ export class ClientEvents {
     'connection-lost': 0,
     throttled: 0,
     'send-retried': 0,
-    'send-repeated': 0,
     'offset-reset': 0,
     assigned: 0,
     revoked: 0,
@@ -176,11 +167,6 @@ export class ClientEvents {
   constructor(clientId: string, listener: Listener | undefined) {
     this.#clientId = clientId
     this.#listener = listener ?? null
-  }
-
-  emit(data: ClientEventData): void {
-    this.#emit(data)
-    if (data.type === 'send-retried') this.#emit({ ...data, type: 'send-repeated' })
   }
 
   /** Emits a process warning, which an application sees even without a listener. */
@@ -206,7 +192,7 @@ export class ClientEvents {
     this.warnAtTimes(code, { key: group, nowMs, message: () => `Group "${group}": ${message()}` })
   }
 
-  #emit(data: ClientEventData): void {
+  emit(data: ClientEventData): void {
     this.#counts[data.type]++
     if (this.#listener === null && !CHANNEL.hasSubscribers) {
       if (NEVER_SILENT.includes(data.type)) process.emitWarning(messageOf(data), 'OttlaWarning')
@@ -269,8 +255,7 @@ function messageOf(data: ClientEventData): string {
       return data.error.message
     case 'throttled':
       return `${data.broker} throttled this client for ${data.throttleMs} ms: quota exceeded`
-    case 'send-retried':
-    case 'send-repeated': {
+    case 'send-retried': {
       const { recordCount, topic, partition, error } = data
       return `Retrying ${recordCount} records for "${topic}-${partition}": ${error.message}`
     }

@@ -15,7 +15,6 @@ export {
   type StandardSchema,
 } from './formats.ts'
 export type { KerberosOptions } from './kerberos.ts'
-export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
 export { checkOptions } from './option-names.ts'

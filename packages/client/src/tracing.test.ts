@@ -114,13 +114,13 @@ test('a client with tracing traces every kind of send once, and a relay only con
   const sends = [
     () => kafka.send('t', { key: 'shared', value: '' }),
     () => plain.sendBatch('t', [{ key: 'batch', value: '' }]),
-    () => tracing.send(plain, 't', { key: 'deprecated', value: '' }),
+    () => tracing.send(plain, 't', { key: 'job', value: '' }),
     () => relay.send('t', { key: 'untraced', value: '' }),
     () => relay.send('t', { key: 'relayed', value: '', headers: { traceparent: 'upstream' } }),
   ]
   for (const send of sends) await settled<unknown>(time, send())
   const seen = spans.map((span) => `${span['messaging.kafka.message.key']} ${span['parent']} ${span['ended']}`)
-  assert.deepEqual(seen, ['shared none true', 'batch span 1 true', 'deprecated span 2 true', 'relayed upstream true'])
+  assert.deepEqual(seen, ['shared none true', 'batch span 1 true', 'job span 2 true', 'relayed upstream true'])
   await settled(time, kafka.close())
 })
 

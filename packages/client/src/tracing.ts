@@ -68,7 +68,7 @@ const LINKS_MAX = 128
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
-  /** The records and handlers that already have a span, so that the deprecated methods do not add a second one. */
+  /** The records of `send` and the handlers of `process`, which must not get a second span. */
   readonly #traced = new WeakSet<object>()
   readonly #exempt = new WeakSet<object>()
   /**
@@ -83,8 +83,8 @@ export class Tracing<Context = unknown> {
   }
 
   /**
-   * Like `to.send(topic, record)`, but within a span whose trace context is added to the record's headers.
-   * @deprecated Pass `tracing` to `Kafka`.
+   * Like `to.send(topic, record)`, but within a span whose trace context is added to the record's headers. For a
+   * producer that only continues traces, as a queue's does. @internal
    */
   async send(to: { send: Send }, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
     return await this.#startSend({ topic, record, parent: this.#api.context.active() }, async (span, traced) => {

@@ -51,8 +51,6 @@ recognizeAcrossCopies({ DecodingError })
 /** A Format or an AsyncFormat. For an AsyncFormat, `Out` is a promise. */
 interface AnyFormat<In, Out> {
   readonly isAsync?: true
-  /** @deprecated Use `isAsync`. */
-  readonly isLate?: true
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   decode(bytes: Buffer, part: RecordPart): Out
 }
@@ -87,7 +85,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     this.name = name
     this.#key = key ?? (formats.text as unknown as Format<KIn, KOut>)
     this.#value = value
-    this.#isAsync = [this.#key, value].some(({ isAsync, isLate }) => isAsync === true || isLate === true)
+    this.#isAsync = [this.#key, value].some(({ isAsync }) => isAsync === true)
   }
 
   /**

@@ -442,8 +442,6 @@ export interface RecordsInFlight {
    * leader.
    */
   readonly archived: number
-  /** Deprecated: use `archived`. */
-  readonly givenUp: number
 }
 
 /**

@@ -95,9 +95,7 @@ export class Connection {
     })
   }
 
-  #logEvent({ type, level, message }: ClientEvent): void {
-    // This event is skipped because it is a deprecated alias of an event that is already logged.
-    if (type === 'send-repeated') return
+  #logEvent({ level, message }: ClientEvent): void {
     const { client, log } = this.#options
     if (LEVELS[level] > Number(client['logLevel'] ?? LEVELS.info)) return
     if (level === 'info') log.log(message)

@@ -13,7 +13,6 @@ export type {
   Backoff,
   ClientEvent,
   ClientEventData,
-  ClientFacts,
   ClientMetrics,
   CustomSaslOptions,
   EventName,
@@ -36,14 +35,12 @@ export {
   DecodingError,
   type Format,
   formats,
-  type LateFormat,
   type NewRecordPart,
   type NewTypedRecord,
   type OpenTelemetryApi,
   openClient,
   type RecordPart,
   type Sender,
-  type Sends,
   type StandardSchema,
   type TopicFormats,
   Tracing,
@@ -51,7 +48,7 @@ export {
   TypedTopic,
 } from '@ottla/client'
 export { AdminError } from '@ottla/client/admin/changes'
-export * from '@ottla/client/admin.ts'
+export * from '@ottla/client/admin/public'
 export { type ClientCredentialsOptions, clientCredentials } from '@ottla/client/client-credentials'
 export type {
   AssignorName,

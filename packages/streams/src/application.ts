@@ -11,7 +11,6 @@ import { asStep } from './dsl/plan-failures.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
 import { type Duration, positiveMs } from './duration.ts'
-import { idlenessOf } from './legacy/deprecated-options.ts'
 import type { TimeOptions } from './operators/operator.ts'
 import { Instance } from './runtime/instance.ts'
 import type { RunningStreams, StreamsMetrics, StreamsRunOptions, StreamsStartOptions } from './runtime/options.ts'
@@ -59,8 +58,6 @@ export interface StreamsAppOptions {
    * If that stream is not consumed, the record is processed in its own window, and counted as `future`.
    */
   readonly futureTolerance?: Duration | 'unlimited'
-  /** @deprecated Use `advanceByClockAndDropLateAfter` for a duration, and `partitionWait: 'forever'` for `'never'`. */
-  readonly idle?: Duration | 'never'
 }
 
 export interface InputOptions<K, V> {
@@ -79,13 +76,7 @@ export class StreamsApp {
   readonly #graph: Graph
 
   constructor(options: StreamsAppOptions) {
-    checkOptions('StreamsApp', options, [
-      'id',
-      'partitionWait',
-      'advanceByClockAndDropLateAfter',
-      'futureTolerance',
-      'idle',
-    ])
+    checkOptions('StreamsApp', options, ['id', 'partitionWait', 'advanceByClockAndDropLateAfter', 'futureTolerance'])
     this.#graph = new Graph(options.id, timeOptionsOf(options))
   }
 
@@ -178,7 +169,7 @@ export class StreamsApp {
 function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
   const { futureTolerance = FUTURE_TOLERANCE_MS } = options
   const futureMsMax = futureTolerance === 'unlimited' ? Infinity : positiveMs(futureTolerance, 'futureTolerance')
-  const names = (['partitionWait', 'advanceByClockAndDropLateAfter', 'idle'] as const).filter(
+  const names = (['partitionWait', 'advanceByClockAndDropLateAfter'] as const).filter(
     (one) => options[one] !== undefined,
   )
   if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
@@ -186,8 +177,7 @@ function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
 }
 
 function idlenessIn(options: StreamsAppOptions): Pick<TimeOptions, 'idleMs' | 'usesClock'> {
-  const { partitionWait = EMPTY_PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait, idle } = options
-  if (idle !== undefined) return idlenessOf(idle)
+  const { partitionWait = EMPTY_PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait } = options
   if (clockWait !== undefined)
     return { idleMs: positiveMs(clockWait, 'advanceByClockAndDropLateAfter'), usesClock: true }
   const idleMs = partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait')

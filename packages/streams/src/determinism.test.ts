@@ -15,7 +15,7 @@ const DISORDER_MS = 12
  * Topics whose name starts with "table" are compared by the last value of each key. Other topics are compared in full.
  */
 function application(random: Random): StreamsApp {
-  const app = new StreamsApp({ id: 'model', idle: 'never' })
+  const app = new StreamsApp({ id: 'model', partitionWait: 'forever' })
   const delay = async <V>(value: V): Promise<V> => {
     for (let turns = random.below(6); turns > 0; turns--) await null
     return value
@@ -139,7 +139,7 @@ test('restarts, slow tasks and slow handlers do not change results or cause late
  * reads a versioned table.
  */
 function liveApplication(): StreamsApp {
-  const app = new StreamsApp({ id: 'model', idle: '2s' })
+  const app = new StreamsApp({ id: 'model', advanceByClockAndDropLateAfter: '2s' })
   const [moved, right] = [app.stream(LEFT).keyBy((value) => value[0]!), app.stream(RIGHT)]
   const counts = moved
     .groupByKey()

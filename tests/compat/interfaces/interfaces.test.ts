@@ -58,7 +58,7 @@ const LISTED_PLANTS: readonly Plant[] = [
 // biome-ignore format: one row for each plant
 const TYPED_PLANTS: readonly Plant[] = [
   ['packages/ottla/src/index.ts', '  CorruptBatchError,\n', '', 'value CorruptBatchError of ottla: was removed'],
-  ['packages/ottla/src/index.ts', 'type Sends,', '', 'type Sends of ottla: was removed'],
+  ['packages/ottla/src/index.ts', 'type Sender,', '', 'type Sender of ottla: was removed'],
   ['packages/client/src/producer/producer-options.ts', 'readonly lingerMs?', 'readonly delayMs?', 'ProducerOptions.lingerMs: was removed'],
   ['packages/client/src/formats.ts', 'StandardSchema<In = unknown,', 'StandardSchema<In,', 'type StandardSchema of ottla: was removed'],
   ['packages/client/src/errors.ts', "= 'RequestTimeoutError'", "= 'Timeout'", 'RequestTimeoutError.name: can no longer be "RequestTimeoutError"'],

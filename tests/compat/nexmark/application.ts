@@ -24,7 +24,7 @@ function roleOf({ tasks: [task] }: StreamsMetrics): string {
 }
 
 function define([query, id, input]: Arguments): StreamsApp {
-  const app = new StreamsApp({ id, idle: 'never' })
+  const app = new StreamsApp({ id, partitionWait: 'forever' })
   if (query === 'state') {
     app
       .stream(new TypedTopic(input, { value: formats.text }))

@@ -110,7 +110,7 @@ async function runKafka(cases: readonly Case[]): Promise<string[][]> {
 
 /** Runs a test case with Ottla, and restarts the application halfway through the input. */
 async function runOttla({ operator, sizes, inputs }: Case): Promise<string[]> {
-  const app = new StreamsApp({ id: 'oracle', idle: 'never' })
+  const app = new StreamsApp({ id: 'oracle', partitionWait: 'forever' })
   operator.define(app, sizes).map(String).to(OUT)
   const driver = app.test()
   for (const [index, { topic, ...record }] of inputs.entries()) {

@@ -94,7 +94,7 @@ test('describing a share group shows which records are acquired, released and ar
   }
   await worker.commit()
   const [group] = JSON.parse((await fixture.run('group', 'describe', 'work', '--json')).text)
-  const counts = { locked: 4, waiting: 0, delayed: 0, archived: 1, givenUp: 1 }
+  const counts = { locked: 4, waiting: 0, delayed: 0, archived: 1 }
   assert.deepEqual(
     group.partitions.map(({ inFlight }: { inFlight: unknown }) => inFlight),
     [counts, counts],

@@ -4,7 +4,6 @@
  * Kafka metric if there is one.
  */
 import { family, head, type MetricDefinition, type Values } from '@ottla/base/metrics'
-import { deprecatedFamily } from '../legacy/metric-names.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -428,8 +427,7 @@ const DEFINITIONS: ReadonlyMap<string, MetricDefinition> = new Map(
 
 /** Formats a metric and its samples in the Prometheus text format. */
 export function metric(name: MetricName, values: Values): string {
-  const definition = DEFINITIONS.get(name)!
-  return family(name, definition, values) + deprecatedFamily(name, definition, values)
+  return family(name, DEFINITIONS.get(name)!, values)
 }
 
 /** Returns the HELP and TYPE lines of a metric whose samples the caller writes. */

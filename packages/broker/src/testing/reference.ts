@@ -1,5 +1,4 @@
 /** The tables from which `npm run reference` generates the reference pages. Product code cannot import this file. */
-export { DEPRECATED_METRIC_NAMES } from '../legacy/metric-names.ts'
 export { METRIC_SECTIONS } from '../metrics/definitions.ts'
 export { ADMIN_ROUTES } from '../metrics/server.ts'
 export { DEFAULTS } from '../start-options.ts'

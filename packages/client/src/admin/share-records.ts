@@ -21,8 +21,6 @@ export interface ShareRecords extends GroupPartition {
    * Records that were rejected or reached the delivery limit since the group started consuming from the current leader.
    */
   readonly archived: number
-  /** @deprecated Use `archived`. */
-  readonly givenUp: number
 }
 
 /**
@@ -50,6 +48,6 @@ export async function describeShareRecords(
     .flatMap(({ errorCode, partitions }) => {
       const failure = errorOf(`describe the records of share group "${groupId}"`, errorCode)
       if (failure !== null) throw failure
-      return partitions.map((row) => ({ ...row, givenUp: row.archived }))
+      return partitions
     })
 }

@@ -261,12 +261,12 @@ test('a full buffer blocks callers, and a send is rejected if too many callers a
   const value = Buffer.alloc(600)
   const sends = [1, 2, 3].map(() => producer.send('t', { value }))
   await time.settle()
-  assert.ok(producer.bufferedBytes >= 3 * 600 && !producer.hasCapacity && !producer.hasRoom)
+  assert.ok(producer.bufferedBytes >= 3 * 600 && !producer.hasCapacity)
   await assert.rejects(producer.send('t', { value }), OverloadError)
   script.intercept = (append) => append()
   await settled(time, Promise.all(sends), 60_000)
   assert.equal(logs[0]!.values.length, 4)
-  assert.deepEqual([producer.bufferedBytes, producer.hasCapacity, producer.hasRoom], [0, true, true])
+  assert.deepEqual([producer.bufferedBytes, producer.hasCapacity], [0, true])
 })
 
 test('records waiting for topic metadata count against the buffer limit until they fail', async () => {

@@ -136,11 +136,6 @@ export class Producer {
     return this.bufferedBytes < this.#options.bufferBytesMax
   }
 
-  /** @deprecated Use `hasCapacity`. */
-  get hasRoom(): boolean {
-    return this.hasCapacity
-  }
-
   /**
    * Sends a record, and resolves when it is acknowledged according to `acks`. The record and its bytes may be reused as
    * soon as the call returns. Rejects with ProtocolError, DeliveryTimeoutError, RecordTooLargeError, OverloadError,

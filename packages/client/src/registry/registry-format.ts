@@ -99,8 +99,6 @@ const LATEST_AGE_MS_MAX = 60_000
 
 export class RegistryFormat implements AsyncFormat<unknown> {
   readonly isAsync = true
-  /** Retained for applications that use the deprecated LateFormat. */
-  readonly isLate = true
   readonly #parts: RegistryFormatParts
   /** The writers, by topic and record part (key or value). */
   readonly #writers: LoadingCache<Writer>

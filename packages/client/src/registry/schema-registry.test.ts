@@ -9,7 +9,6 @@ import { blameOf } from '../blame.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { SchemaRegistryError } from '../errors.ts'
 import type { AsyncFormat } from '../formats.ts'
-import type { LateFormat } from '../legacy/deprecated-types.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { FakeRegistry } from '../testing/fake-registry.ts'
@@ -52,12 +51,6 @@ async function decoded<T>(topic: TypedTopic<T, Promise<T>>, record: ProducerReco
 }
 
 const orders = <T>(value: AsyncFormat<T>) => new TypedTopic('orders', { value })
-
-test('a registry format also satisfies the deprecated LateFormat type', () => {
-  const format = open().registry.avro<Order>(ORDER)
-  const deprecated: LateFormat<Order> = format
-  assert.deepEqual([format.isAsync, deprecated.isLate], [true, true])
-})
 
 test("a record uses Confluent's wire format, and its schema is registered once", async () => {
   const { registry, fake, newRegistry } = open()

@@ -8,7 +8,6 @@ import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Input, Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
-import type { LateFormat } from '../legacy/deprecated-types.ts'
 import { withNumbers } from '../nested-options.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
 import { checkNames } from '../unknown-options.ts'
@@ -155,7 +154,7 @@ export class SchemaRegistry {
    * writer's and the reader's record names must match only within a union. A time unit or decimal scale that differs
    * from the reader's is a decoding error.
    */
-  avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> & LateFormat<T> {
+  avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> {
     // A primitive type such as `string` must be quoted in JSON.
     const isPlain = typeof schema === 'string' && schema !== 'latest' && /^\w+$/.test(schema)
     return this.#format('AVRO', isPlain ? JSON.stringify(schema) : schema, options)
@@ -169,10 +168,7 @@ export class SchemaRegistry {
    * cannot hold is a decoding error. Patterns match in linear time, so backreferences are rejected. A `$ref` is never
    * fetched: name its target in `references`.
    */
-  json<T = unknown>(
-    schema: SchemaSource = 'latest',
-    options: Omit<AvroOptions, 'decimalPrefix'> = {},
-  ): AsyncFormat<T> & LateFormat<T> {
+  json<T = unknown>(schema: SchemaSource = 'latest', options: Omit<AvroOptions, 'decimalPrefix'> = {}): AsyncFormat<T> {
     return this.#format('JSON', schema, options)
   }
 
@@ -183,19 +179,16 @@ export class SchemaRegistry {
    * not in the schema. A value that the reader's schema would change, such as a large `int64` read as `int32`, is a
    * decoding error.
    */
-  protobuf<T = unknown>(
-    schema: string | number = 'latest',
-    options: ProtobufOptions = {},
-  ): AsyncFormat<T> & LateFormat<T> {
+  protobuf<T = unknown>(schema: string | number = 'latest', options: ProtobufOptions = {}): AsyncFormat<T> {
     return this.#format('PROTOBUF', schema, options)
   }
 
-  #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
+  #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> {
     checkNames(`SchemaRegistry.${type.toLowerCase()}`, options, FORMAT_NAMES[type])
     const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames, input } = options
     const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames, input }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
     const format = new RegistryFormat({ registry: this.#registry, type, schema: text, codec, options })
-    return format as AsyncFormat<unknown> as AsyncFormat<T> & LateFormat<T>
+    return format as AsyncFormat<unknown> as AsyncFormat<T>
   }
 }

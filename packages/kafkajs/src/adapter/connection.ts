@@ -192,7 +192,6 @@ export class Connection {
       this.#unreachable.add(event.broker)
       if (this.#unreachable.size >= this.#current.connections.brokers.size) this.onUnreachable?.(event.error)
     }
-    if (type === 'send-repeated') return
     this.logger[type === 'connection-failed' ? 'error' : level === 'info' ? 'debug' : level](message, { event: type })
   }
 

@@ -5,6 +5,7 @@
 import type { Random } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { RunningStreams, StreamsEvent, StreamsStartOptions } from '@ottla/streams'
+import { acceptingStaleState } from '@ottla/streams/testing/confirmation.ts'
 import { faultApplication } from '@ottla/streams/testing/fault-application.ts'
 import { MemoryStateDirectory } from '@ottla/streams/testing/memory-state-file.ts'
 import type { SimulatedCluster } from '../cluster.ts'
@@ -57,8 +58,6 @@ export class InstanceFleet {
       cacheBytesMax: trial.pick('small-cache', [1_000_000, 1_000]),
       replicationFactor: cluster.ids.length,
       topicConfigs: CHANGELOG_CONFIGS,
-      // The old version can take over again during the rollout. No output depends on this state.
-      acceptStaleState: ['ids'],
     }
     const length = trial.pick('instances', [2, 3, 1])
     this.#slots = Array.from({ length }, (_, slot) => this.#runSlot(trial.random(`slot ${slot}`)))
@@ -143,9 +142,13 @@ export class InstanceFleet {
       const opened = await client
       await using _ = opened
       instance.isSending = () => opened.metrics().bufferedBytes > 0
-      instance.running = await app.start({ ...this.#options, ...own })
-      if (this.#trial.has('queries')) void this.#query(instance, opened.ports.timers)
-      await instance.running.closed
+      // The old version can take over again during the rollout. No output depends on the state that it makes stale.
+      await acceptingStaleState(async (confirmed) => {
+        const isFirst = instance.running === null
+        instance.running = await app.start({ ...this.#options, ...own, ...confirmed })
+        if (isFirst && this.#trial.has('queries')) void this.#query(instance, opened.ports.timers)
+        await instance.running.closed
+      })
     }
     const ended = run().catch((error: unknown) => {
       if (!instance.isKilled && error !== signal.reason) this.anomalies.push(`instance failed: ${host}: ${error}`)
@@ -155,14 +158,15 @@ export class InstanceFleet {
   }
 
   /** Queries counts until the faults end. A count never decreases, so a lower result comes from stale state. */
-  async #query({ host, running, counts, stop }: Started, timers: Timers): Promise<void> {
+  async #query(instance: Started, timers: Timers): Promise<void> {
+    const { host, counts, stop } = instance
     const random = this.#trial.random(`queries of ${host}`)
     while (!this.#calm.signal.aborted && !stop.signal.aborted) {
       const user = `user-${random.below(3)}`
       const least = this.#highestCounts.get(user) ?? 0
       // A query may time out during the faults.
-      const count = await running!
-        .query(counts)
+      const count = await instance
+        .running!.query(counts)
         .get(user)
         .then(Number, () => null)
       if (count !== null) {

@@ -121,7 +121,7 @@ test('a downstream window does not treat final results as late, even if wall-clo
         .final()
         .map(windowText)
     },
-    { partitions: 2, idle: '1s' },
+    { partitions: 2, advanceByClockAndDropLateAfter: '1s' },
   )
   await fixture.driver.send(LEFT, [
     { key: 'a', value: 'x', partition: 0, timestampMs: 59_000 },

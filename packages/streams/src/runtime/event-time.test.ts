@@ -30,7 +30,7 @@ for (const { name, value, topic, options } of [
 ]) {
   test(`a partition that receives only ${name} does not keep windows open`, () =>
     RuntimeFixture.run(async (fixture) => {
-      const app = new StreamsApp({ id: 'app', idle: '2s' })
+      const app = new StreamsApp({ id: 'app', advanceByClockAndDropLateAfter: '2s' })
       const words = app.stream(topic as typeof WORDS, options as { time?: typeof timeOf })
       words.undecodable().forEach(() => {})
       words
@@ -74,7 +74,7 @@ test('the records of an idle partition are not late when their instance is stall
     const { time } = fixture.broker
     const handler = deferred<void>()
     const application = (wait: Promise<void> | null): StreamsApp => {
-      const app = new StreamsApp({ id: 'app', idle: '2s' })
+      const app = new StreamsApp({ id: 'app', advanceByClockAndDropLateAfter: '2s' })
       const words = app.stream(WORDS)
       words.filter((word) => word === 'stall').map(() => wait)
       words
@@ -119,7 +119,7 @@ for (const { name, isMerged, ageMs = 0 } of [
       const { time } = fixture.broker
       const other = new TypedTopic('other', { value: formats.text })
       await createTopics(fixture.client, [{ name: other.name, partitions: 2 }])
-      const app = new StreamsApp({ id: 'app', idle: '2s' })
+      const app = new StreamsApp({ id: 'app', advanceByClockAndDropLateAfter: '2s' })
       const words = app.stream(WORDS)
       const grouped = isMerged ? words.merge(app.stream(other)).groupByKey() : words.groupBy((_word, { key }) => key)
       grouped
@@ -153,7 +153,7 @@ test('the watermark of an idle input does not pass records blocked by an open tr
     const { time } = fixture.broker
     const other = new TypedTopic('other', { value: formats.text })
     await createTopics(fixture.client, [{ name: other.name, partitions: 2 }])
-    const app = new StreamsApp({ id: 'app', idle: '2s' })
+    const app = new StreamsApp({ id: 'app', advanceByClockAndDropLateAfter: '2s' })
     const lagging = { time: (_value: unknown, { timestampMs }: { timestampMs: number }) => timestampMs - 60_000 }
     app
       .stream(WORDS, lagging)
@@ -184,7 +184,7 @@ test('the watermark of an idle input does not pass records blocked by an open tr
 async function withSlowBacklog({ broker: { time }, client }: RuntimeFixture) {
   const other = new TypedTopic('other', { value: formats.text })
   await createTopics(client, [{ name: other.name, partitions: 2 }])
-  const app = new StreamsApp({ id: 'app', idle: '2s' })
+  const app = new StreamsApp({ id: 'app', advanceByClockAndDropLateAfter: '2s' })
   const slow = app.stream(other).forEach(async () => await time.sleep(50))
   app
     .stream(WORDS)

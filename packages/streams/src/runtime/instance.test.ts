@@ -310,7 +310,7 @@ test('rejects an invalid option before creating anything', () =>
     const start = (options: object) => counting().app.start({ ...fixture.options(), ...options })
     await assert.rejects(start({ standby: 1 }), /has no option "standby": did you mean "standbys"/)
     await assert.rejects(start({ commitIntervalMs: '1s' }), /commitIntervalMs must be a non-negative integer/)
-    await assert.rejects(start({ retiredState: 'totals' }), /retiredState must be an array/)
+    await assert.rejects(start({ confirmChange: ['totals'] }), /confirmChange must be a string/)
     await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
   }))
 

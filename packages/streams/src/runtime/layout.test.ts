@@ -11,6 +11,7 @@ import {
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { type Stream, StreamsApp, tumbling } from '../index.ts'
+import { confirmationIn } from '../testing/confirmation.ts'
 import { COUNTS, counting, openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 import { planReset } from './reset.ts'
 
@@ -20,6 +21,15 @@ const signal = new AbortController().signal
 async function run(fixture: RuntimeFixture, app = counting().app, options = {}): Promise<void> {
   await fixture.client.metadata.refresh()
   await app.run({ ...fixture.options(), until: 'end', ...options })
+}
+
+/** Returns the hash in the error with which the application is rejected. */
+async function hashOf(fixture: RuntimeFixture, app: StreamsApp, options = {}): Promise<string> {
+  return confirmationIn(await run(fixture, app, options).catch((error: unknown) => error)) ?? assert.fail('No hash')
+}
+
+async function runConfirmed(fixture: RuntimeFixture, app = counting().app): Promise<void> {
+  await run(fixture, app, { confirmChange: await hashOf(fixture, app) })
 }
 
 /** Runs the test after the application has counted one word. */
@@ -58,10 +68,10 @@ test('fails to start if stored state belongs to a different kind of operator', (
     })
   }))
 
-test('renamed state is rejected until the old name is retired, and is then reported as unused', () =>
+test('renamed state is rejected until it is confirmed, and is then reported as unused', () =>
   afterFirstRun(async (fixture) => {
     await assert.rejects(run(fixture, counting('sums').app), { message: /confirmChange: '\w{8}'/ })
-    await run(fixture, counting('sums').app, { retiredState: ['totals'] })
+    await runConfirmed(fixture, counting('sums').app)
     assert.deepEqual(
       fixture.events.flatMap((event) => (event.type === 'unused-topic' ? event.topic : [])),
       [CHANGELOG],
@@ -193,9 +203,9 @@ test('a topology that keeps an operator but no longer reads its repartition topi
     app.stream(WORDS).repartition('moved').groupBy(String).count('totals')
     await run(fixture, app)
     await assert.rejects(run(fixture), { code: 'incompatible-state', message: /no longer reads/ })
-    await assert.rejects(run(fixture, counting().app, { retiredState: ['moved'] }), /"app-totals-repartition"/)
-    await assert.rejects(run(fixture, counting().app, { retiredState: ['totals'] }), /"app-moved-repartition"/)
-    await run(fixture, counting().app, { retiredState: ['moved', 'totals'] })
+    for (const confirmChange of (await hashOf(fixture, counting().app)).split('-'))
+      await assert.rejects(run(fixture, counting().app, { confirmChange }), { code: 'incompatible-state' })
+    await runConfirmed(fixture, counting().app)
   }))
 
 test('a stream-table join that no longer reads its repartition topic is rejected, unless its sink is removed too', () =>
@@ -209,7 +219,7 @@ test('a stream-table join that no longer reads its repartition topic is rejected
     await createTopics(fixture.client, [{ name: 'rows', partitions: 2 }])
     await run(fixture, joining({ on: String }))
     await assert.rejects(run(fixture, joining({})), { code: 'incompatible-state', message: /"app-lookup-repartition"/ })
-    await run(fixture, joining({}), { retiredState: ['lookup'] })
+    await runConfirmed(fixture, joining({}))
     await run(fixture, joining({}))
     await run(fixture, joining({ on: String }))
     await run(fixture, joining(null))
@@ -234,7 +244,7 @@ test('state that was removed and is added again is rejected, until it is accepte
       })
     }
     await skip()
-    await run(fixture, counting().app, { acceptStaleState: ['totals'] })
+    await runConfirmed(fixture, counting().app)
     await run(fixture)
     await skip()
     await (await planReset(fixture.client, { applicationId: 'app', state: 'totals', signal })).execute()
@@ -259,8 +269,9 @@ test('a waiting instance does not take over with state that became stale during 
 
 test('a version that was never assigned tasks makes neither its own state nor other state stale', () =>
   RuntimeFixture.run(async (fixture) => {
-    const options = { ...fixture.options('third'), retiredState: ['totals'] }
     const old = [await counting().app.start(fixture.options()), await counting().app.start(fixture.options('second'))]
+    const third = fixture.options('third')
+    const options = { ...third, confirmChange: await hashOf(fixture, counting('sums').app, third) }
     await (await counting('sums').app.start(options)).close()
     for (const instance of old) await instance.close()
     await run(fixture)
@@ -286,7 +297,7 @@ test('removing an operator is rejected if its unprocessed records are for a sink
       code: 'incompatible-state',
       message: /"app-relay-repartition"/,
     })
-    await run(fixture, withoutState(), { retiredState: ['relay'] })
+    await runConfirmed(fixture, withoutState())
     await run(fixture, withoutState())
   }))
 
@@ -306,7 +317,7 @@ test('moving a sink across a repartition is rejected until it is confirmed once,
     )
     for (const name of [COUNTS.name, 'renamed'])
       await assert.rejects(run(fixture, moved(name)), { message: /before and after .* confirmChange: '/ })
-    await run(fixture, moved('renamed'), { retiredState: ['moved'] })
+    await runConfirmed(fixture, moved('renamed'))
     await run(fixture, moved('renamed'))
   }))
 
@@ -314,13 +325,14 @@ test('a rejection describes every risk that its hash confirms', () =>
   RuntimeFixture.run(async (fixture) => {
     const moved = (first: string, second: string) => passing((words) => words.repartition(first).repartition(second))
     await run(fixture, moved('a', 'b'))
-    for (const retiredState of [[], ['b']]) {
-      await assert.rejects(run(fixture, moved('c', 'd'), { retiredState }), {
+    const [, ofSecondStore] = (await hashOf(fixture, moved('c', 'd'))).split('-')
+    for (const confirmChange of [undefined, ofSecondStore]) {
+      await assert.rejects(run(fixture, moved('c', 'd'), { confirmChange }), {
         message:
           /store "a".* rename.* no longer reads the topic "app-a-repartition".* pause the producers.*: '\w{8}(-\w{8}){3}'$/,
       })
     }
-    await run(fixture, moved('c', 'd'), { retiredState: ['a', 'b'] })
+    await runConfirmed(fixture, moved('c', 'd'))
   }))
 
 test('the advice to drain a repartition covers the results of windows that are still open', () =>
@@ -346,7 +358,7 @@ test('the advice to drain a repartition covers the results of windows that are s
       message: /Windows and timers .* stop all .* until: 'end'.* are late/,
     })
     await run(fixture, moved('old'))
-    await run(fixture, moved('new'), { retiredState: ['old'] })
+    await runConfirmed(fixture, moved('new'))
     assert.deepEqual(await fixture.output(), ['a=1'])
   }))
 
@@ -386,7 +398,7 @@ test('a new repartition in front of existing state is rejected until it is confi
     const app = new StreamsApp({ id: 'app' })
     app.stream(WORDS).repartition('moved').groupByKey().count('totals').updates().map(String).to(COUNTS)
     await assert.rejects(run(fixture, app), { code: 'incompatible-state', message: /"totals" was partitioned by/ })
-    await run(fixture, app, { retiredState: ['totals'] })
+    await runConfirmed(fixture, app)
     await fixture.send(['a'])
     await run(fixture, app)
     assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])

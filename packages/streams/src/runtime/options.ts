@@ -44,13 +44,6 @@ export interface StreamsStartOptions {
    * Swapping two `forEach` handlers, or two sinks of one topic, across a repartition is not detected.
    */
   readonly confirmChange?: string
-  /**
-   * @deprecated Use `confirmChange`. Confirms all changes of the operators with these names, except that their state is
-   * stale.
-   */
-  readonly retiredState?: readonly string[]
-  /** @deprecated Use `confirmChange`. Confirms that the states with these names are reused even if they are stale. */
-  readonly acceptStaleState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number
   /** Additional configs for new internal topics, such as `min.insync.replicas`. A topic keeps those that it needs. */
@@ -196,8 +189,7 @@ const DEFAULTS = {
 }
 
 const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAULTS>[] = [
-  ...(['kafka', 'stateDirectory', 'onOutOfRange', 'replicationFactor', 'topicConfigs'] as const),
-  ...(['confirmChange', 'retiredState', 'acceptStaleState'] as const),
+  ...(['kafka', 'stateDirectory', 'onOutOfRange', 'replicationFactor', 'topicConfigs', 'confirmChange'] as const),
   ...(['producer', 'onEvent', 'signal', 'openStateFile', 'warn', 'until', 'showsProgress'] as const),
 ]
 
@@ -229,8 +221,6 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   if (typeof stateDirectory !== 'string' || stateDirectory === '') {
     throw new TypeError('The option stateDirectory must be the path of a directory')
   }
-  for (const name of ['retiredState', 'acceptStaleState'] as const)
-    if (!Array.isArray(settings[name] ?? [])) throw new TypeError(`The option ${name} must be an array of names`)
   if (typeof (settings.confirmChange ?? '') !== 'string')
     throw new TypeError('The option confirmChange must be a string')
   if (until !== 'end' && until !== 'caught-up')

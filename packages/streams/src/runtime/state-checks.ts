@@ -2,7 +2,6 @@
  * Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure.
  */
 import { createHash } from 'node:crypto'
-import { isConfirmedByName, type NamedConfirmations } from '../legacy/deprecated-options.ts'
 import {
   type RepartitionReader,
   type StateDescriptor,
@@ -25,7 +24,6 @@ interface Stored {
 
 /** A change that can lose data unless the user has taken a precaution. Its hash in `confirmChange` confirms it. */
 interface Risk {
-  readonly name: string
   readonly change: string
   readonly advice: string
   /** Distinguishes this change from an earlier one with the same description. */
@@ -36,7 +34,7 @@ interface Risk {
 /** The hash of a change has this many hexadecimal digits for each of its risks. */
 const HASH_DIGITS = 8
 
-interface Confirmations extends NamedConfirmations {
+interface Confirmations {
   readonly confirmChange?: string | undefined
 }
 
@@ -104,7 +102,7 @@ export function checkTakeover(
       .digest('hex')
       .slice(0, HASH_DIGITS)
   const confirmed = settings.confirmChange?.split('-') ?? []
-  const unconfirmed = risks.filter((risk) => !confirmed.includes(hashOf(risk)) && !isConfirmedByName(risk, settings))
+  const unconfirmed = risks.filter((risk) => !confirmed.includes(hashOf(risk)))
   if (unconfirmed.length === 0) return
   const groups = Map.groupBy(unconfirmed, ({ advice }) => advice)
   const texts = Array.from(groups, ([advice, group]) => [...group.map(({ change }) => change), advice].join('. '))
@@ -116,7 +114,7 @@ function changedKeyBytes({ applicationId }: Topology, rekeyed: readonly ChangedK
   const advice = `Keys could reach tasks that do not have their state. Restore the key format or its schema, or ${resetAdvice(applicationId)}`
   return rekeyed.map(({ name, topic, digest }) => {
     const change = `The key format of "${topic}" encodes the keys of the state store "${name}" differently than before`
-    return { name, change, advice, detail: digest }
+    return { change, advice, detail: digest }
   })
 }
 
@@ -127,7 +125,7 @@ function possibleRenames({ stores }: Topology, { catalog, topics }: Pick<Stored,
     if (entry.type !== 'state' || !topics.has(topic)) return []
     if (stores.some(({ changelogTopic }) => changelogTopic === topic)) return []
     const change = `The topology adds the empty state store "${added.name}", and no longer uses the existing state store "${entry.name}"`
-    return { name: entry.name, change, advice: 'If this is a rename, keep the old name' }
+    return { change, advice: 'If this is a rename, keep the old name' }
   })
 }
 
@@ -149,7 +147,6 @@ function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
     if (after === undefined ? canDiscard(entry.reader, topology) : !mayMove(entry.reader, after)) return []
     const change = after === undefined ? 'no longer reads' : 'has different operators before and after'
     return {
-      name: entry.reader.name,
       change: `The topology ${change} the topic "${topic}"`,
       advice,
       detail: [entry.reader, after],
@@ -166,7 +163,7 @@ function removedCalls({ stores }: Topology, catalog: Catalog): Risk[] {
     if (entry.type !== 'state' || entry.descriptor.kind !== UNORDERED_KIND || entry.status !== 'active') return []
     if (stores.some(({ changelogTopic }) => changelogTopic === topic)) return []
     const change = `The topology no longer has a handler with unordered: '${entry.name}'`
-    return { name: entry.name, change, advice, detail: [entry.id, entry.gapCount] }
+    return { change, advice, detail: [entry.id, entry.gapCount] }
   })
 }
 
@@ -206,7 +203,7 @@ function changedPartitionings({ applicationId, stores }: Topology, catalog: Cata
     const stored = entry?.type === 'state' ? entry.descriptor.partitioning : undefined
     if (stored === undefined || stored === descriptor.partitioning) return []
     const change = `The state store "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}`
-    return { name, change, advice }
+    return { change, advice }
   })
 }
 
@@ -225,14 +222,10 @@ function changedInputs({ applicationId, stores, storeInputs }: Topology, catalog
     return after.topics.flatMap((topic): Risk[] => {
       const isExtracted = after.extracted!.includes(topic)
       if (!before.topics.includes(topic))
-        return after.dropsLate
-          ? [{ name, change: `The state store "${name}" has the new input "${topic}"`, advice }]
-          : []
+        return after.dropsLate ? [{ change: `The state store "${name}" has the new input "${topic}"`, advice }] : []
       if (before.extracted!.includes(topic) === isExtracted) return []
       const source = isExtracted ? 'a time function' : 'the timestamps of its records'
-      return [
-        { name, change: `The state store "${name}" now takes the event time of "${topic}" from ${source}`, advice },
-      ]
+      return [{ change: `The state store "${name}" now takes the event time of "${topic}" from ${source}`, advice }]
     })
   })
 }
@@ -244,7 +237,7 @@ function staleStates({ applicationId, stores }: Topology, catalog: Catalog): Ris
     if (entry?.type !== 'state' || entry.status !== 'stale') return []
     const change = `The state store "${name}" is stale, because records were processed while it was not part of the topology`
     const advice = `Either ${resetAdvice(applicationId)}, or ${resetAdvice(applicationId, name)}`
-    return { name, change, advice, detail: [entry.id, entry.gapCount], isStale: true as const }
+    return { change, advice, detail: [entry.id, entry.gapCount], isStale: true as const }
   })
 }
 

@@ -38,7 +38,7 @@ export function isSameKeyFormat(first: KeyFormat, second: KeyFormat): boolean {
 }
 
 export function isAsyncKeyFormat({ format }: TopicKeyFormat): boolean {
-  return (format.isAsync ?? format.isLate) === true
+  return format.isAsync === true
 }
 
 export function partitionOfKey(

@@ -7,7 +7,7 @@ import { LEFT, OUT, pair, RIGHT, windowText } from '../testing/app-fixture.ts'
 import { END_RESEND_MS } from './packs.ts'
 
 function clusterOf(define: (app: StreamsApp) => Stream<string | null, string>): MemoryCluster {
-  const app = new StreamsApp({ id: 'test', idle: 'never' })
+  const app = new StreamsApp({ id: 'test', partitionWait: 'forever' })
   define(app).to(OUT)
   return new MemoryCluster(app.compile(), () => 1)
 }
@@ -170,7 +170,7 @@ test('end markers from an earlier bounded run do not end the next run prematurel
 })
 
 test('wall-clock time advances event time only up to the last fetch that found the input caught up', async () => {
-  const app = new StreamsApp({ id: 'test', idle: 1000 })
+  const app = new StreamsApp({ id: 'test', advanceByClockAndDropLateAfter: 1000 })
   counting(tumbling(10, { grace: 0 }))(app).to(OUT)
   const cluster = new MemoryCluster(app.compile(), () => 1)
   cluster.append('l', { key: 'a', value: 'x', timestampMs: 5 })
@@ -218,7 +218,7 @@ test('firing a far-future timer at the end of a bounded run does not fire the ne
 })
 
 test('during a backlog, the watermark of a merge passes an idle input, but only up to that input’s last fetch', async () => {
-  const app = new StreamsApp({ id: 'test', idle: 1000 })
+  const app = new StreamsApp({ id: 'test', advanceByClockAndDropLateAfter: 1000 })
   const merged = app.stream(LEFT).merge(app.stream(RIGHT))
   merged
     .groupByKey()
@@ -250,7 +250,7 @@ test('during a backlog, the watermark of a merge passes an idle input, but only 
 })
 
 test('the watermark of an idle input does not pass the records of a stalled fetch when event times lag behind timestamps', async () => {
-  const app = new StreamsApp({ id: 'test', idle: 1000 })
+  const app = new StreamsApp({ id: 'test', advanceByClockAndDropLateAfter: 1000 })
   const lagging = { time: (_value: unknown, { timestampMs }: { timestampMs: number }) => timestampMs - 60_000 }
   const merged = app.stream(LEFT, lagging).merge(app.stream(RIGHT, lagging))
   merged

@@ -35,10 +35,10 @@ export class AppFixture {
 
   constructor(
     define: (app: StreamsApp) => Stream<unknown, unknown>,
-    options: TestOptions & Pick<StreamsAppOptions, 'idle'> = {},
+    options: TestOptions & Pick<StreamsAppOptions, 'advanceByClockAndDropLateAfter'> = {},
   ) {
-    const { idle = '30s', ...test } = options
-    const app = new StreamsApp({ id: 'test', idle })
+    const { advanceByClockAndDropLateAfter = '30s', ...test } = options
+    const app = new StreamsApp({ id: 'test', advanceByClockAndDropLateAfter })
     define(app)
       .map((value, { key }) => `${key}=${value}`)
       .keyBy(() => null)

@@ -35,7 +35,7 @@ export type Output = Map<string, string[]>
  * the same.
  */
 export function faultApplication({ isExtended = false, wait = async () => {} } = {}) {
-  const app = new StreamsApp({ id: 'fault-test', idle: 'never' })
+  const app = new StreamsApp({ id: 'fault-test', partitionWait: 'forever' })
   const text = (name: string) => new TypedTopic(name, { value: formats.text })
   const payments = app.stream(new TypedTopic(INPUT, { value: formats.json<Payment>() }), { time: ({ atMs }) => atMs })
   payments.map((payment) => wait().then(() => String(payment.amount)), { concurrency: 8 }).to(text('copies'))

@@ -113,7 +113,9 @@ export class RandomApplication {
    * appended.
    */
   constructor(seed: number, idleMs?: number) {
-    this.app = new StreamsApp({ id: 'random', idle: idleMs ?? 'never' })
+    const time =
+      idleMs === undefined ? { partitionWait: 'forever' as const } : { advanceByClockAndDropLateAfter: idleMs }
+    this.app = new StreamsApp({ id: 'random', ...time })
     this.#disorderMs = idleMs === undefined ? DISORDER_MS : 0
     this.#random = seededRandom(`application ${seed}`)
     this.partitions = 1 + this.#random.below(3)
