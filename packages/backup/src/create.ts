@@ -13,7 +13,8 @@ import { describeCluster } from '@ottla/client/admin'
 import { isCompacted, type SourceTopic, takeCut } from './cut.ts'
 import type { BackupDirectory } from './directory.ts'
 import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
-import { type Backup, type GroupBackup, partitionsOf, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
+import { withinTopics } from './group-offsets.ts'
+import { type Backup, partitionsOf, SCHEMAS_TOPIC, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
 import { PartitionCopy } from './partition-copy.ts'
 import { isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
 import {
@@ -217,12 +218,16 @@ class TopicCopies implements Disposable {
       this.#topics.delete(name)
     }
     const previous = new Map(this.#options.previous?.topics.map((topic) => [topic.name, topic]))
+    const hasSchemas = current.has(SCHEMAS_TOPIC)
     const ranges: Range[] = []
     for (const topic of topics) {
       const entry = getOrInsert(this.#topics, topic.name, () => ({ topic, partitions: [] }))
       entry.topic = topic
       for (const [partition, bounds] of cut.get(topic.name)!.entries()) {
-        entry.partitions[partition] ??= await this.#newCopy(topic, partition, previous.get(topic.name))
+        entry.partitions[partition] ??= await this.#newCopy(topic, partition, {
+          before: previous.get(topic.name),
+          hasSchemas,
+        })
         const copy = entry.partitions[partition]
         const offset = copy.begin(bounds, { isCompacted: isCompacted(topic) })
         ranges.push({ copy, topicId: topic.topicId, offset, untilOffset: bounds.endOffset })
@@ -231,10 +236,14 @@ class TopicCopies implements Disposable {
     return ranges
   }
 
-  async #newCopy({ name: topic, topicId }: SourceTopic, partition: number, before: TopicBackup | undefined) {
+  async #newCopy(
+    { name: topic, topicId }: SourceTopic,
+    partition: number,
+    { before, hasSchemas }: { before: TopicBackup | undefined; hasSchemas: boolean },
+  ) {
     const { disk, incompletePath } = this.#directory
     const { previous, full, signal, onWarning } = this.#options
-    const options = { disk, path: incompletePath, topic, partition }
+    const options = { disk, path: incompletePath, topic, partition, hasSchemas }
     const stored = before?.topicId === topicId && full !== true ? before.partitions[partition] : undefined
     if (stored === undefined) return new PartitionCopy(options)
     const path = this.#directory.pathOf(previous!.id)
@@ -249,30 +258,6 @@ class TopicCopies implements Disposable {
     }
     return new PartitionCopy({ ...options, previous: { stored, path } })
   }
-}
-
-/**
- * Keeps the offsets of the backup's topics, and moves each into its partition's range. A consumer whose offset is out
- * of range would apply `auto.offset.reset`, which skips all records by default.
- */
-function withinTopics(
-  groups: readonly GroupBackup[],
-  topics: readonly TopicBackup[],
-  isReplaced: (topic: TopicBackup) => boolean,
-): GroupBackup[] {
-  const byName = new Map(topics.map((topic) => [topic.name, topic]))
-  const moved = groups.map((group) => ({
-    ...group,
-    offsets: group.offsets.flatMap((row) => {
-      const topic = byName.get(row.topic)
-      const stored = topic?.partitions[row.partition]
-      if (stored === undefined) return []
-      // An offset beyond the end belongs to records that the cluster has lost, so it says nothing about the others.
-      const isValid = !isReplaced(topic!) && row.offset <= stored.endOffset
-      return [{ ...row, offset: isValid ? Math.max(row.offset, stored.startOffset) : stored.startOffset }]
-    }),
-  }))
-  return moved.filter(({ offsets, settings }) => offsets.length > 0 || Object.keys(settings).length > 0)
 }
 
 function changesSince(

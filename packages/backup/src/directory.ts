@@ -13,7 +13,7 @@
  */
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
-import { type DirectoryLock, DiskError, type NodeDisk } from '@ottla/base/disk'
+import { type BlockingDisk, type DirectoryLock, DiskError, type NodeDisk } from '@ottla/base/disk'
 import {
   type Backup,
   bytesOf,
@@ -29,13 +29,15 @@ import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './
 const ID = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/
 const READER_PREFIX = '.reading-'
 
+export type BackupDisk = BlockingDisk & Pick<NodeDisk, 'link' | 'fileId' | 'makePrivate'>
+
 export class BackupDirectory {
-  readonly disk: NodeDisk
+  readonly disk: BackupDisk
   readonly path: string
   /** Where the next backup is written. */
   readonly incompletePath: string
 
-  constructor(disk: NodeDisk, path: string) {
+  constructor(disk: BackupDisk, path: string) {
     this.disk = disk
     this.path = path
     this.incompletePath = join(path, '.incomplete')

@@ -5,13 +5,19 @@
  *
  * BACKUP is a `Backup` as JSON, and CHECKSUM is the CRC-32 of that text. The file is valid if it equals the encoding of
  * its own content. It is written once, before its directory gets the name of a backup, so a crash cannot tear it.
+ *
+ * A partial backup has the format 2, so that a release that knows no partial backups cannot restore it as a whole one.
  */
 import { crc32 } from 'node:zlib'
+import { type OffsetRange, OffsetSet } from '@ottla/base'
 import type { ClientQuotas } from '@ottla/client/admin'
 import type { Acl } from '@ottla/protocol'
 import { fileName, LOG_SUFFIX } from '@ottla/storage'
 
 export type Settings = Readonly<Record<string, string>>
+
+/** A schema's id, or its GUID as 32 hexadecimal digits. */
+export type SchemaId = number | string
 
 /** A file of record batches, in Kafka's format. Each segment of a partition begins where the one before it ends. */
 export interface Segment {
@@ -23,6 +29,8 @@ export interface Segment {
   readonly modifiedMs: number
   /** The earliest of the batches' timestamps, or null if none has one. */
   readonly oldestMs: number | null
+  /** The schema ids in the keys, values and headers. Absent if they were not recorded: see `schemaIdsOf`. */
+  readonly schemaIds?: readonly SchemaId[] | undefined
 }
 
 export interface PartitionBackup {
@@ -33,6 +41,8 @@ export interface PartitionBackup {
   readonly lastBatch: { readonly lastOffset: number; readonly crc: number } | null
   /** The size of the partition when it was last copied from its start. */
   readonly fullCopyBytes: number
+  /** Why the cluster may have more records than these. It makes the backup partial. */
+  readonly damage?: string | undefined
 }
 
 export interface TopicDefinition {
@@ -54,6 +64,10 @@ export interface GroupOffset {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
+  /** A share group's finished records after `offset`, as an OffsetSet in base64. Absent if the source cannot tell. */
+  readonly finished?: string | undefined
+  /** Without `finished`: the number of a share group's unfinished records, if the source reports it. */
+  readonly lag?: number | undefined
 }
 
 export interface GroupBackup {
@@ -84,17 +98,20 @@ export interface Backup {
   readonly selection: Selection
   readonly topics: readonly TopicBackup[]
   readonly groups: readonly GroupBackup[]
+  /** Why groups may be missing. It makes the backup partial. */
+  readonly groupDamage?: readonly string[] | undefined
   readonly acls: readonly Acl[]
   readonly quotas: readonly Quota[]
 }
 
 export const MANIFEST_NAME = 'manifest.json'
 export const SCHEMAS_TOPIC = '_schemas'
-const FORMAT = 1
+const FORMATS = { whole: 1, partial: 2 }
 
 export function encodeManifest(backup: Backup): Buffer {
   const text = JSON.stringify(backup)
-  return Buffer.from(`{"format":${FORMAT},"crc32":${crc32(text)},"backup":${text}}\n`)
+  const format = damageOf(backup).length === 0 ? FORMATS.whole : FORMATS.partial
+  return Buffer.from(`{"format":${format},"crc32":${crc32(text)},"backup":${text}}\n`)
 }
 
 /** Throws an error whose message completes a sentence about the file. */
@@ -105,10 +122,46 @@ export function decodeManifest(bytes: Buffer): Backup {
   } catch {
     throw new Error('is damaged: it is not JSON')
   }
-  if (Number(parsed?.format) > FORMAT) throw new Error('is damaged, or was written by a later version of Ottla')
-  if (parsed?.backup === undefined || !encodeManifest(parsed.backup).equals(bytes))
+  if (Number(parsed?.format) > FORMATS.partial)
+    throw new Error('is damaged, or was written by a later version of Ottla')
+  if (parsed?.backup === undefined || !isEncodingOf(parsed.backup, bytes))
     throw new Error('is damaged: its checksum is wrong')
   return parsed.backup
+}
+
+function isEncodingOf(backup: Backup, bytes: Buffer): boolean {
+  try {
+    return encodeManifest(backup).equals(bytes)
+  } catch {
+    // The damage has changed the name or the type of a field.
+    return false
+  }
+}
+
+/** Returns a sentence for each part of the cluster that the backup could not read. A whole backup has none. */
+export function damageOf({ topics, groupDamage = [] }: Pick<Backup, 'topics' | 'groupDamage'>): string[] {
+  const partitions = partitionsOf(topics).filter(({ damage }) => damage !== undefined)
+  return [...partitions.map(({ name, damage }) => `${name}: ${damage}`), ...groupDamage]
+}
+
+/** Returns a share group's finished records after its offset, or null if the source could not tell. */
+export function finishedOf({ finished }: GroupOffset): OffsetRange[] | null {
+  return finished === undefined ? null : OffsetSet.decode(Buffer.from(finished, 'base64')).runs()
+}
+
+/** Returns the inverse of `finishedOf`. */
+export function encodeFinished(ranges: readonly OffsetRange[]): string {
+  const set = new OffsetSet()
+  set.add(ranges)
+  return set.encode().bytes.toString('base64')
+}
+
+/** Returns how many records a share group may have finished, without the backup knowing which. */
+export function repeatableCountOf(
+  { offset, finished, lag = 0 }: GroupOffset,
+  { endOffset }: Pick<PartitionBackup, 'endOffset'>,
+): number {
+  return finished === undefined ? Math.max(0, endOffset - offset - lag) : 0
 }
 
 /** The path of a segment within its backup. It is the same in a broker's log directory. */

@@ -6,7 +6,7 @@
  * checksum of a batch does not cover that field, and another cluster has its own epochs.
  */
 import { join } from 'node:path'
-import { DiskError, type NodeDisk } from '@ottla/base/disk'
+import { DiskError } from '@ottla/base/disk'
 import {
   assignOffset,
   batchBaseOffset,
@@ -17,7 +17,9 @@ import {
   batchRecordCount,
   buildEmptyBatch,
 } from '@ottla/protocol/records'
+import type { BackupDisk } from './directory.ts'
 import { type PartitionBackup, type Segment, segmentPath, sizeOf } from './manifest.ts'
+import { schemaIdsIn } from './schema-ids.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
 export interface OffsetBounds {
@@ -26,11 +28,13 @@ export interface OffsetBounds {
 }
 
 export interface PartitionCopyOptions {
-  readonly disk: NodeDisk
+  readonly disk: BackupDisk
   /** The directory of the new backup. */
   readonly path: string
   readonly topic: string
   readonly partition: number
+  /** Whether to record the schema ids, for which each batch is decompressed. */
+  readonly hasSchemas?: boolean
   /** The partition in the previous backup, whose files are intact, and the directory of that backup. */
   readonly previous?: { readonly stored: PartitionBackup; readonly path: string } | undefined
 }
@@ -209,7 +213,8 @@ export class PartitionCopy implements Disposable {
     // The log may start inside its first batch.
     this.#writer ??= this.#newWriter(Math.min(this.endOffset, baseOffset))
     const timestampMs = batchMaxTimestamp(batch, 0)
-    this.#writer.append(batch, { endOffset, oldestMs: timestampMs < 0 ? null : timestampMs })
+    const schemaIds = this.#options.hasSchemas === true ? schemaIdsIn(batch) : undefined
+    this.#writer.append(batch, { endOffset, oldestMs: timestampMs < 0 ? null : timestampMs, schemaIds })
     this.endOffset = endOffset
   }
 

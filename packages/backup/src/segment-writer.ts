@@ -2,8 +2,11 @@
 import { dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { Disk, DiskFile } from '@ottla/base/disk'
-import type { Segment } from './manifest.ts'
-import { chunksOf } from './verification.ts'
+import type { SchemaId, Segment } from './manifest.ts'
+import { chunksOf } from './segment-reader.ts'
+
+/** Binary keys and values can look like any number of ids, which would fill the manifest. */
+const SCHEMA_IDS_MAX = 100
 
 export class SegmentWriter implements Disposable {
   readonly baseOffset: number
@@ -13,6 +16,7 @@ export class SegmentWriter implements Disposable {
   #checksum = 0
   #endOffset = 0
   #oldestMs: number | null = null
+  #schemaIds: Set<SchemaId> | undefined = new Set()
 
   constructor(disk: Disk, path: string, baseOffset: number) {
     // An existing file may be a hard link into an earlier backup.
@@ -26,12 +30,17 @@ export class SegmentWriter implements Disposable {
     this.baseOffset = baseOffset
   }
 
-  append(bytes: Buffer, { endOffset, oldestMs }: Pick<Segment, 'endOffset' | 'oldestMs'>): void {
+  append(
+    bytes: Buffer,
+    { endOffset, oldestMs, schemaIds }: Pick<Segment, 'endOffset' | 'oldestMs' | 'schemaIds'>,
+  ): void {
     this.#file.write(bytes, this.bytes)
     this.bytes += bytes.length
     this.#checksum = crc32(bytes, this.#checksum)
     this.#endOffset = endOffset
     if (oldestMs !== null) this.#oldestMs = Math.min(oldestMs, this.#oldestMs ?? oldestMs)
+    for (const id of schemaIds ?? []) this.#schemaIds?.add(id)
+    if (schemaIds === undefined || Number(this.#schemaIds?.size) > SCHEMA_IDS_MAX) this.#schemaIds = undefined
   }
 
   /** Appends another segment. Rejects if that one is damaged, which the new checksum would otherwise conceal. */
@@ -56,6 +65,7 @@ export class SegmentWriter implements Disposable {
       crc32: this.#checksum,
       modifiedMs: this.#disk.stat(this.#file.path)!.modifiedMs,
       oldestMs: this.#oldestMs,
+      ...(this.#schemaIds && { schemaIds: [...this.#schemaIds] }),
     }
   }
 

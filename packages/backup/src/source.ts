@@ -23,7 +23,7 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import type { SourceTopic } from './cut.ts'
-import type { GroupBackup, Quota, Selection, Settings } from './manifest.ts'
+import type { GroupBackup, GroupOffset, Quota, Selection, Settings } from './manifest.ts'
 import { isWanted, listed } from './selection.ts'
 
 export interface SourceOptions extends Selection {
@@ -104,7 +104,7 @@ export async function readGroups(
     const coordinator = new Coordinator(client, groupId)
     const readOffsets = async () =>
       isShare
-        ? await listShareOffsets(coordinator, { signal })
+        ? await listShareOffsets(coordinator, { signal, withFinished: true })
         : await fetchOnce(coordinator, { partitions: null, identity: null, signal })
     const positions = types.has(groupId) ? await persistently(client, readOffsets, { signal }) : []
     const entries = await entriesOf(client, { type: 'group', name: groupId }, signal).catch(noneIfUnsupported)
@@ -112,15 +112,17 @@ export async function readGroups(
       groupId,
       isShare,
       settings: valuesOf(entries.filter(({ source }) => source === 'group')),
-      offsets: (positions ?? []).map(({ topic, partition, offset, metadata }) => ({
-        topic,
-        partition,
-        offset,
-        metadata,
-      })),
+      offsets: (positions ?? []).map(offsetOf),
     }
   }
   return await allOf(new Set([...types.keys(), ...configured]), read, signal)
+}
+
+function offsetOf(row: Omit<GroupOffset, 'finished'> & { readonly finished?: Buffer }): GroupOffset {
+  const { topic, partition, offset, metadata, finished, lag = -1 } = row
+  const position = { topic, partition, offset, metadata }
+  if (finished !== undefined) return { ...position, finished: finished.toString('base64') }
+  return lag < 0 ? position : { ...position, lag }
 }
 
 /** Lists the selected topics. A topic that a restore has not completed is left out, because it is only a part. */

@@ -1,28 +1,12 @@
 /** Checks the segment files of backups against their manifests. */
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { type Disk, DiskError } from '@ottla/base/disk'
+import { DiskError } from '@ottla/base/disk'
 import type { BackupDirectory } from './directory.ts'
 import { type Backup, partitionsOf, type Segment, segmentPath } from './manifest.ts'
+import { chunksOf } from './segment-reader.ts'
 
-const CHUNK_BYTES = 1024 * 1024
 const PROBLEMS_LISTED_MAX = 20
-
-/** Yields the content of a file. Each chunk is valid until the next one is requested. */
-export async function* chunksOf(disk: Disk, path: string): AsyncGenerator<Buffer> {
-  const file = disk.open(path, { readOnly: true })
-  try {
-    const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, file.size()))
-    for (let position = 0; ; ) {
-      const count = await file.read(buffer, position)
-      if (count === 0) return
-      position += count
-      yield buffer.subarray(0, count)
-    }
-  } finally {
-    file.close()
-  }
-}
 
 export interface VerifierOptions {
   readonly signal: AbortSignal

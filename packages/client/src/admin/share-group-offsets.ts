@@ -22,15 +22,20 @@ interface Outcome extends GroupPartition {
 interface ShareOffset extends CommittedOffset {
   /** The number of records that are not completed, or −1 if unknown. */
   readonly lag: number
+  /** With `withFinished`: the completed records after the start offset, as an encoded OffsetSet. Only Ottla reports it. */
+  readonly finished?: Buffer
 }
 
 /** Returns null if there is no share group with this id, or if the broker does not support share groups. */
-export async function listShareOffsets(coordinator: Coordinator, options: AdminOptions): Promise<ShareOffset[] | null> {
+export async function listShareOffsets(
+  coordinator: Coordinator,
+  { withFinished = false, ...options }: AdminOptions & { readonly withFinished?: boolean },
+): Promise<ShareOffset[] | null> {
   const groupId = coordinator.key
   try {
     const { groups } = await coordinator.request({
       api: DescribeShareGroupOffsets,
-      request: { groups: [{ groupId, topics: null }] },
+      request: { groups: [{ groupId, topics: null }], withFinished },
       codes: ({ groups }) => groups.map(({ errorCode }) => errorCode),
       ...groupBounds(options),
     })
@@ -41,8 +46,8 @@ export async function listShareOffsets(coordinator: Coordinator, options: AdminO
     return topics.flatMap(({ topicName: topic, partitions }) =>
       partitions
         .filter(({ startOffset }) => startOffset >= 0)
-        .map(({ partitionIndex: partition, startOffset: offset, leaderEpoch, lag }) => {
-          return { topic, partition, offset, leaderEpoch, metadata: '', lag }
+        .map(({ partitionIndex: partition, startOffset: offset, leaderEpoch, lag, finished }) => {
+          return { topic, partition, offset, leaderEpoch, metadata: '', lag, ...(finished && { finished }) }
         }),
     )
   } catch (error) {

@@ -1,6 +1,6 @@
 /** DescribeShareGroupOffsets (90). Reads the start offsets of share groups. */
 import { api } from '../codec.ts'
-import { array, int16, int32, int64, string, uuid } from '../types.ts'
+import { array, bool, bytes, int16, int32, int64, string, uuid } from '../types.ts'
 
 export const DescribeShareGroupOffsets = api(90, 'DescribeShareGroupOffsets', {
   versions: [0, 1], flexible: 0, listeners: ['broker'],
@@ -10,6 +10,8 @@ export const DescribeShareGroupOffsets = api(90, 'DescribeShareGroupOffsets', {
       groupId: string,
       topics:  array({ topicName: string, partitions: array(int32) }).nullable(),
     }),
+    /** An Ottla extension: asks for `finished`. */
+    withFinished: bool.tag(10_000, 0).default(false).ignorable(),
   },
   response: {
     throttleTimeMs: int32.default(0),
@@ -25,6 +27,8 @@ export const DescribeShareGroupOffsets = api(90, 'DescribeShareGroupOffsets', {
           lag:            int64.since(1).default(-1).ignorable(),
           errorCode:      int16,
           errorMessage:   string.nullable().default(null),
+          /** The acknowledged and archived offsets after the start offset, as an encoded OffsetSet. */
+          finished:       bytes.nullable().tag(10_000, 0).default(null).ignorable(),
         }),
       }),
       errorCode:    int16,

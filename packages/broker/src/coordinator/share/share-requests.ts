@@ -14,7 +14,7 @@ import {
   type SharePartitionId,
   type SharePartitionState,
 } from './share-partition-state.ts'
-import { batchesWithPacked, plainBatches } from './stored-records.ts'
+import { batchesWithPacked, packedWith, plainBatches } from './stored-records.ts'
 
 /** The placeholder state that is returned when a read fails. */
 const NOT_READ: SharePartitionState = { ...NO_STATE, startOffset: 0 }
@@ -79,11 +79,12 @@ export function deleteStates(
 }
 
 export function summarizeStates(coordinator: ShareCoordinator, request: RequestOf<typeof ReadShareGroupStateSummary>) {
-  return eachPartition(request, summaryFields(NOT_READ), async (id) =>
+  return eachPartition(request, summaryFields(NOT_READ), async (id, { withFinished }) =>
     summaryFields(
       await coordinator.submit<SharePartitionState>(coordinatorKey(id), (machine, ticket) =>
         machine.summary(id, ticket),
       ),
+      withFinished,
     ),
   )
 }
@@ -95,8 +96,10 @@ function readFields(state: SharePartitionState) {
   return { stateEpoch, startOffset, writerEpoch, dueIndex, finished, stateBatches: plain ?? batchesWithPacked(state) }
 }
 
-function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }: SharePartitionState) {
-  return { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }
+function summaryFields(state: SharePartitionState, withFinished = false) {
+  const { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount } = state
+  const finished = withFinished ? packedWith(state.finished, state.batches).encode().bytes : null
+  return { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount, finished }
 }
 
 /**

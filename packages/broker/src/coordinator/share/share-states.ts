@@ -62,6 +62,12 @@ type LocalHandler<A extends AnyApi, Fields> = (
   request: RequestOf<A>,
 ) => Promise<StatesResponse<Fields>>
 
+interface StateSummary
+  extends Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'> {
+  /** The encoded set of the finished offsets, if it was requested, and the coordinator's version reports it. */
+  readonly finished: Buffer | null
+}
+
 /** Operations that are batched into one request. */
 interface RequestBatch {
   readonly topics: Map<string, Map<number, object>>
@@ -120,10 +126,9 @@ export class ShareStates implements Disposable {
   /**
    * Reads the state summary without side effects. The start offset and the delivery complete count are -1 if unknown.
    */
-  summary(
-    id: SharePartitionId,
-  ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'>> {
-    return this.#request({ api: ReadShareGroupStateSummary, handle: summarizeStates }, id, { leaderEpoch: -1 })
+  summary(id: SharePartitionId, { withFinished = false } = {}): Promise<StateSummary> {
+    const route = { api: ReadShareGroupStateSummary, handle: summarizeStates }
+    return this.#request(route, id, { leaderEpoch: -1, withFinished })
   }
 
   /** Aborts the requests that are waiting for a coordinator. */

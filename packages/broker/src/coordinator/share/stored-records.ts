@@ -57,7 +57,7 @@ export function withSlice(
 }
 
 /** Returns a copy of the offset set with the acknowledged and archived offsets of these sorted batches added. */
-function packedWith(set: OffsetSet, batches: readonly StateBatch[]): OffsetSet {
+export function packedWith(set: OffsetSet, batches: readonly StateBatch[]): OffsetSet {
   const packed = set.clone()
   packed.add(batches.filter(isFinal).map(({ firstOffset, lastOffset }) => ({ first: firstOffset, last: lastOffset })))
   return packed

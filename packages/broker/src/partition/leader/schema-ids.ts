@@ -57,7 +57,7 @@ export function findSchemaIds(cursor: RecordCursor, rules: SchemaRules): SchemaU
   for (let batchIndex = 0; cursor.next(); batchIndex++) {
     for (const part of PARTS) {
       if (rules[part] === null || (part === 'key' ? cursor.keyLength : cursor.valueLength) < 0) continue
-      const id = idOf(cursor, part)
+      const id = schemaIdOf(cursor, part)
       if (id === null) {
         const message = `The ${part} has no schema id, which confluent.${part}.schema.validation requires. Use a schema registry serializer`
         return { batchIndex, message }
@@ -71,7 +71,7 @@ export function findSchemaIds(cursor: RecordCursor, rules: SchemaRules): SchemaU
   return uses
 }
 
-function idOf(cursor: RecordCursor, part: RecordPart): number | string | null {
+export function schemaIdOf(cursor: RecordCursor, part: RecordPart): number | string | null {
   const header = cursor.headerCount === 0 ? null : cursor.headers().findLast(({ key }) => key === `__${part}_schema_id`)
   if (header?.value != null) return readId(header.value, 0, header.value.length)
   if (part === 'key') return readId(cursor.buffer, cursor.keyAt, cursor.keyLength)

@@ -1,0 +1,46 @@
+/** Two brokers in fake time, and a directory of backups on a simulated disk, for timeouts and power failures. */
+import type { TestContext } from 'node:test'
+import { type Random, seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { type CreateOptions, createBackup } from '../create.ts'
+import { BackupDirectory, type BackupDisk } from '../directory.ts'
+
+export class SimulatedDisk extends MemoryDisk implements BackupDisk {
+  constructor(random: Random = seededRandom(1)) {
+    super({ random })
+  }
+
+  /** As with a hard link, the content is durable at once, and the name only when its directory has been fsynced. */
+  link(from: string, to: string): void {
+    const content = this.readFile(from)
+    const file = this.open(to, { create: true })
+    file.write(content, 0)
+    file.syncNow()
+    file.close()
+  }
+
+  fileId(): null {
+    return null
+  }
+
+  makePrivate(): void {}
+}
+
+export type SimulatedBackups = ReturnType<typeof backupsOf>
+
+/** Returns the body of a test. */
+export function withBackups(scenario: (site: SimulatedBackups) => Promise<void>): (t: TestContext) => Promise<void> {
+  return onTwoBrokers((cluster) => scenario(backupsOf(cluster)))
+}
+
+function backupsOf(cluster: TwoBrokers) {
+  const disk = new SimulatedDisk()
+  const directory = new BackupDirectory(disk, '/backups')
+  const { signal } = new AbortController()
+  const warnings: string[] = []
+  const onWarning = (message: string) => void warnings.push(message)
+  const create = (options: Partial<CreateOptions> = {}) =>
+    createBackup(cluster.client, directory, { signal, onWarning, ...options })
+  return { ...cluster, disk, directory, signal, warnings, create }
+}
