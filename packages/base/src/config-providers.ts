@@ -9,10 +9,11 @@
 import { isAbsolute, normalize, sep } from 'node:path'
 import { JavaPatternError, javaPattern } from './java-pattern.ts'
 import { parseProperties } from './properties.ts'
+import { decodeProperties, decodeText } from './text-file-decoding.ts'
 
 export interface ProviderSources {
   /** Reads a file. Throws a descriptive error if the file cannot be read. */
-  readonly readFile: (path: string) => string
+  readonly readFile: (path: string) => Buffer
   readonly environment: { readonly [name: string]: string | undefined }
 }
 
@@ -91,11 +92,15 @@ function providerOf(
   const allowed = (path: string): string => allowedPath(path, listOf(setting('param.allowed.paths') ?? ''))
   switch (className?.slice(className.lastIndexOf('.') + 1)) {
     case 'FileConfigProvider':
-      return (path, key) => parseProperties(readFile(allowed(path))).findLast((one) => one.key === key)?.value ?? null
+      return (path, key) => {
+        const entries = parseProperties(decodeProperties(readFile(allowed(path)), path))
+        return entries.findLast((one) => one.key === key)?.value ?? null
+      }
     case 'DirectoryConfigProvider':
       return (path, key) => {
         if (key.includes('/') || key.includes(sep)) throw new Error('the file name must not contain a directory')
-        return readFile(`${allowed(path)}/${key}`).replace(/\r?\n$/, '')
+        const file = `${allowed(path)}/${key}`
+        return decodeText(readFile(file), file).replace(/\r?\n$/, '')
       }
     case 'EnvVarConfigProvider': {
       const pattern = allowedNames(setting('param.allowlist.pattern') ?? '.*', `${PROVIDERS}.${name}`)

@@ -47,7 +47,14 @@ export { renewedIfEmpty } from './renewed-if-empty.ts'
 export { parseRequiredClaims, REQUIRED_CLAIMS_SYNTAX, type RequiredClaims, unmetClaim } from './required-claims.ts'
 export { SampledLimit, type SharedLimit } from './sampled-limit.ts'
 export { Semaphore } from './semaphore.ts'
-export { decodeText, markedEncoding, textEncoding, withLineFeeds } from './text-file-decoding.ts'
+export {
+  decodeAscii,
+  decodeProperties,
+  decodeText,
+  markedEncoding,
+  TextDecodingError,
+  withLineFeeds,
+} from './text-file-decoding.ts'
 export { asError, errorMessageOf } from './thrown.ts'
 export { truncatedText } from './truncated-text.ts'
 export { VERSION } from './version.ts'

@@ -28,6 +28,7 @@ const CODES: Readonly<Record<string, number>> = {
   SetupInputError: EXIT_USAGE,
   AddressError: EXIT_USAGE,
   TlsSettingsError: EXIT_USAGE,
+  TextDecodingError: EXIT_USAGE,
   ServiceError: EXIT_USAGE,
   INVALID_REGULAR_EXPRESSION: EXIT_USAGE,
   BrokersUnreachableError: EXIT_UNREACHABLE,

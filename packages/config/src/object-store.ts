@@ -3,7 +3,7 @@
  * is loaded only for its stores.
  */
 
-import { decodeText, MissingModuleError } from '@ottla/base'
+import { decodeAscii, MissingModuleError } from '@ottla/base'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { ObjectEnvironmentError, type ObjectStore } from '@ottla/base/objects'
@@ -79,7 +79,7 @@ async function open(location: ObjectStoreLocation, options: OpenOptions): Promis
 function caCertificatesIn(path: string): string {
   try {
     // Strip any byte order mark, which prevents OpenSSL from finding a certificate.
-    const { text } = decodeText(new NodeDisk().readFile(path))
+    const text = decodeAscii(new NodeDisk().readFile(path))
     const problem = secureContextProblem({
       identity: null,
       trusted: text,

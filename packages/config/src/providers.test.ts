@@ -14,7 +14,7 @@ const FILES: Readonly<Record<string, string>> = {
   '/secrets/token': 'from-a-file\n',
 }
 const SOURCES = {
-  readFile: (path: string): string => FILES[path] ?? assert.fail(`There is no ${path}`),
+  readFile: (path: string): Buffer => Buffer.from(FILES[path] ?? assert.fail(`There is no ${path}`)),
   environment: { TOKEN: 'from-the-environment', HOME: '/root' },
 }
 

@@ -95,6 +95,8 @@ function parseObject(line: Buffer, lineNumber: number): JsonObject {
   try {
     parsed = JSON.parse(line.toString('utf8'))
   } catch (error) {
+    if (line.includes(0))
+      throw new InputError(lineNumber, 'it has a zero byte; specify its encoding, for example --encoding utf-16le')
     const cause = error instanceof Error ? error.message : error
     throw new InputError(lineNumber, `it is not a JSON object (${cause}); each line must contain a whole object`)
   }

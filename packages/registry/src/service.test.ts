@@ -239,6 +239,18 @@ test('metadata and rules are stored, inherited and merged with the config', asyn
   await registry.fails(42210, 'POST /subjects/s/versions', { ...V1, ruleSet: { domainRules: [{}] } })
 })
 
+test('a schema in GBK is rejected with its cause, and is not registered', async () => {
+  await using registry = await RegistryFixture.start()
+  const schema = '{"type":"record","name":"A","fields":[{"name":"city","type":"string","default":"\xb1\xb1\xbe\xa9"}]}'
+  const message = await registry.fails(
+    400,
+    'POST /subjects/a/versions',
+    Buffer.from(JSON.stringify({ schema }), 'latin1'),
+  )
+  assert.equal(message, 'Cannot read the body: line 1 is not UTF-8 text. Convert it to UTF-8')
+  assert.deepEqual(await registry.ok('GET /subjects'), [])
+})
+
 test('reports the location of the error in an invalid request, and accepts a request body in UTF-16', async () => {
   await using registry = await RegistryFixture.start()
   const post = 'POST /subjects/s/versions'

@@ -16,7 +16,7 @@ export function withImageEnvironment(options: StartOptions, environment: NodeJS.
     foreignSettings,
     hostName: os.hostname(),
     exists: (path) => disk.exists(path),
-    readText: (path) => decodeText(disk.readFile(path)).text,
+    readText: (path) => decodeText(disk.readFile(path), path),
   })
   for (const warning of found.warnings)
     logger.warn(`Check the container's variables: ${warning}`, { event: 'config.image-variable-unused' })

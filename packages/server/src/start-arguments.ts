@@ -4,7 +4,8 @@
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: A program handles its arguments, signals and exit code.
 
-import { decodeText, nearest, util, withLineFeeds } from '@ottla/base'
+import { isUtf8 } from 'node:buffer'
+import { decodeProperties, decodeText, markedEncoding, nearest, util, withLineFeeds } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { type Logger, type LogLevel, NodeLogger } from '@ottla/base/logging'
 import { DiskWatchdog, schedulerStats } from '@ottla/base/process'
@@ -157,10 +158,7 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
     foreignSettings,
     ports: { logger, schedulerStats, diskWatchdog: new DiskWatchdog(logSettings(values)) },
   }
-  const users = [
-    process.env['OTTLA_ADD_SCRAM'] ?? '',
-    ...(values['add-scram'] ?? []).map((name) => usersIn(name, logger)),
-  ]
+  const users = [process.env['OTTLA_ADD_SCRAM'] ?? '', ...(values['add-scram'] ?? []).map(usersIn)]
   options.addScram = users.flatMap((text) => withLineFeeds(text).split(/\r?\n/)).filter((line) => line.trim() !== '')
   if (values.memory === true) {
     if (values.data !== undefined) throw new UsageError('Cannot use --memory together with --data: remove one of them')
@@ -215,7 +213,7 @@ export async function withNamedValues(options: StartOptions): Promise<StartOptio
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
   const { withProvidedValues } = await import('@ottla/config/providers')
-  const readFile = (path: string): string => decodeText(new NodeDisk().readFile(path)).text
+  const readFile = (path: string): Buffer => new NodeDisk().readFile(path)
   return withProvidedValues(options, { readFile, environment: process.env })
 }
 
@@ -263,13 +261,19 @@ export function environmentSettings(
 }
 
 function readConfigFile(name: string, logger: NodeLogger): string {
-  try {
-    const { text, encoding } = decodeText(new NodeDisk().readFile(name))
-    if (encoding === 'windows-1252')
+  return readArgumentFile(name, (bytes) => {
+    const text = decodeProperties(bytes, name)
+    if (markedEncoding(bytes) === null && !isUtf8(bytes))
       logger.info(`"${name}" is not valid UTF-8; reading it as Latin-1, as Java does`, {
         event: 'config.read-as-latin1',
       })
     return text
+  })
+}
+
+function readArgumentFile(name: string, decode: (bytes: Buffer, name: string) => string): string {
+  try {
+    return decode(new NodeDisk().readFile(name), name)
   } catch (error) {
     throw new UsageError((error as Error).message)
   }
@@ -279,8 +283,8 @@ function readConfigFile(name: string, logger: NodeLogger): string {
  * Reads SCRAM users from a file. Inline credentials, which Kafka's tool accepts, are rejected because other users of
  * this machine can see command-line arguments.
  */
-function usersIn(name: string, logger: NodeLogger): string {
-  if (!/^SCRAM[^=]*=/.test(name)) return readConfigFile(name, logger)
+function usersIn(name: string): string {
+  if (!/^SCRAM[^=]*=/.test(name)) return readArgumentFile(name, decodeText)
   const instead = 'put this text in a file and pass the file name, or set the variable OTTLA_ADD_SCRAM'
   throw new UsageError(
     `Cannot use --add-scram with a password, as other users of this machine could see it: ${instead}`,

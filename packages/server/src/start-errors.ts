@@ -1,4 +1,5 @@
 /** Explains why a broker could not start or continue, and chooses the exit code of its process. */
+import { TextDecodingError } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { NetworkError } from '@ottla/base/network'
 import { DuplicateBrokerError, LogDirectoryError, UnregisteredBrokerError } from '@ottla/broker/start-errors'
@@ -13,6 +14,7 @@ export interface Explanation {
 
 /** Errors that an operator can fix. Their message is shown without the stack trace. */
 const EXPECTED = [
+  TextDecodingError,
   ...[ConfigError, LogDirectoryError, NetworkError, DiskError, StoreUnavailable, StoreBroken],
   ...[DocumentError, UnsupportedFeatureError, DuplicateBrokerError, UnregisteredBrokerError],
 ]

@@ -3,7 +3,7 @@
  * has authorized the caller, with its own limit. Disposing of the body releases its memory.
  */
 import { gunzipSync } from 'node:zlib'
-import { allocateOffHeap, decodeText, freeBuffer, jsonShape, textEncoding } from '@ottla/base'
+import { allocateOffHeap, decodeAscii, decodeText, freeBuffer, jsonShape, markedEncoding } from '@ottla/base'
 import { HttpError } from './http-error.ts'
 import type { RequestShare } from './request-memory.ts'
 import type { ServiceRequest } from './service-config.ts'
@@ -50,7 +50,7 @@ export class RequestBody implements Disposable {
   }
 
   /**
-   * Reads the body as JSON, in any Unicode encoding. Resolves with undefined if it is empty. Rejects as `bytes` does,
+   * Reads the body as JSON, in UTF-8 or as its byte order mark says. Resolves with undefined if it is empty. Rejects as `bytes` does,
    * or with status 400.
    */
   async json(limit: BodyLimit): Promise<unknown> {
@@ -59,9 +59,10 @@ export class RequestBody implements Disposable {
     const tooComplex = (reason: string): Error => new HttpError(413, `The body ${reason}`)
     await this.reserve(jsonCost(bytes, { valuesMax: JSON_VALUES_MAX, tooComplex }))
     try {
-      return JSON.parse(decodeText(bytes).text)
+      return JSON.parse(decodeText(bytes, 'the body'))
     } catch (error) {
-      throw new HttpError(400, `The body is not JSON: ${(error as Error).message}`)
+      const { message } = error as Error
+      throw new HttpError(400, error instanceof SyntaxError ? `The body is not JSON: ${message}` : message)
     }
   }
 
@@ -114,8 +115,8 @@ export function jsonCost(
   bytes: Uint8Array,
   { valuesMax, tooComplex }: { readonly valuesMax: number; readonly tooComplex: (reason: string) => Error },
 ): number {
-  const isWide = textEncoding(bytes)?.startsWith('utf-16') === true
-  const { depth, values } = jsonShape(isWide ? Buffer.from(decodeText(bytes).text) : bytes)
+  const isWide = markedEncoding(bytes)?.startsWith('utf-16') === true
+  const { depth, values } = jsonShape(isWide ? Buffer.from(decodeAscii(bytes)) : bytes)
   if (depth > JSON_DEPTH_MAX) throw tooComplex(`is nested more than ${JSON_DEPTH_MAX} levels deep`)
   if (values > valuesMax) throw tooComplex(`has more than ${valuesMax} JSON values`)
   // The text and its strings may each take two bytes for a character.

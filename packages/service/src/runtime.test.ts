@@ -185,7 +185,7 @@ test('rejects JSON that is too deep or too wide before it is parsed, in UTF-8 an
   await using service = await open(reader)
   for (const encoding of ['utf8', 'utf16le'] as const) {
     const statusOf = async (text: string) =>
-      (await service.fetchFrom('/json', post(Buffer.from(text, encoding)))).status
+      (await service.fetchFrom('/json', post(Buffer.from(`\ufeff${text}`, encoding)))).status
     const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
     // In UTF-16, one byte of this character is a quotation mark.
     const wide = (values: number) => `["\u2200"${',0'.repeat(values - 2)}]`

@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises'
 import * as fs from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { dirname } from 'node:path'
-import { decodeText, deferred, withLineFeeds } from '@ottla/base'
+import { decodeProperties, deferred, withLineFeeds } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { httpRequest } from '@ottla/base/http'
 import { systemTimers } from '@ottla/base/time'
@@ -19,7 +19,8 @@ export const nodeMachine: Machine = {
   isRoot: process.getuid?.() === 0,
   http: httpRequest,
   timers: systemTimers,
-  read: (path) => unlessMissing(() => withLineFeeds(decodeText(fs.readFileSync(path)).text).replaceAll('\r\n', '\n')),
+  read: (path) =>
+    unlessMissing(() => withLineFeeds(decodeProperties(fs.readFileSync(path), path)).replaceAll('\r\n', '\n')),
   list: (path) => unlessMissing(() => fs.readdirSync(path)) ?? [],
   write,
   makeDirectory,

@@ -1,5 +1,6 @@
 /** Reads a line from the terminal without echoing it, for example a password. */
 import { aborted } from '../deferred.ts'
+import { TextDecodingError } from '../text-file-decoding.ts'
 
 /** The characters that these keys send in raw mode. */
 const ENTER = ['\r', '\n']
@@ -34,6 +35,7 @@ export async function typedLine(keys: AsyncIterable<Buffer | string>, interrupt:
   for await (const bytes of keys) {
     for (const key of decoder.decode(Buffer.from(bytes as Buffer), { stream: true })) {
       if (ENTER.includes(key) || key === END_OF_INPUT) return line.join('')
+      if (key === '\ufffd') throw new TextDecodingError('Cannot read the input: set the terminal to UTF-8')
       if (key === INTERRUPT) interrupt()
       else if (BACKSPACE.includes(key)) line.pop()
       else if (key >= ' ') line.push(key)

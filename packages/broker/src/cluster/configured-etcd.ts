@@ -16,8 +16,7 @@ export async function openConfiguredEtcd(location: EtcdLocation, { disk, ...port
 }
 
 /**
- * Returns the etcd credentials. The password file may have any text encoding. Throws DiskError if the file cannot be
- * read.
+ * Returns the etcd credentials. Throws DiskError or TextDecodingError if the password file cannot be read.
  */
 export function accountOf({ account }: Pick<EtcdLocation, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
   if (account === null) return null

@@ -2,7 +2,7 @@
  * Runs the checks of a broker's own conditions: certificates that expire, disks that fill, and strays that wait for an
  * operator.
  */
-import { bytesText, decodeText } from '@ottla/base'
+import { bytesText, decodeAscii } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { taskFields } from '@ottla/base/logging'
 import type { Timer } from '@ottla/base/time'
@@ -123,7 +123,7 @@ export class ConditionChecks implements Disposable {
   #read(path: string | null): string | null {
     if (path === null) return null
     try {
-      this.#files.set(path, decodeText(this.#parts.ports.certificateFiles.readFile(path)).text)
+      this.#files.set(path, decodeAscii(this.#parts.ports.certificateFiles.readFile(path)))
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
     }

@@ -3,7 +3,7 @@
  * Outgoing connections to other brokers use the certificates and credentials of these listeners too. The listeners
  * follow the broker's dynamic settings.
  */
-import { assert, type ByteBudget, decodeText, errorMessageOf, LayeredMap, type LimitUse } from '@ottla/base'
+import { assert, type ByteBudget, errorMessageOf, LayeredMap, type LimitUse } from '@ottla/base'
 import { type Connection, NetworkError } from '@ottla/base/network'
 import type { Timer } from '@ottla/base/time'
 import type { ClientTls, ServerTls } from '@ottla/base/tls'
@@ -531,6 +531,6 @@ async function saslSecrets({
   environment = {},
 }: Omit<ListenerTlsOptions, 'hasSasl'>): Promise<ReadonlyMap<string, string>> {
   const { providedSecrets } = await import('@ottla/config/providers')
-  const readFile = (path: string): string => decodeText(files.readFile(path)).text
+  const readFile = (path: string): Buffer => files.readFile(path)
   return providedSecrets(config(), { listener, layer: 'sasl' }, { readFile, environment })
 }

@@ -5,7 +5,7 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import { decodeText, type ProviderSources } from '@ottla/base'
+import type { ProviderSources } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -167,9 +167,8 @@ export class ListenerTls implements Disposable {
   /** Resolves config providers at each load, because a store and its password are often replaced together. */
   #withSecrets(readFile: TlsSources['readFile']): BrokerConfig {
     const { name: listener, config, environment = {} } = this.#options
-    const sources = { readFile: (path: string) => decodeText(readFile(path)).text, environment }
     try {
-      return config().withValues(providedSecrets(config(), { listener, layer: 'ssl' }, sources))
+      return config().withValues(providedSecrets(config(), { listener, layer: 'ssl' }, { readFile, environment }))
     } catch (error) {
       throw error instanceof ConfigError ? new TlsSettingsError(error.problems.join('; ')) : error
     }

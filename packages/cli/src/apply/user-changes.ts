@@ -64,7 +64,7 @@ async function passwordOf({ name, password }: DeclaredUser, { context, path }: U
   if ('variable' in password)
     return checked(context.environment?.[password.variable] ?? '', `the variable ${password.variable}`)
   const file = isAbsolute(password.file) ? password.file : join(dirname(path), password.file)
-  const { text } = decodeText(await context.streams.wholeFile(file))
+  const text = decodeText(await context.streams.wholeFile(file), file)
   return checked(text.split(/\r?\n/, 1)[0]!, `the first line of ${file}`)
 }
 

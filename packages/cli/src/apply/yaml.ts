@@ -16,13 +16,14 @@ const REASONS: Partial<Record<ErrorCode, string>> = {
 /**
  * The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were
  * written. Null is the exception: generated JSON has it for a missing value, and it must not become the name "null".
- * Throws UsageError.
+ * Throws UsageError or TextDecodingError.
  */
 export function parseYaml(bytes: Buffer, path: string): unknown {
+  const text = withLineFeeds(decodeText(bytes, path))
   const lineCounter = new LineCounter()
   try {
     const options = { schema: 'failsafe', merge: true, prettyErrors: false, lineCounter }
-    const document = parseDocument(withLineFeeds(decodeText(bytes).text), { ...options, customTags: ['null'] })
+    const document = parseDocument(text, { ...options, customTags: ['null'] })
     const [problem] = [...document.errors, ...document.warnings]
     if (problem !== undefined) throw problem
     checkAliases(document)

@@ -35,8 +35,9 @@ export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[
 }
 
 function parsed(bytes: Buffer, path: string): { version?: unknown; partitions?: unknown } {
+  const text = decodeText(bytes, path)
   try {
-    const value: unknown = JSON.parse(decodeText(bytes).text)
+    const value: unknown = JSON.parse(text)
     if (typeof value === 'object' && value !== null) return value
   } catch (error) {
     const reason = errorMessageOf(error)

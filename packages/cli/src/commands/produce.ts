@@ -519,9 +519,10 @@ function linesOf(
 ): AsyncIterable<Buffer[]> {
   const { file = '-', json = false, whole = false } = options
   const chunks = file === '-' ? streams.input() : streams.file(file)
+  if (!whole) return inputLines(chunks, options.encoding)
   // For the topic's schema, the whole input may be an encoded value.
-  const isText = json || schemas?.parts.values().some(({ isFound }) => !(whole && isFound)) === true
-  return (whole ? wholeInput : inputLines)(chunks, { encoding: options.encoding, isText })
+  const isText = json || schemas?.parts.values().some(({ isFound }) => !isFound) === true
+  return wholeInput(chunks, { encoding: options.encoding, isText })
 }
 
 async function openCsv(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {

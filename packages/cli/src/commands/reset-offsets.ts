@@ -84,7 +84,7 @@ function targetOf(options: ResetOptions, nowMs: number): ResetTarget | null {
 }
 
 async function readFile(context: CommandContext, path: string, groupId: string): Promise<OffsetReset[]> {
-  const { text } = decodeText(await context.streams.wholeFile(path))
+  const text = decodeText(await context.streams.wholeFile(path), path)
   return parseOffsetsFile(text, groupId).map(({ topic, partition, offset, times }) => {
     if (times === undefined) return { topic, partition, target: { kind: 'offset', offset } }
     const timeMs = times.nextMs ?? times.lastMs

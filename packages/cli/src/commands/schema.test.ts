@@ -36,3 +36,12 @@ for (const [line, code, expected, failure] of CASES) {
     assert.deepEqual([outcome.code, changes.join()], [code, expected], outcome.err)
   })
 }
+
+test('a schema in GBK is rejected with the name of its file, before anything is sent', async (t) => {
+  const request = t.mock.method(RegistryConnection.prototype, 'requestObject', async () => ({}))
+  const schema = Buffer.from('{"type":"string",\n"doc":"\xb1\xb1\xbe\xa9"}', 'latin1')
+  const args = ['schema', 'register', 'a', '/city.avsc', '--registry', 'http://127.0.0.1:0']
+  const { code, err } = await run(args, { '/city.avsc': schema })
+  assert.equal(err, 'ottla: Cannot read /city.avsc: line 2 is not UTF-8 text. Convert it to UTF-8\n')
+  assert.deepEqual([code, request.mock.callCount()], [2, 0])
+})

@@ -78,7 +78,7 @@ async function readHostFile({ streams, signal }: CommandContext, path: string): 
     bytes = Buffer.concat([bytes, chunk])
     if (bytes.length > HOST_FILE_BYTES_MAX) break
   }
-  return parseHostFile(decodeText(bytes).text, path === '-' ? 'The input' : path)
+  return parseHostFile(decodeText(bytes, path === '-' ? 'the input' : path), path === '-' ? 'The input' : path)
 }
 
 /** Files below another root get their owners only if that root has the users, as an image does. */

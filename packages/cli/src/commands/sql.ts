@@ -85,28 +85,26 @@ async function statementsOf(
   query: string | undefined,
   { file, output }: SqlOptions,
 ): Promise<string[] | null> {
-  const { streams, signal } = context
   if (query !== undefined && file !== undefined) throw new UsageError('Specify either a query or --file, not both')
   if (query === undefined && file === undefined && context.openPrompt !== undefined) {
     if (output !== undefined) throw new UsageError('--output needs a query')
     return null
   }
-  const input = () => untilAborted(file === undefined || file === '-' ? streams.input() : streams.file(file), signal)
-  const { statements, rest } = splitStatements(query ?? (await scriptOf(input())))
+  const { statements, rest } = splitStatements(query ?? (await scriptOf(context, file)))
   if (rest !== '') statements.push(rest)
   if (statements.length === 0) throw new UsageError('No SQL statement was given: try ottla sql "show tables"')
   return statements
 }
 
-async function scriptOf(input: AsyncIterable<Buffer>): Promise<string> {
+async function scriptOf({ streams, signal }: CommandContext, file = '-'): Promise<string> {
   const chunks: Buffer[] = []
   let bytes = 0
-  for await (const chunk of input) {
+  for await (const chunk of untilAborted(file === '-' ? streams.input() : streams.file(file), signal)) {
     bytes += chunk.length
     if (bytes > SCRIPT_BYTES_MAX) throw new UsageError(`The SQL is longer than ${SCRIPT_BYTES_MAX >> 20} MiB`)
     chunks.push(chunk)
   }
-  return decodeText(Buffer.concat(chunks)).text.replaceAll('\r\n', '\n')
+  return decodeText(Buffer.concat(chunks), file === '-' ? 'the input' : file).replaceAll('\r\n', '\n')
 }
 
 class StatementRunner {

@@ -1,6 +1,6 @@
 /** Implements `ottla user settings`, which prints what an application needs to connect as a user. */
 import { dirname, resolve } from 'node:path'
-import { decodeText } from '@ottla/base'
+import { decodeAscii, decodeText } from '@ottla/base'
 import { addressText } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { enabledMechanisms } from '@ottla/insight/access'
@@ -50,11 +50,11 @@ export async function settings(context: CommandContext, username: string, option
 }
 
 function hasCa({ disk }: CommandContext, path: string, ca: string): boolean {
-  return disk.exists(path) && certificatesIn(decodeText(disk.readFile(path)).text) === ca
+  return disk.exists(path) && certificatesIn(decodeAscii(disk.readFile(path))) === ca
 }
 
 async function passwordIn({ streams }: CommandContext, path: string): Promise<string> {
-  const [line = ''] = decodeText(await streams.wholeFile(path)).text.split(/\r?\n/)
+  const [line = ''] = decodeText(await streams.wholeFile(path), path).split(/\r?\n/)
   if (line === '') throw new UsageError(`The first line of ${path} is empty: expected the password`)
   return line
 }

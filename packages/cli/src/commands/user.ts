@@ -1,4 +1,5 @@
 /** Implements `ottla user list`, `set` and `remove`, which manage SCRAM credentials. */
+import { decodeText } from '@ottla/base'
 import { listUserCredentials } from '@ottla/client/admin'
 import {
   enabledMechanisms,
@@ -67,8 +68,9 @@ export async function remove(context: CommandContext, user: string, options: Mec
  * Reads the first input line, allowing for the encoding and line endings that a Windows editor or shell may have used.
  */
 async function firstLine({ streams, signal }: CommandContext): Promise<string> {
-  const lines = inputLines(streams.input(), { encoding: undefined, isText: true })
-  for await (const [line] of untilAborted(lines, signal)) if (line !== undefined) return line.toString('utf8')
+  const lines = inputLines(streams.input(), undefined)
+  for await (const [line] of untilAborted(lines, signal))
+    if (line !== undefined) return decodeText(line, 'the password')
   return ''
 }
 

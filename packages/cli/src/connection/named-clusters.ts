@@ -40,9 +40,10 @@ export function resolveBootstrap(bootstrap: string, file: () => Buffer | null): 
 }
 
 function parsed(bytes: Buffer): Readonly<Record<string, unknown>> {
+  const text = decodeText(bytes, 'the clusters file')
   try {
     if (bytes.length > FILE_BYTES_MAX) throw new Error(`it is larger than ${FILE_BYTES_MAX} bytes`)
-    const value: unknown = JSON.parse(decodeText(bytes).text)
+    const value: unknown = JSON.parse(text)
     if (isObject(value)) return value
     throw new Error('it is not a JSON object')
   } catch (error) {

@@ -92,7 +92,18 @@ test('files as spreadsheets save them give the records of the clean file, wherev
   ]
   for (const [file, options] of files)
     for (const size of [1, 7, undefined]) assert.deepEqual(await valuesOf(file, options, size), RECORDS, String(file))
-  assert.deepEqual(await valuesOf(Buffer.from(CLEAN, 'utf16le')), RECORDS)
+})
+
+test('UTF-16 without a byte order mark needs --encoding, with or without a header', async () => {
+  const file = Buffer.from(CLEAN, 'utf16le')
+  assert.deepEqual(await valuesOf(file, '--encoding utf-16le'), RECORDS)
+  for (const bytes of [file, Buffer.from(file).swap16(), Buffer.from('中,b\n1,2\n', 'utf16le')])
+    assert.match(await errorOf(bytes), /Line 1: .*zero bytes.*--encoding utf-16le/)
+  assert.match((await dryRun(Buffer.from('1,2', 'utf16le'), '--fields a,b', 1)).err, /zero bytes/)
+  assert.deepEqual(await valuesOf('1,\0\n\0,2\n', '--fields a,b', 4), [
+    { a: '1', b: '\0' },
+    { a: '\0', b: '2' },
+  ])
 })
 
 test('any table that is written as RFC 4180 says is read back, with the line of each row', async () => {

@@ -5,6 +5,7 @@
 import { InputError } from '@ottla/insight/record-json'
 import { countOf } from '../output/output.ts'
 import { linesOf, type Row } from './row.ts'
+import { ZERO_BYTES } from './text-blocks.ts'
 
 /** Prints a warning, once for each `cause`. */
 export type Warn = (cause: string, text: string) => void
@@ -81,8 +82,7 @@ export class Header {
 
   #checkNames(line: number): void {
     const named = this.names.filter((name) => name !== null)
-    if (named.some((name) => name.includes('\0')))
-      throw new InputError(line, "the header has NUL bytes. Specify the file's encoding, such as --encoding utf-16le")
+    if (named.some((name) => name.includes('\0'))) throw new InputError(line, `the header has ${ZERO_BYTES}`)
     const seen = new Set<string>()
     const repeated = named.find((name) => seen.size === seen.add(name).size)
     if (repeated !== undefined) {

@@ -10,11 +10,13 @@ export const ROW_BYTES_MAX = 8 * 1024 * 1024
 export const LF = 10
 export const CR = 13
 export const NOT_UTF8 = "is not UTF-8. Specify the file's encoding, such as --encoding windows-1252"
+export const ZERO_BYTES = "zero bytes, as UTF-16 has. Specify the file's encoding: --encoding utf-16le or utf-16be"
 /** The rows of a block are in memory together. */
 const BLOCK_BYTES = 64 * 1024
 const AFTER_LINE = /(?<=\n|\r(?!\n))/
 /** The first bytes of ZIP, which is also the format of .xlsx, and of .xls. */
 const ARCHIVE = /^(504b0304|d0cf11e0)/
+const START_BYTES = 4
 
 export interface TextOptions {
   readonly encoding?: string | undefined
@@ -36,8 +38,7 @@ export async function* textBlocks(chunks: AsyncIterable<Buffer>, options: TextOp
   }
   let rest: Buffer = Buffer.alloc(0)
   for await (const chunk of textInput(chunks, options.encoding)) {
-    if (line === 1 && rest.length === 0 && ARCHIVE.test(chunk.toString('hex', 0, 4)))
-      throw new InputError(1, 'the file is a workbook or an archive. Save it as CSV, or unpack it')
+    if (line === 1 && rest.length < START_BYTES) checkStart(Buffer.concat([rest, chunk.subarray(0, START_BYTES)]))
     for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
       const bytes = Buffer.concat([rest, chunk.subarray(at, at + BLOCK_BYTES)])
       // A CR at the very end may be the first half of CR LF.
@@ -48,6 +49,12 @@ export async function* textBlocks(chunks: AsyncIterable<Buffer>, options: TextOp
     }
   }
   if (rest.length > 0) yield checked(rest)
+}
+
+function checkStart(start: Buffer): void {
+  if (ARCHIVE.test(start.toString('hex')))
+    throw new InputError(1, 'the file is a workbook or an archive. Save it as CSV, or unpack it')
+  if (start.subarray(0, 2).includes(0)) throw new InputError(1, `the file begins with ${ZERO_BYTES}`)
 }
 
 export function lineEndsIn(bytes: Buffer): number {

@@ -2,23 +2,11 @@
  * Handles the encoding of the input. Files written on Windows may contain a byte order mark, UTF-16 text or carriage
  * returns. These are removed or converted before lines become records, and gzip is decompressed.
  */
-import { markedEncoding, textEncoding } from '@ottla/base'
+import { markedEncoding } from '@ottla/base'
 import { CommandError } from '../exit-codes.ts'
 import type { Decoder } from './encodings.ts'
 import { unzipped } from './gzip-input.ts'
 import { LINE_BYTES_MAX, splitLines } from './lines.ts'
-
-export interface InputForm {
-  /**
-   * The name of an encoding, or `raw` for no conversion. A byte order mark takes precedence over a name.
-   */
-  readonly encoding: string | undefined
-  /**
-   * Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order
-   * mark.
-   */
-  readonly isText: boolean
-}
 
 const RAW = 'raw'
 const MARK_BYTES_MAX = 3
@@ -31,25 +19,21 @@ export async function checkEncoding(encoding: string | undefined): Promise<void>
   if (encoding !== undefined && encoding !== RAW) await decoderNamed(encoding)
 }
 
-/** Yields lines as `splitLines` does, converted to UTF-8 if their encoding is known. */
-export function inputLines(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer[]> {
-  return form.encoding === RAW ? splitLines(chunks) : withoutReturns(splitLines(converted(chunks, form)))
+/**
+ * Yields lines as `splitLines` does, converted to UTF-8 if their encoding is known. A byte order mark takes precedence
+ * over `encoding`, unless that is `raw`.
+ */
+export function inputLines(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer[]> {
+  return encoding === RAW ? splitLines(chunks) : withoutReturns(splitLines(textInput(chunks, encoding)))
 }
 
 /** Yields the whole input as one line. It may be any binary file, so it is converted only if it is known to be text. */
-export function wholeInput(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer[]> {
-  const { encoding, isText } = form
+export function wholeInput(
+  chunks: AsyncIterable<Buffer>,
+  { encoding, isText }: { readonly encoding: string | undefined; readonly isText: boolean },
+): AsyncGenerator<Buffer[]> {
   if (encoding === RAW || (encoding === undefined && !isText)) return joined(chunks)
-  return joined(converted(chunks, form))
-}
-
-/** Yields text in UTF-8, without validating it. */
-export function textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
-  return converted(chunks, { encoding, isText: true })
-}
-
-function converted(chunks: AsyncIterable<Buffer>, form: InputForm): AsyncGenerator<Buffer> {
-  return inUtf8(unzipped(chunks), (start) => decoderFor(start, form))
+  return joined(textInput(chunks, encoding))
 }
 
 async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
@@ -63,13 +47,11 @@ async function* joined(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> 
   yield [Buffer.concat(pieces)]
 }
 
-/**
- * Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere.
- */
-async function decoderFor(start: Buffer, { encoding, isText }: InputForm): Promise<Decoder | null> {
-  if (encoding !== undefined && markedEncoding(start) === null) return await decoderNamed(encoding)
-  const found = isText ? textEncoding(start) : markedEncoding(start)
-  return found === null || found === 'utf-8' ? null : await decoderNamed(found)
+/** Returns null for UTF-8, which needs no decoder. Its byte order mark is removed elsewhere. */
+async function decoderFor(start: Buffer, encoding: string | undefined): Promise<Decoder | null> {
+  const marked = markedEncoding(start)
+  const name = marked ?? encoding
+  return name === undefined || marked === 'utf-8' ? null : await decoderNamed(name)
 }
 
 /** The tables of the encodings have 300 KB, which UTF-8 does not need. */
@@ -77,13 +59,11 @@ async function decoderNamed(name: string): Promise<Decoder> {
   return (await import('./encodings.ts')).decoderOf(name)
 }
 
-async function* inUtf8(
-  chunks: AsyncIterable<Buffer>,
-  decoderAt: (start: Buffer) => Promise<Decoder | null>,
-): AsyncGenerator<Buffer> {
+/** Yields text in UTF-8, without validating it. */
+export async function* textInput(chunks: AsyncIterable<Buffer>, encoding: string | undefined): AsyncGenerator<Buffer> {
   let start: Buffer | null = Buffer.alloc(0)
   let decoder: Decoder | null = null
-  for await (const chunk of chunks) {
+  for await (const chunk of unzipped(chunks)) {
     if (start === null) {
       yield* decoded(chunk, decoder)
       continue
@@ -92,12 +72,12 @@ async function* inUtf8(
     // Wait for more bytes only if the input so far may be the start of a byte order mark, so that a line typed
     // interactively is processed immediately.
     if (start.length === 0 || (start.length < MARK_BYTES_MAX && MARK_STARTS.includes(start[0]))) continue
-    decoder = await decoderAt(start)
+    decoder = await decoderFor(start, encoding)
     yield* decoded(withoutMark(start, decoder), decoder)
     start = null
   }
   if (start !== null && start.length > 0) {
-    decoder = await decoderAt(start)
+    decoder = await decoderFor(start, encoding)
     yield* decoded(start, decoder)
   }
   yield* decoded(null, decoder)

@@ -143,7 +143,7 @@ function recordEncoder(topic: string, parts: RecordSchemas['parts']): RecordEnco
     for (const [part, { parse, convert = (value: unknown) => value, encode, isFound }] of parts) {
       const json = record[part]
       if (json == null || (isFound && Buffer.isBuffer(json) && isEncoded(json, { part, record }))) continue
-      if (typeof json !== 'string' && !isUtf8(json))
+      if (typeof json !== 'string' && (!isUtf8(json) || json.includes(0)))
         throw new InputError(lineNumber, `the ${part} is not UTF-8: specify --encoding`)
       try {
         encoded[part] = await encode(convert(parse(json.toString())), { topic, part, headers })

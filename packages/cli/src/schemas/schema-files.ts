@@ -79,7 +79,7 @@ export async function readSchemaFiles(
 /** Reads the file and normalizes its line endings, so that a checkout on Windows yields the same schema. */
 async function readText({ streams }: CommandContext, path: string): Promise<string> {
   const bytes = path === '-' ? Buffer.concat(await Array.fromAsync(streams.input())) : await streams.wholeFile(path)
-  const text = withLineFeeds(decodeText(bytes).text).replaceAll('\r\n', '\n')
+  const text = withLineFeeds(decodeText(bytes, path === '-' ? 'the input' : path)).replaceAll('\r\n', '\n')
   if (text.trim() === '') throw new CommandError(`${path === '-' ? 'The input' : path} is empty`)
   return text
 }

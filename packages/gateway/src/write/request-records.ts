@@ -3,7 +3,7 @@
  * anything. It throws HttpError for invalid input, and writes nothing.
  */
 import { isUtf8 } from 'node:buffer'
-import { textEncoding } from '@ottla/base'
+import { decodeText, markedEncoding } from '@ottla/base'
 import { type ProducerRecord, sizeOf } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines } from '@ottla/insight/record-json'
 import { HttpError, jsonCost } from '@ottla/service'
@@ -197,15 +197,16 @@ function envelopeParser({ shared, encoded }: RecordsPlan): (text: Buffer, line: 
   }
 }
 
-/** Returns the body as UTF-8. Strips a byte order mark, and transcodes UTF-16. */
+/** Strips a byte order mark, and converts UTF-16 to UTF-8. Other bytes stay as they are. */
 function utf8Of(body: Buffer): Buffer {
-  const encoding = textEncoding(body)
-  if (encoding === null) return body
+  const encoding = markedEncoding(body)
   if (encoding === 'utf-8') return body.subarray(Buffer.byteLength('\ufeff'))
+  // UTF-16 without a mark has one zero in its first character. It cannot be split into lines, so decoding rejects it.
+  if (encoding === null && (body[0] === 0) === (body[1] === 0)) return body
   try {
-    return Buffer.from(new TextDecoder(encoding, { fatal: true }).decode(body))
-  } catch {
-    throw invalid(`The body is not valid ${encoding.toUpperCase()}. Nothing was written`)
+    return Buffer.from(decodeText(body, 'the body'))
+  } catch (error) {
+    throw invalid(`${(error as Error).message}. Nothing was written`)
   }
 }
 
@@ -221,10 +222,7 @@ async function encode(records: RequestRecord[], { call, ...options }: { call: Ca
     const given = record[part] ?? null
     if (given === null) continue
     try {
-      const json =
-        typeof given === 'string'
-          ? given
-          : new TextDecoder(textEncoding(given) ?? 'utf-8', { fatal: true }).decode(given)
+      const json = typeof given === 'string' ? given : decodeText(given, `the ${part}`)
       records[i] = { record: { ...record, [part]: await encodeJson(json) }, ...place }
     } catch (error) {
       if (error instanceof HttpError) throw error

@@ -283,6 +283,22 @@ test('maps a CloudEvent in binary mode to the Kafka binding, and does not take i
   assert.ok(json.timestamp > 1_000_000_000_000)
 })
 
+test('rejects lines in UTF-16 without a byte order mark, and keeps the bytes of other lines', async () => {
+  await using fixture = await gatewayFixture()
+  const send = (body: Buffer) => fixture.gateway.request(`${URL}?lines=values`, { body, headers: LINES })
+  const unmarked = Buffer.from('a\nb\n', 'utf16le')
+  for (const body of [unmarked, Buffer.from(unmarked).swap16()]) {
+    const { status, json } = await send(body)
+    assert.equal(status, 400)
+    assert.match(JSON.stringify(json), /UTF-16 without a byte order mark.*Nothing was written/)
+  }
+  for (const text of ['\0\0a\n', 'ab\0\n', '\xfc\n', '\xef\xbb\xbf\xfc\n']) await send(Buffer.from(text, 'latin1'))
+  assert.deepEqual(
+    (await fixture.gateway.request(URL)).lines.map(({ value }) => value),
+    ['\0\0a', 'ab\0', { base64: '/A==' }, { base64: '/A==' }],
+  )
+})
+
 test('with lines=values, stores each line verbatim, even if it looks like a record', async () => {
   await using fixture = await gatewayFixture()
   const lines = ['{"timestamp":1790000000,"value":21.5}', ' plain ü', '{"value":null}']

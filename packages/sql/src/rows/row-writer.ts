@@ -197,7 +197,7 @@ export class RowWriter {
       decoded = decode(head, body)
     } else if (mayBeConnectJson(value) && this.#row.reads(PAYLOAD_COLUMN)) decoded = this.#openEnvelope(value)
     if (!Buffer.isBuffer(decoded)) this.#writeFields(decoded as Members)
-    else this.#copier.copy(markedEncoding(decoded) === null ? decoded : Buffer.from(decodeText(decoded).text))
+    else this.#copier.copy(markedEncoding(decoded) === null ? decoded : Buffer.from(decodeText(decoded, 'the value')))
     return null
   }
 

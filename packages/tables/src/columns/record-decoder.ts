@@ -1,6 +1,6 @@
 /** Decodes the values of one topic, as `ottla sql` does, and adds the types of values to a shape. */
 import { isUtf8 } from 'node:buffer'
-import { errorMessageOf, markedEncoding } from '@ottla/base'
+import { decodeText, errorMessageOf, markedEncoding } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -108,8 +108,7 @@ export class RecordDecoder {
     const declaration = this.#declaration
     if (!Buffer.isBuffer(decoded))
       return { members: (decoded as Members | null) ?? NO_MEMBERS, declaration, json: null, schema }
-    const encoding = markedEncoding(decoded)
-    const json = encoding === null ? decoded : Buffer.from(new TextDecoder(encoding, { fatal: true }).decode(decoded))
+    const json = markedEncoding(decoded) === null ? decoded : Buffer.from(decodeText(decoded, 'the value'))
     return { members: this.#parser.parse(json) ?? NO_MEMBERS, declaration, json, schema }
   }
 

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import type * as googleAuth from 'google-auth-library'
 import { LazyModule } from '../../lazy-module.ts'
-import { decodeText, textEncoding } from '../../text-file-decoding.ts'
+import { decodeAscii, markedEncoding } from '../../text-file-decoding.ts'
 import { errorMessageOf } from '../../thrown.ts'
 import { AccessTokens, loadOptionalPeer } from '../bucket/access-tokens.ts'
 import { failureOfStatus } from '../bucket/bucket-api.ts'
@@ -53,9 +53,9 @@ async function loadKeyFile(auth: googleAuth.GoogleAuth): Promise<void> {
     throw new KeyFileError(`${KEY_FILE} is not the path of a readable file (${code})`)
   })
   // The library prints a warning for a federation that it has not read itself, and always for the option `credentials`.
-  if (textEncoding(bytes) === null) return
+  if (markedEncoding(bytes) === null) return
   try {
-    auth.jsonContent = JSON.parse(decodeText(bytes).text)
+    auth.jsonContent = JSON.parse(decodeAscii(bytes))
     await auth.getClient()
   } catch (error) {
     const reason = error instanceof SyntaxError ? 'it is not JSON' : errorMessageOf(error)

@@ -8,7 +8,7 @@
  * would restore records that they have truncated.
  */
 
-import { decodeText, parseProperties } from '@ottla/base'
+import { decodeAscii, parseProperties } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 import { FIRST_JOURNAL_RESERVATION } from '../../legacy/first-journal.ts'
@@ -32,7 +32,7 @@ export interface MetaProperties {
 /** Throws DiskError. */
 export function readMetaProperties(disk: Disk, directory: string): MetaProperties {
   const path = `${directory}/${META_PROPERTIES_NAME}`
-  const text = disk.exists(path) ? decodeText(disk.readFile(path)).text : ''
+  const text = disk.exists(path) ? decodeAscii(disk.readFile(path)) : ''
   const entries = new Map(parseProperties(text).map(({ key, value }) => [key, value]))
   const written = NODE_ID_KEYS.map((key) => entries.get(key)).find((value) => value !== undefined)
   const reservation = [RESERVATION, FIRST_JOURNAL_RESERVATION].find((one) => written?.endsWith(one)) ?? ''

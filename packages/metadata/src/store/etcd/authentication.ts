@@ -9,7 +9,7 @@
  * - A token names a position in etcd's log, and etcd delays the request until its log is that long. A new or restored
  *   etcd therefore rarely rejects an old token, and a token that only times out is replaced too.
  */
-import { decodeText } from '@ottla/base'
+import { decodeText, TextDecodingError } from '@ottla/base'
 import { type Disk, DiskError, NodeDisk } from '@ottla/base/disk'
 import { type Clock, exponentialBackoffMs } from '@ottla/base/time'
 import type { EtcdConnection } from './etcd-connection.ts'
@@ -23,9 +23,9 @@ export interface Account {
   readonly passwordFile?: string
 }
 
-/** Returns the first line of a file in any text encoding. Throws DiskError. */
+/** Returns the first line of a file. Throws DiskError or TextDecodingError. */
 export function readPassword(disk: Pick<Disk, 'readFile'>, path: string): string {
-  return decodeText(disk.readFile(path)).text.split(/\r?\n/, 1)[0]!
+  return decodeText(disk.readFile(path), path).split(/\r?\n/, 1)[0]!
 }
 
 /** An auth token; null if no token is needed. */
@@ -139,7 +139,7 @@ export class Authenticator {
       const password = account.passwordFile && readPassword(this.#disk, account.passwordFile)
       return password === undefined || password === account.password ? null : { ...account, password }
     } catch (error) {
-      if (error instanceof DiskError) return null
+      if (error instanceof DiskError || error instanceof TextDecodingError) return null
       throw error
     }
   }

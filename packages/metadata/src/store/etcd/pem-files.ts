@@ -5,7 +5,7 @@
  */
 // biome-ignore lint/style/noRestrictedImports: Only types are imported.
 import type { experimental } from '@grpc/grpc-js'
-import { decodeText } from '@ottla/base'
+import { decodeAscii } from '@ottla/base'
 import { type Disk, DiskError, NodeDisk } from '@ottla/base/disk'
 import { secureContextProblem } from '@ottla/base/tls'
 import { StoreBroken } from '../metadata-store.ts'
@@ -91,7 +91,7 @@ export class PemFiles implements experimental.CertificateProvider {
 
   /** Strips any byte order mark, which prevents OpenSSL from finding a certificate. */
   #text(path: string | null): string | null {
-    return path === null ? null : decodeText(this.#disk.readFile(path)).text
+    return path === null ? null : decodeAscii(this.#disk.readFile(path))
   }
 }
 

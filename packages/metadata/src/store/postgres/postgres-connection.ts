@@ -6,7 +6,7 @@
 // biome-ignore-all lint/style/noRestrictedImports: A metadata store is itself an I/O adapter.
 import { Socket } from 'node:net'
 import { type ConnectionOptions, createSecureContext, type SecureContext } from 'node:tls'
-import { decodeText, deferred } from '@ottla/base'
+import { decodeAscii, decodeText, deferred } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import type { Timers } from '@ottla/base/time'
 import pg from 'pg'
@@ -217,7 +217,7 @@ export class PostgresConnection implements Disposable {
     const { password } = this.#options.target
     this.#checkBinding('offered')
     if (password === null) throw misconfigured('the server requires a password; add password-file to metadata.store')
-    const text = 'text' in password ? password.text : textOf(password.file).split(/\r?\n/, 1)[0]!
+    const text = 'text' in password ? password.text : textOf(password.file, decodeText).split(/\r?\n/, 1)[0]!
     const [form, other] = formsOf(text).slice(this.#form)
     this.#hasOtherForm = other !== undefined
     if (form === 'raw') proveRawPassword(this.#client as unknown as ScramDriver, text)
@@ -276,10 +276,10 @@ function catchParserErrors(connection: DriverConnection): void {
   }
 }
 
-function textOf(path: string): string {
+function textOf(path: string, decode: typeof decodeText = decodeAscii): string {
   let text: string
   try {
-    text = decodeText(new NodeDisk().readFile(path)).text
+    text = decode(new NodeDisk().readFile(path), path)
   } catch (error) {
     throw misconfigured((error as Error).message)
   }
