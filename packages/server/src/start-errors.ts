@@ -14,8 +14,7 @@ export interface Explanation {
 
 /** Errors that an operator can fix. Their message is shown without the stack trace. */
 const EXPECTED = [
-  TextDecodingError,
-  ...[ConfigError, LogDirectoryError, NetworkError, DiskError, StoreUnavailable, StoreBroken],
+  ...[ConfigError, LogDirectoryError, NetworkError, DiskError, TextDecodingError, StoreUnavailable, StoreBroken],
   ...[DocumentError, UnsupportedFeatureError, DuplicateBrokerError, UnregisteredBrokerError],
 ]
 

@@ -171,7 +171,7 @@ test('a file loads nothing if its last row is bad, or is one that the topic reje
     [`${'k'.repeat(50_000)},1`, /max.message.bytes is 100,000/],
   ] as const) {
     const error = await load('whole', good + row, { options, code: 1 })
-    assert.match(error, /^ottla: Line 2002: .*\nNo record was sent\n$/)
+    assert.match(error, /^ottla: Line 2002: .*(\nIf the row is no data.*)?\nNo record was sent\n$/)
     assert.match(error, message)
   }
   assert.deepEqual(await linesOf('whole'), [])

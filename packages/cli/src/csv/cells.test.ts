@@ -2,18 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FieldType } from '@ottla/schemas/field-types'
 import { type CellOptions, CellReader, type Column } from './cells.ts'
-import { Header } from './header.ts'
 import { jsonText, verbatim } from './json-text.ts'
 
 type Case = [type: Column['type'], cell: string, expected: string | undefined | RegExp]
 
 function assertCases(cases: readonly Case[], options: CellOptions = {}): void {
   const reader = new CellReader(options, assert.fail)
-  const header = new Header({ cells: ['a'], line: null }, assert.fail)
   for (const [type, cell, expected] of cases) {
     const column = { index: 0, name: 'a', type, scope: 0 }
     const read = () => {
-      const value = reader.readerOf(column, { header, parse: verbatim })({ cells: [cell], line: 2, nextLine: 3 })
+      const value = reader.readerOf(column, { parse: verbatim })({ cells: [cell], line: 2, nextLine: 3 })
       return value === undefined ? value : jsonText(value)
     }
     if (expected instanceof RegExp) assert.throws(read, expected, cell)
@@ -147,13 +145,9 @@ test("a database's list is read by the type of its items, and a mistake in JSON 
 })
 
 test("if quotes decide, a quoted marker is an enum's symbol", () => {
-  const header = new Header({ cells: ['a'], line: null }, assert.fail)
   const column = { index: 0, name: 'a', type: { kind: 'symbol', none: 'null' }, scope: 0 } as const
   const valuesOf = (nulls: CellOptions['nulls']) => {
-    const read = new CellReader({ nullMarker: ['NA'], nulls }, assert.fail).readerOf(column, {
-      header,
-      parse: verbatim,
-    })
+    const read = new CellReader({ nullMarker: ['NA'], nulls }, assert.fail).readerOf(column, { parse: verbatim })
     return [true, false].map((isQuoted) => read({ cells: ['NA'], quoted: [isQuoted], line: 2, nextLine: 3 }))
   }
   assert.deepEqual(valuesOf('unquoted'), ['NA', null])

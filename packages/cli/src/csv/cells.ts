@@ -3,10 +3,10 @@ import { errorMessageOf } from '@ottla/base'
 import { InputError } from '@ottla/insight/record-json'
 import { type Destination, TextError, type TextOptions, TextReader, type TextType } from '@ottla/schemas/text'
 import { UsageError } from '../arguments/arguments.ts'
-import { DATABASE_NULL } from './escaped-rows.ts'
-import { type Header, shown, type Warn } from './header.ts'
+import { shown, type Warn } from './header.ts'
 import { type NullOptions, NullRule } from './nulls.ts'
-import type { Quotes, Row } from './row.ts'
+import { linesOf, type Quotes, type Row } from './row.ts'
+import { DATABASE_NULL } from './splitter.ts'
 import { NOT_UTF8 } from './text-blocks.ts'
 
 export interface CellOptions extends TextOptions, NullOptions {
@@ -66,7 +66,7 @@ export class CellReader {
     }
   }
 
-  readerOf(column: Column, { header, parse, convert }: { header: Header } & Destination): ReadCell {
+  readerOf(column: Column, { parse, convert }: Destination): ReadCell {
     let current: Row
     const to: Destination = { parse, convert, onPoint: (point) => this.#notePoint(point, { row: current, column }) }
     const isText = column.type.kind === 'text' && column.type.isBytes !== true && column.type.parts === undefined
@@ -85,7 +85,9 @@ export class CellReader {
         return this.#valueOf(row, column, to)
       } catch (error) {
         if (!(error instanceof TextError)) throw error
-        throw cellError(error.message + header.adviceFor(row), { row, column })
+        if (column.type.kind === 'text' || /\d/.test(cell)) throw cellError(error.message, { row, column })
+        const advice = `If the row is no data, such as a title, units or totals, skip it with --ignore-lines ${linesOf(row)}`
+        throw cellError(`${error.message}\n${advice}`, { row, column })
       }
     }
   }

@@ -121,7 +121,9 @@ test('any table that is written as RFC 4180 says is read back, with the line of 
     })
     const blocks = await Array.fromAsync(csvRows(inChunks(file, size + 1), {}))
     assert.deepEqual(
-      blocks.flatMap((block) => block.rows).map((row) => ({ ...row, quoted: row.quoted ?? [false, false, false] })),
+      blocks
+        .flatMap((block) => block.rows)
+        .map((row) => ({ ...row, quoted: row.cells.map((_, i) => row.quoted?.[i] === true) })),
       expected,
     )
   })
@@ -138,7 +140,7 @@ test('the end of a chunk decides neither the delimiter nor the number of a line'
 test('unusual names and cells are kept', async () => {
   const cases: [file: string, value: string][] = [
     ['__proto__,constructor\na,\n', '{"__proto__":"a","constructor":""}'],
-    ['"Net\nprice",b\nx,"Big" Joe\n', String.raw`{"Net\nprice":"x","b":"\"Big\" Joe"}`],
+    ['"Net\nprice",b\nx,Joe "Big"\n', String.raw`{"Net\nprice":"x","b":"Joe \"Big\""}`],
     ['"",a,b\n1,x,y\n', '{"":"1","a":"x","b":"y"}'],
     [',a\n0,x\n', '{"":"0","a":"x"}'],
     [',a,b\nDE,x,y\n', '{"":"DE","a":"x","b":"y"}'],
@@ -175,6 +177,7 @@ test('a file that is no table is rejected with the line and the remedy', async (
     ['a,b\n1,"x\n2,y\n', /Line 2: a quote is not closed/],
     ['a,b\r\n\r\n1,"x\r\n2,"y z"\r\n', /Line 3: a cell is not closed/],
     [String.raw`a,b${'\n'}1,"say \"hi\" now"`, /Line 2: .*write a quote twice/],
+    ['a,b\nx,"Big" Joe\n', /Line 2: .*text after its closing quote.*--quotes none/],
     ['"a,b\n1,2\n', /Line 1: a quote is not closed/],
     ['name;price, net\nx;1,5\n', /Line 1: the delimiter may be "," or ";".*--delimiter/],
     ['price\n1,5\n', /Line 2: .*one column.*--delimiter/s],
@@ -201,8 +204,6 @@ test('a cell may have the name of its column, unless that column has only figure
 
 test('a row that only looks odd is loaded, with a warning', async () => {
   const cases: [file: string, rows: number, warning: RegExp][] = [
-    ['a,b\nx,1\ny,2\nTotal,3\n', 3, /Line 4 looks like a row of totals/],
-    ['a,b\n,kg\nx,1\ny,2\n', 3, /Line 2 looks like a row of units/],
     ['Report,March\nid,item\n1,x\n2,y\n', 3, /If line 2 is the header, skip the title .* --ignore-lines 1\n/],
     ['a,b,c\nx,y,z\na,b,d\n', 2, /Line 3 looks like a second header/],
     ['field,old,new,user\nprice,10,12,ann\nrole,admin,user,bob\n', 2, /Line 3 looks like a second header/],
@@ -239,11 +240,17 @@ test('the null marker of a database needs no escaping', async () => {
   assert.deepEqual(await valuesOf('a,b\n\\N,x\n', '--null-marker \\N'), [{ a: null, b: 'x' }])
 })
 
-test('an invalid cell in a row of totals or units names the way to skip that row', async () => {
+test('a row that fits the table is data, whatever its words', async () => {
+  for (const rows of ['x,1\ny,2\nTotal,3', ',kg\nx,1\ny,2', 'x,y\nz,1\n2,w', 'x,2024-03-01T10:00Z\n1,y\n2,z'])
+    assert.equal((await valuesOf(`a,b\n${rows}`)).length, 3)
+  assert.equal((await valuesOf('x,y\nz,1\nv,2\n', '--fields a,b')).length, 3)
+})
+
+test('a word in a column of numbers names the way to skip its row', async () => {
   const errorIn = (rows: string) => errorOf(`a,b\n${rows}`, '--number-fields a')
-  assert.match(await errorIn('1,2\nTotal,2\n'), /If line 3 is a row of totals, skip it with --ignore-lines 3\n/)
-  assert.match(await errorIn('kg,m\n1,2\n'), /If line 2 is a row of units, skip it with --ignore-lines 2\n/)
-  for (const rows of ['x,2\n1,2\n', '1,2\nx,y\n', 'x,y\n']) assert.doesNotMatch(await errorIn(rows), /--ignore-lines/)
+  assert.match(await errorIn('1,2\nTotal,2\n'), /units or totals, skip it with --ignore-lines 3\n/)
+  assert.match(await errorIn('kg,"m\ns"\n1,2\n'), /units or totals, skip it with --ignore-lines 2-3\n/)
+  assert.doesNotMatch(await errorIn('5 kg,2\n'), /--ignore-lines/)
 })
 
 test('numbers keep every digit', async () => {

@@ -272,7 +272,6 @@ export class CsvInput {
       hasRows = true
       yield { rows, header, dialect }
     }
-    header?.end()
     if (!hasRows) warn('empty', header?.line == null ? 'The input has no rows' : 'The input has a header, but no rows')
   }
 

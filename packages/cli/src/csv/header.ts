@@ -15,7 +15,6 @@ const TITLE_ROWS_MAX = 20
 const SHOWN_LENGTH_MAX = 60
 /** A number, a date or a time. */
 const FIGURE = /^\s*[-+]?\d[\d.,:/TZ +-]*$/
-const TOTAL = /^\s*((grand |sub)?totals?|totale|sum|summe|gesamt(summe|ergebnis)?|合计|总计|合計):?\s*$/i
 
 export class Header {
   /** The name of each column. A column without a name is null, and must be empty. */
@@ -26,7 +25,6 @@ export class Header {
   readonly #looseNames: ReadonlySet<string>
   /** The first rows of data. */
   readonly #first: Row[] = []
-  #last: Row | null = null
 
   /** `source` is the first row of the file, or the names of --fields. Throws InputError. */
   constructor(source: Row | { readonly cells: readonly string[]; readonly line: null }, warn: Warn) {
@@ -49,7 +47,7 @@ export class Header {
     const { cells, line } = row
     this.#checkNotHeader(row)
     this.#checkWidth(row)
-    if (this.#last === null && this.#hasLabel(row)) this.names[0] = ''
+    if (this.#first.length === 0 && this.#hasLabel(row)) this.names[0] = ''
     for (let i = 0; i < cells.length; i++) {
       if (this.names[i] != null || cells[i]!.trim() === '') continue
       const remedy = `To name all columns, add --fields NAME,…${this.line === null ? '' : ` --ignore-lines ${this.line}`}`
@@ -58,26 +56,7 @@ export class Header {
         `column ${i + 1} has ${shown(cells[i]!)}, but no name.${this.#titleAdvice(row)}\n${remedy}`,
       )
     }
-    this.#last = row
-    if (this.#first.length < TITLE_ROWS_MAX && this.#first.push(row) === TITLE_ROWS_MAX) this.#warnOfUnits()
-  }
-
-  /** The remedy for an invalid cell, if its row may be no data. */
-  adviceFor(row: Row): string {
-    const isUnits = row === this.#first[0] && row.cells.length > 1 && !hasFigure(row) && this.#first.some(hasFigure)
-    if (!isUnits && !isTotal(row)) return ''
-    return `\nIf line ${row.line} is a row of ${isUnits ? 'units' : 'totals'}, skip it with --ignore-lines ${row.line}`
-  }
-
-  /** Called after the last row. */
-  end(): void {
-    if (this.#first.length < TITLE_ROWS_MAX) this.#warnOfUnits()
-    const last = this.#last
-    if (last === null || !isTotal(last)) return
-    this.#warn(
-      'total',
-      `Line ${last.line} looks like a row of totals, but is read as data. To skip it, add --ignore-lines ${last.line}`,
-    )
+    if (this.#first.length < TITLE_ROWS_MAX && this.#first.push(row) === 3) this.#warnOfTitle()
   }
 
   #checkNames(line: number): void {
@@ -167,7 +146,7 @@ export class Header {
     const escapes = row.cells.some((cell) => /\\("|$)/.test(cell))
       ? ' If the file escapes with backslashes, add --backslash-escapes.'
       : ''
-    const title = length > width || this.#last === null ? this.#titleAdvice(row) : ''
+    const title = length > width || this.#first.length === 0 ? this.#titleAdvice(row) : ''
     return new InputError(
       row.line,
       `the row has ${countOf(length, 'cell')}, but ${other} has ${width}.${escapes}${title}\n${remedy}`,
@@ -181,29 +160,18 @@ export class Header {
     return `\nIf line ${line} is the header, skip the title above it with --ignore-lines ${line === 2 ? 1 : `1-${line - 1}`}`
   }
 
-  /** Warns if the first row has no figure, but text in a column of figures. */
-  #warnOfUnits(): void {
-    const [first, ...others] = this.#first
-    if (first === undefined || others.length < 2 || hasFigure(first)) return
-    const hasFigures = (column: number): boolean => {
-      const cells = others.map((row) => row.cells[column]!).filter((cell) => cell.trim() !== '')
-      return cells.length > 0 && cells.every((cell) => FIGURE.test(cell))
-    }
-    if (!first.cells.some((cell, column) => cell.trim() !== '' && hasFigures(column))) return
-    const { line } = first
-    this.#warn(
-      'units',
-      `Line ${line} looks like a row of units or a second header, but is read as data. To skip it, add --ignore-lines ${line}${this.#titleAdvice(first)}`,
-    )
+  /** A title that fills every column passes as a header. Then the first row has only names, above columns of figures. */
+  #warnOfTitle(): void {
+    const [first, ...others] = this.#first as [Row, ...Row[]]
+    if (this.line === null || !first.cells.every((cell) => /\p{L}/u.test(cell) && !FIGURE.test(cell))) return
+    if (!first.cells.some((_, i) => others.every(({ cells }) => FIGURE.test(cells[i]!)))) return
+    const advice = this.#titleAdvice(first).trim()
+    this.#warn('title', `Line ${first.line} is read as data, but has text above a column of figures. ${advice}`)
   }
 }
 
 function hasFigure({ cells }: Row): boolean {
   return cells.some((cell) => FIGURE.test(cell))
-}
-
-function isTotal({ cells }: Row): boolean {
-  return TOTAL.test(cells.find((cell) => cell.trim() !== '') ?? '')
 }
 
 /**

@@ -3,8 +3,9 @@
  * database writes NULL without quotes, and puts quotes around a text that looks the same: `1,,""` is NULL and the empty
  * string. A file that has both forms of one text can only be of the second kind.
  */
-import { DATABASE_NULL } from './escaped-rows.ts'
+
 import type { Row } from './row.ts'
+import { DATABASE_NULL } from './splitter.ts'
 
 export interface NullOptions {
   readonly nullMarker?: readonly string[] | undefined

@@ -71,7 +71,7 @@ export class RowValues {
   /** Returns a function that gives a row's part as JSON, or as its plain text if it is a key without a schema. */
   textReader(part: 'key' | 'value'): (row: Row) => string | null {
     const source = part === 'key' ? this.#key : this.#value
-    const readerOf = (column: Column) => this.#options.cells.readerOf(column, { header: this.#header, parse: verbatim })
+    const readerOf = (column: Column) => this.#options.cells.readerOf(column, { parse: verbatim })
     if (source === null) return () => null
     if ('index' in source) {
       const read = readerOf(source)
@@ -99,12 +99,11 @@ export class RowValues {
   valueReader(part: 'key' | 'value', { parse, convert }: PartSchema): (row: Row) => unknown {
     const source = part === 'key' ? this.#key : this.#value
     const { cells } = this.#options
-    const header = this.#header
     if (source === null) return () => null
-    if ('index' in source) return cells.readerOf(source, { header, parse })
+    if ('index' in source) return cells.readerOf(source, { parse })
     const members = source.map(({ column, field }) => {
       const convertField = convert && ((value: unknown) => Object.values(convert({ [field]: value }) as object)[0])
-      return { field, read: cells.readerOf(column, { header, parse, convert: convertField }) }
+      return { field, read: cells.readerOf(column, { parse, convert: convertField }) }
     })
     // An assignment to `__proto__` would set the prototype of an ordinary object.
     const hasProto = members.some(({ field }) => field === '__proto__')

@@ -1,10 +1,10 @@
-/** What the splitters of a CSV file take and return. */
+/** What the splitter of a CSV file takes and returns. */
 import { rangeText } from '../input/line-ranges.ts'
 
 export interface Row {
   readonly cells: readonly string[]
-  /** For each cell, whether quotes or escapes mark it as text. Absent if none do. */
-  readonly quoted?: readonly boolean[] | undefined
+  /** True at the index of each cell that quotes or escapes mark as text. Absent if there is none. */
+  readonly quoted?: readonly (boolean | undefined)[] | undefined
   /** The cells that are not UTF-8, by index. `cells` has them in hex. */
   readonly binary?: ReadonlyMap<number, Buffer> | undefined
   /** The line in which the row begins. */

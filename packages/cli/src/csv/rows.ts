@@ -1,14 +1,13 @@
 /**
- * Splits a CSV file into rows of cells, with csv-parse, and finds its delimiter. Empty lines are skipped.
+ * Finds the dialect of a CSV file, and reads its rows block by block. Empty lines are skipped.
  * What the rows mean is left to header.ts.
  */
 import { InputError } from '@ottla/insight/record-json'
-import { CsvError, parse } from 'csv-parse/sync'
 import { parseEscapes, UsageError } from '../arguments/arguments.ts'
 import { bytesText } from '../output/output.ts'
-import { splitEscaped } from './escaped-rows.ts'
 import { type Dialect, isBlank, type Quotes, type Row, type Split } from './row.ts'
-import { CR, LF, lineEndsIn, ROW_BYTES_MAX, type TextOptions, textBlocks } from './text-blocks.ts'
+import { splitRows } from './splitter.ts'
+import { ROW_BYTES_MAX, type TextOptions, textBlocks } from './text-blocks.ts'
 
 export interface RowOptions extends TextOptions {
   readonly delimiter?: string | undefined
@@ -16,7 +15,6 @@ export interface RowOptions extends TextOptions {
   readonly quotes?: Quotes | undefined
 }
 
-const SPACE = 32
 const DELIMITERS = [',', ';', '\t', '|']
 /** How much of a file decides between delimiters that all occur in its header. */
 const SAMPLE_BYTES = 64 * 1024
@@ -44,7 +42,7 @@ export async function* csvRows(
     triedBytes = text.length
     dialect ??= dialectOf(text, { ...options, delimiter, isAll: isEnd || text.length > ROW_BYTES_MAX })
     if (dialect === null) continue
-    const found = split(text, { dialect, line, isEnd })
+    const found = splitRows(text, { dialect, line, isEnd })
     if (found.rows.length > 0) yield { rows: found.rows, dialect }
     checkRest(found, isEnd)
     text = found.rest
@@ -83,14 +81,16 @@ function checkRest({ rest, line, fault }: Split, isEnd: boolean): void {
  * width. Returns null if that needs more text.
  */
 function dialectOf(text: Buffer, options: RowOptions & { readonly isAll: boolean }): Dialect | null {
-  const { delimiter, trim = false, isAll } = options
+  const { delimiter, trim = false, backslashEscapes = false, isAll } = options
+  // A database adds no spaces, and may escape one.
+  const mayBePadded = !backslashEscapes
   const tried = (delimiter === undefined ? DELIMITERS : [delimiter]).map((one) => {
     const dialect = {
       ...quotingOf(text, { ...options, delimiter: one }),
       delimiters: [one],
-      isPadded: trim || hasPaddedHeader(text, one),
+      isPadded: mayBePadded && (trim || hasPaddedHeader(text, one)),
     }
-    const rows = split(text, { dialect, line: 1, isEnd: isAll }).rows.filter((row) => !isBlank(row))
+    const rows = splitRows(text, { dialect, line: 1, isEnd: isAll }).rows.filter((row) => !isBlank(row))
     const width = rows[0]?.cells.length ?? 0
     return { dialect, rows, width, fitting: rows.filter(({ cells }) => cells.length === width).length }
   })
@@ -101,7 +101,7 @@ function dialectOf(text: Buffer, options: RowOptions & { readonly isAll: boolean
   const [best, second] = (whole.length > 0 ? whole : splitting).sort((a, b) => b.fitting - a.fitting)
   if (best === undefined) {
     const quoting = quotingOf(text, { ...options, delimiter: delimiter ?? '\t' })
-    return { ...quoting, delimiters: delimiter === undefined ? DELIMITERS : [delimiter], isPadded: trim }
+    return { ...quoting, delimiters: delimiter === undefined ? DELIMITERS : [delimiter], isPadded: mayBePadded && trim }
   }
   if (second === undefined) return best.dialect
   if (!isAll && text.length < SAMPLE_BYTES) return null
@@ -129,7 +129,7 @@ function escapedEndOf(text: Buffer, { quotes, delimiter }: { quotes: Quotes; del
   if (!/[^\r\n]\r\n/.test(sample)) return '\n'
   if (!/(?<![\r\\])\n/.test(sample)) return '\r\n'
   const dialect = { delimiters: [delimiter], isPadded: false, quotes, escapedEnd: '\n' } as const
-  const { rows, fault } = splitEscaped(text, { dialect, line: 1, isEnd: false })
+  const { rows, fault } = splitRows(text, { dialect, line: 1, isEnd: false })
   return fault === null && rows.every(({ cells }) => cells.length === rows[0]!.cells.length) ? '\n' : '\r\n'
 }
 
@@ -138,94 +138,4 @@ function hasPaddedHeader(text: Buffer, delimiter: string): boolean {
   const header = /\S[^\r\n]*/.exec(text.toString('utf8', 0, SAMPLE_BYTES))?.[0] ?? ''
   const [, ...names] = header.replaceAll(/"[^"]*"/g, '').split(delimiter)
   return names.some((name) => name !== '') && names.every((name) => name === '' || name.startsWith(' '))
-}
-
-/** Splits whole lines, up to a row whose quotes are wrong or still open. */
-function split(text: Buffer, place: { dialect: Dialect; line: number; isEnd: boolean }): Split {
-  const { delimiters, isPadded, quotes, escapedEnd } = place.dialect
-  if (escapedEnd !== null || quotes === 'backslash') return splitEscaped(text, place)
-  if (delimiters.length === 1 && !isPadded && (quotes === 'none' || !text.includes('"')))
-    return splitUnquoted(text, { delimiter: delimiters[0]!, line: place.line })
-  return splitQuoted(text, place)
-}
-
-function splitQuoted(text: Buffer, { dialect, line: firstLine }: { dialect: Dialect; line: number }): Split {
-  const hasQuotes = dialect.quotes !== 'none'
-  const rows: Row[] = []
-  let line = firstLine
-  let start = 0
-  const skipEmptyLines = (end = text.length): void => {
-    const from = start
-    for (let i = from; i < end && text[i]! <= SPACE; i++) if (text[i] === LF || text[i] === CR) start = i + 1
-    line += start === from ? 0 : lineEndsIn(text.subarray(from, start))
-  }
-  const add = (cells: string[], end: number): null => {
-    // The row itself may be blank, so its own line end is not skipped.
-    skipEmptyLines(end - (text[end - 1] === LF && text[end - 2] === CR ? 2 : 1))
-    const source = hasQuotes ? text.toString('utf8', start, end) : ''
-    if (hasQuotes && cells.some((cell) => cell.startsWith('"') && !isWellQuoted(cell, { source, dialect })))
-      throw new CsvError('CSV_INVALID_CLOSING_QUOTE', 'Invalid closing quote')
-    const ends = lineEndsIn(text.subarray(start, end))
-    const nextLine = line + ends + Number(text[end - 1] !== LF && text[end - 1] !== CR)
-    rows.push({
-      cells,
-      quoted: source.includes('"') ? quotedCells(cells, { source, dialect }) : undefined,
-      line,
-      nextLine,
-    })
-    line += ends
-    start = end
-    return null
-  }
-  let isMisquoted = false
-  try {
-    parse(text, {
-      delimiter: [...dialect.delimiters],
-      record_delimiter: ['\r\n', '\n', '\r'],
-      trim: dialect.isPadded,
-      quote: hasQuotes,
-      relax_quotes: true,
-      relax_column_count: true,
-      skip_empty_lines: true,
-      on_record: (cells, { bytes }) => add(cells, bytes),
-    })
-    line += lineEndsIn(text.subarray(start))
-    start = text.length
-  } catch (error) {
-    if (!(error instanceof CsvError)) throw error
-    isMisquoted = error.code !== 'CSV_QUOTE_NOT_CLOSED'
-    skipEmptyLines()
-  }
-  return { rows, rest: text.subarray(start), line, fault: isMisquoted ? 'quote' : null }
-}
-
-/** Finds each cell in the row's text. The parser could tell which have quotes, but takes several times as long then. */
-function quotedCells(cells: readonly string[], { source, dialect }: { source: string; dialect: Dialect }): boolean[] {
-  const delimiter = dialect.delimiters[0]!
-  let at = 0
-  return cells.map((cell) => {
-    while (dialect.isPadded && /\s/.test(source[at] ?? '') && !source.startsWith(delimiter, at)) at++
-    const inner = cell.includes('"') ? cell.replaceAll('"', '""') : cell
-    const isQuoted = source[at] === '"' && source.startsWith(inner, at + 1) && source[at + 1 + inner.length] === '"'
-    at = source.indexOf(delimiter, at + (isQuoted ? inner.length + 2 : cell.length)) + delimiter.length
-    return isQuoted
-  })
-}
-
-/** Without quotes, there is nothing to parse. This takes a fraction of the parser's time. */
-function splitUnquoted(text: Buffer, { delimiter, line }: { delimiter: string; line: number }): Split {
-  const lines = text.toString().split(text.includes(CR) ? /\r\n?|\n/ : '\n')
-  const rows = lines.map((one, i) => ({ cells: one.split(delimiter), line: line + i, nextLine: line + i + 1 }))
-  const filled = rows.filter(({ cells }) => cells.length > 1 || cells[0] !== '')
-  return { rows: filled, rest: text.subarray(text.length), line: line + lines.length - 1, fault: null }
-}
-
-/**
- * `relax_quotes` is needed for `5" disk`. But it also lets an unclosed quote swallow the rows up to the next quote, and
- * then returns them as a cell that begins with a quote. Such a cell is right only if the file has it with doubled
- * quotes, or if it merely begins with a quoted word, as `"Big" Joe` does.
- */
-function isWellQuoted(cell: string, { source, dialect }: { source: string; dialect: Dialect }): boolean {
-  if (source.includes(`"${cell.replaceAll('"', '""')}"`)) return true
-  return /^"[^"\r\n]*" +[^" ][^"]*$/.test(cell) && !dialect.delimiters.some((delimiter) => cell.includes(delimiter))
 }

@@ -57,7 +57,7 @@ function checkStart(start: Buffer): void {
   if (start.subarray(0, 2).includes(0)) throw new InputError(1, `the file begins with ${ZERO_BYTES}`)
 }
 
-export function lineEndsIn(bytes: Buffer): number {
+function lineEndsIn(bytes: Buffer): number {
   let count = 0
   for (let at = bytes.indexOf(LF); at >= 0; at = bytes.indexOf(LF, at + 1)) count++
   for (let at = bytes.indexOf(CR); at >= 0; at = bytes.indexOf(CR, at + 1)) if (bytes[at + 1] !== LF) count++
