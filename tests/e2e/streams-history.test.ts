@@ -177,7 +177,7 @@ class Trial {
   #runOptions() {
     const { id, kafka, directory, random } = this.#options
     const stateDirectory = directory.of(`${id}-${random.below(2)}`)
-    return { kafka, stateDirectory, sessionTimeoutMs: 120_000, transactionTimeoutMs: 120_000, onEvent() {}, warn() {} }
+    return { kafka, stateDirectory, sessionTimeoutMs: 120_000, transactionTimeoutMs: 120_000, onEvent() {} }
   }
 }
 

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { ClientEvent } from './client-events.ts'
+import { type ClientEvent, ClientEvents } from './client-events.ts'
 import { ProcessingTimeoutError } from './errors.ts'
 import { Kafka } from './kafka.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
@@ -106,4 +106,32 @@ test('the ottla:client diagnostics channel receives the events of all clients', 
   unsubscribe('ottla:client', listen)
   const [{ clientId, type }] = received as [{ clientId: string; type: string }]
   assert.deepEqual([clientId, type], ['ottla-client', 'connected'])
+})
+
+test('a warning goes to the listener, or else becomes a process warning, and a channel subscriber changes neither', async (t) => {
+  const printed = t.mock.method(process, 'emitWarning', () => {})
+  const [heard, published] = [[] as ClientEvent[], [] as unknown[]]
+  const listen = (message: unknown): void => void published.push((message as ClientEvent).message)
+  const [listened, silent] = [new ClientEvents('a', (event) => heard.push(event)), new ClientEvents('b', undefined)]
+  listened.warn('OTTLA_A', 'First')
+  silent.warn('OTTLA_B', 'Second')
+  await Promise.resolve()
+  subscribe('ottla:client', listen)
+  silent.warn('OTTLA_C', 'Third')
+  silent.emit({ type: 'queue-failed', queue: 'q', task: 'work', error: new Error('down') })
+  silent.emit({ type: 'connected', broker: 'b:1' })
+  await Promise.resolve()
+  unsubscribe('ottla:client', listen)
+  assert.deepEqual(heard, [
+    { type: 'warning', code: 'OTTLA_A', text: 'First', level: 'warn', message: '[OTTLA_A] First' },
+  ])
+  assert.deepEqual(
+    printed.mock.calls.map((call) => call.arguments),
+    [
+      ['Second', 'OttlaWarning', 'OTTLA_B'],
+      ['Third', 'OttlaWarning', 'OTTLA_C'],
+      ['Queue "q": cannot work: down', 'OttlaWarning'],
+    ],
+  )
+  assert.deepEqual(published, ['[OTTLA_C] Third', 'Queue "q": cannot work: down', 'Connected to b:1'])
 })

@@ -16,7 +16,7 @@ import type { FetchedBatch } from './consumer/fetched-batch.ts'
 const CHANNEL = channel('ottla:client')
 
 /**
- * These events mean that work was not done, and no call rejects. If nothing listens for events, they become process
+ * These events mean that work was not done, and no call rejects. Without a listener, they become process
  * warnings.
  */
 const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
@@ -38,7 +38,10 @@ interface GroupPartition {
  * - `lost`: other members may already be consuming these partitions.
  * - `topic-denied`: a share consumer lacks the Read ACL on a topic. It keeps retrying, and consumes its other topics.
  * - `consumer-failed`: the consumer has left its group because of an error.
- * - `job-dead`, `queue-failed`: a job is dead, or a queue's background task has failed. Without a listener, both become process warnings.
+ * - `job-dead`, `queue-failed`: a job is dead, or a queue's background task has failed.
+ * - `warning`: a warning with a `code`, such as `OTTLA_RETRYING` or `OTTLA_RECORDS_DELETED`. Its message begins with the code.
+ *
+ * Without `onEvent`, the last three types become process warnings.
  *
  * The `node:diagnostics_channel` channel `ottla:client` publishes the events of all clients.
  */
@@ -102,6 +105,8 @@ export type ClientEventData =
   | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
+  /** Trouble that needs attention, although no call rejects. `text` is the message without the code. */
+  | { readonly type: 'warning'; readonly code: string; readonly text: string }
 
 /** `level` and `message` are meant for logging, for example with `console[level](message)`. */
 export type ClientEvent = ClientEventData & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
@@ -161,6 +166,7 @@ export class ClientEvents {
     'queue-failed': 0,
     'topic-denied': 0,
     'consumer-failed': 0,
+    warning: 0,
   }
   readonly #limitedWarnings = new BoundedMap<string, { readonly atMs: number; omitted: number }>(LIMITED_WARNINGS_MAX)
 
@@ -169,9 +175,8 @@ export class ClientEvents {
     this.#listener = listener ?? null
   }
 
-  /** Emits a process warning, which an application sees even without a listener. */
-  warn(code: string, message: string): void {
-    process.emitWarning(message, 'OttlaWarning', code)
+  warn(code: string, text: string): void {
+    this.emit({ type: 'warning', code, text })
   }
 
   /** Like `warn`, but rate-limited for each code and key. Each warning says how many were omitted before it. */
@@ -194,9 +199,10 @@ export class ClientEvents {
 
   emit(data: ClientEventData): void {
     this.#counts[data.type]++
-    if (this.#listener === null && !CHANNEL.hasSubscribers) {
-      if (NEVER_SILENT.includes(data.type)) process.emitWarning(messageOf(data), 'OttlaWarning')
-      return
+    if (this.#listener === null) {
+      if (data.type === 'warning') process.emitWarning(data.text, 'OttlaWarning', data.code)
+      else if (NEVER_SILENT.includes(data.type)) process.emitWarning(messageOf(data), 'OttlaWarning')
+      if (!CHANNEL.hasSubscribers) return
     }
     const event = { ...data, level: levelOf(data), message: messageOf(data) }
     void Promise.resolve().then(() => {
@@ -289,6 +295,8 @@ function messageOf(data: ClientEventData): string {
       return `Group "${data.group}": this member needs the Read ACL on topic "${data.topic}"`
     case 'consumer-failed':
       return `Group "${data.group}": the consumer has left the group: ${data.error.message}`
+    case 'warning':
+      return `[${data.code}] ${data.text}`
   }
 }
 

@@ -65,8 +65,8 @@ export interface ClientOptions {
    */
   readonly requestsInFlightMax?: number
   /**
-   * Called for lost connections, retried sends, rebalances and similar events, never per record. To log them:
-   * `({ level, message }) => console[level](message)`.
+   * Called for warnings, lost connections, retried sends, rebalances and similar events, never per record. To log them:
+   * `({ level, message }) => console[level](message)`. Default: warnings become process warnings.
    */
   readonly onEvent?: (event: ClientEvent) => void
   /**

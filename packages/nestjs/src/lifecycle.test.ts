@@ -12,13 +12,14 @@ async function fixture({ open }: Application) {
   const admin = await kafka.admin()
   await admin.createTopics([{ name: 't', partitions: 2 }])
   const { ports } = await kafka.client()
-  const log = { log: () => {}, warn: () => {}, error: () => {} }
+  const warnings: string[] = []
+  const log = { log: () => {}, warn: (text: string) => void warnings.push(text), error: () => {} }
   const connection = new Connection({ brokers: ['broker:9092'], clientId: 'nest', client: {}, own: { ports }, log })
   const consumer = new KafkajsConsumer(connection, { consumer: { group: 'g' }, forEach: {}, createsTopics: false })
   await consumer.connect()
   await consumer.subscribe({ topic: 't', fromBeginning: true })
   for (const partition of [0, 1]) await kafka.send('t', { partition, value: 'v' })
-  return { kafka, admin, connection, consumer }
+  return { kafka, admin, connection, consumer, warnings }
 }
 
 test('a handler may wait for the consumer to disconnect, and its earlier commit is finished', () =>
@@ -111,10 +112,9 @@ test('options of other types than the declared ones mean what they mean in kafka
   }))
 
 for (const autoCommit of [true, false]) {
-  test(`with autoCommit: ${autoCommit}, a restart reads all stored messages since the first start, also in new partitions`, (t) =>
+  test(`with autoCommit: ${autoCommit}, a restart reads all stored messages since the first start, also in new partitions`, () =>
     runApplication(async (application) => {
-      const warned = t.mock.method(process, 'emitWarning', () => {})
-      const { consumer, admin } = await fixture(application)
+      const { consumer, admin, warnings } = await fixture(application)
       await consumer.subscribe({ topics: [] })
       const received: string[] = []
       const eachMessage = ({ partition, message }: Payload) => received.push(`${partition}:${message.offset}`)
@@ -128,7 +128,7 @@ for (const autoCommit of [true, false]) {
       await application.time.sleep(10_000)
       await consumer.disconnect()
       assert.deepEqual(received.toSorted(), ['0:2', '1:1', '2:0'])
-      assert.match(`${warned.mock.calls.map((call) => call.arguments)}`, /OTTLA_RECORDS_DELETED/)
+      assert.match(`${warnings}`, /OTTLA_RECORDS_DELETED/)
     }))
 }
 

@@ -191,7 +191,7 @@ test('the sessions, timers, records and versions that 0.7.0 has stored give the 
     for (const [at, output] of outputs.entries())
       output.forEach((value, { key }) => void results[id].push(JSON.stringify([at, key, value])))
     await using kafka = new Kafka({ brokers: broker.bootstrap })
-    const { dropped } = await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of(id), until, warn() {} })
+    const { dropped } = await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of(id), until })
     assert.deepEqual(dropped, [])
   }
   await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
@@ -244,7 +244,7 @@ test('the joins of 1.1.0 continue from their stored rows, and then find the row 
       counts.updates().forEach((count) => void (count === 3 && results.push(`${name} has 3`)))
     }
     await using kafka = new Kafka({ brokers: broker.bootstrap })
-    await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of('state'), until: 'caught-up', warn() {} })
+    await app.run({ ...NO_ROLLBACKS, kafka, stateDirectory: directory.of('state'), until: 'caught-up' })
     return results
   }
   await using kafka = new (await libraryIn(REPOSITORY)).Kafka({ brokers: broker.bootstrap })
@@ -290,7 +290,7 @@ test('0.7.0 stops before any record while sessions or timers are spilled, and ru
           .final()
           .forEach(({ value }) => void count(value))
       await using own = new Kafka({ brokers: broker.bootstrap })
-      await app.run({ ...NO_ROLLBACKS, kafka: own, stateDirectory: directory.of(id), until, warn() {} })
+      await app.run({ ...NO_ROLLBACKS, kafka: own, stateDirectory: directory.of(id), until })
     }
     await (await kafka.admin()).createTopics([{ name: id, partitions: 1 }])
     await (await kafka.producer()).sendBatch(

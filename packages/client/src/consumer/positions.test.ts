@@ -16,7 +16,9 @@ async function setUp({ open, time }: Application, names = ['t']) {
     void (await producer.send(topic, { partition, value }))
   for (const name of names) for (const partition of [0, 1]) await send(name, partition, 'history')
   const resets: string[] = []
+  const warnings: string[] = []
   const onEvent = (event: ClientEvent): void => {
+    if (event.type === 'warning') warnings.push(event.message)
     if (event.type === 'offset-reset')
       resets.push(`${event.topic}-${event.partition} from ${event.offset} to ${event.newOffset}`)
   }
@@ -29,24 +31,25 @@ async function setUp({ open, time }: Application, names = ['t']) {
     await time.sleep(10_000)
     return values.sort()
   }
-  return { admin, send, read, resets }
+  return { admin, send, read, resets, warnings }
 }
 
 for (const from of [undefined, 'beginning'] as const)
-  test(`from: ${from}: a group whose next records were deleted continues at the oldest stored one, and says so`, async (t) => {
-    const warnings = t.mock.method(process, 'emitWarning', () => {})
+  test(`from: ${from}: a group whose next records were deleted continues at the oldest stored one, and says so`, async () => {
     await runApplication(async (application) => {
-      const { admin, send, read, resets } = await setUp(application)
+      const { admin, send, read, resets, warnings } = await setUp(application)
       await read(from && { from })
       for (const value of 'abcde') await send('t', 1, value)
       for (const value of 'xy') await send('t', 0, value)
       await admin.deleteRecords([2, 4].map((beforeOffset, partition) => ({ topic: 't', partition, beforeOffset })))
       assert.deepEqual(await read(from && { from }), ['d', 'e', 'y'])
       assert.deepEqual(resets.sort(), ['t-0 from 1 to 2', 't-1 from 1 to 4'])
+      assert.equal(warnings.length, 2)
+      assert.match(
+        warnings.sort()[1]!,
+        /^\[OTTLA_RECORDS_DELETED\] Up to 3 records of "t-1" were deleted .* offsets 1 to 3\./,
+      )
     })
-    const texts = warnings.mock.calls.map((call) => call.arguments.join(' ')).sort()
-    assert.equal(texts.length, 2)
-    assert.match(texts[1]!, /^Up to 3 records of "t-1" were deleted .* offsets 1 to 3\..*OTTLA_RECORDS_DELETED$/)
   })
 
 test('a group whose offsets are all 0 has started, and reads an added partition from its beginning', () =>

@@ -4,6 +4,7 @@ import { MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { StallingProcess } from '@ottla/base/testing/stalling-process.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
+import { ClientEvents } from '../client-events.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { Kafka, type KafkaOptions } from '../kafka.ts'
@@ -50,7 +51,11 @@ export async function runApplication<Result>(scenario: (application: Application
     const kafka = new Kafka({
       brokers: 'broker:9092',
       ports: { network, clock: time, timers: time, random: seededRandom(opened.length + 1) },
-      onEvent: ({ type, message }) => void ((type === 'queue-failed' || type === 'job-dead') && failures.push(message)),
+      onEvent: (event) => {
+        if (event.type === 'queue-failed' || event.type === 'job-dead') failures.push(event.message)
+        // Tests see the warnings as an application without a listener does.
+        if (event.type === 'warning') new ClientEvents('', undefined).warn(event.code, event.text)
+      },
       ...options,
     })
     opened.push(kafka)

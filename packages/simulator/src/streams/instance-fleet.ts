@@ -136,7 +136,6 @@ export class InstanceFleet {
       openStateFile: directory.open,
       signal,
       onEvent,
-      warn: (_code: string, message: string) => this.#trial.log(`${host}: ${message}`),
     }
     const run = async (): Promise<void> => {
       const opened = await client

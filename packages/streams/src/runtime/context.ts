@@ -6,7 +6,7 @@ import { type Client, isRetriable, retryRequest } from '@ottla/client'
 import type { TaskReport, Topology } from '../topology.ts'
 import { type Dropped, describeDropped, isMiss } from './dropped-records.ts'
 import { asError } from './errors.ts'
-import type { Settings, StreamsEvent, WarningCode } from './options.ts'
+import type { Settings, StreamsEvent } from './options.ts'
 
 /** A failing request is reported at most this often, in ms. */
 const RETRY_REPORT_INTERVAL_MS = 30_000
@@ -39,10 +39,10 @@ export class InstanceContext {
     }
   }
 
-  warn(code: WarningCode, message: string): void {
-    const { warn } = this.settings
-    if (warn !== undefined) warn(code, message)
-    else this.client.events.warn(code, `${this.topology.applicationId}: ${message}`)
+  /** Without a listener of its own, the instance leaves a warning to its client. */
+  #warn(code: Extract<StreamsEvent, { type: 'warning' }>['code'], text: string): void {
+    if (this.settings.onEvent === undefined) this.client.events.warn(code, `${this.topology.applicationId}: ${text}`)
+    else this.emit({ type: 'warning', code, level: 'warn', message: `[${code}] ${text}` })
   }
 
   report(event: TaskReport, behindMs = 0): void {
@@ -57,7 +57,7 @@ export class InstanceContext {
     if (this.#reportedWaits.has(topic)) return
     this.#reportedWaits.add(topic)
     const message = `A join waits until its table has read the backlog of "${topic}", and then continues by itself. metrics() has the progress of each task`
-    this.warn('OTTLA_WAITING_FOR_TABLE', message)
+    this.#warn('OTTLA_WAITING_FOR_TABLE', message)
   }
 
   #reportOpen(source: string): void {
@@ -67,7 +67,7 @@ export class InstanceContext {
       `A window or timer of "${source}" is overdue by the clock, but only later records advance event time, and none have arrived. ` +
       "To emit its result without them, set advanceByClockAndDropLateAfter, for example to '30s'. " +
       'Records that a producer delivers after a longer pause are then late'
-    this.warn('OTTLA_NO_LATER_RECORDS', message)
+    this.#warn('OTTLA_NO_LATER_RECORDS', message)
   }
 
   #reportStall(source: string): void {
@@ -92,8 +92,7 @@ export class InstanceContext {
     }
     this.dropped.set(`${type} ${source}`, records)
     const message = `${describeDropped({ ...records, count: 1 })}. Further occurrences are only counted in the metric "dropped"`
-    // Applications may handle each type of event exhaustively, so misses are process warnings.
-    if (isMiss(type)) this.warn('OTTLA_MISSED_ROW', message)
+    if (isMiss(type)) this.#warn('OTTLA_MISSED_ROW', message)
     else this.emit({ type, source, level: 'warn', message })
   }
 
@@ -105,7 +104,7 @@ export class InstanceContext {
       ...Array.from(this.dropped.values(), (records) => `- ${describeDropped(records)}`),
       `To process them again, run the job with a new id, or after "ottla streams reset ${this.topology.applicationId}"`,
     ]
-    this.warn('OTTLA_DROPPED_RECORDS', lines.join('\n'))
+    this.#warn('OTTLA_DROPPED_RECORDS', lines.join('\n'))
   }
 
   /** Retries until the signal aborts, because an instance must survive a broker outage. */

@@ -56,8 +56,6 @@ export interface StreamsStartOptions {
   readonly signal?: AbortSignal
   /** Replaces the state directory, in tests and in the simulator. @internal */
   readonly openStateFile?: () => StateFile
-  /** Replaces the process warnings, in tests and in the simulator. @internal */
-  readonly warn?: (code: WarningCode, message: string) => void
 }
 
 export interface StreamsRunOptions extends StreamsStartOptions {
@@ -131,15 +129,16 @@ export type StreamsEventData =
       readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed'
       readonly source: string
     }
+  /** The results are delayed or incomplete. The message begins with the code. */
+  | {
+      readonly type: 'warning'
+      readonly code: 'OTTLA_NO_LATER_RECORDS' | 'OTTLA_MISSED_ROW' | 'OTTLA_DROPPED_RECORDS' | 'OTTLA_WAITING_FOR_TABLE'
+    }
 
 /**
  * An event that the application may want to log. To log all events: `({ level, message }) => console[level](message)`.
  */
 export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
-
-/** The codes of the process warnings of an instance. */
-export type WarningCode =
-  'OTTLA_NO_LATER_RECORDS' | 'OTTLA_MISSED_ROW' | 'OTTLA_DROPPED_RECORDS' | 'OTTLA_WAITING_FOR_TABLE'
 
 /** The counters since the start of the instance, and its current tasks. */
 export interface StreamsMetrics {
@@ -190,7 +189,7 @@ const DEFAULTS = {
 
 const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAULTS>[] = [
   ...(['kafka', 'stateDirectory', 'onOutOfRange', 'replicationFactor', 'topicConfigs', 'confirmChange'] as const),
-  ...(['producer', 'onEvent', 'signal', 'openStateFile', 'warn', 'until', 'showsProgress'] as const),
+  ...(['producer', 'onEvent', 'signal', 'openStateFile', 'until', 'showsProgress'] as const),
 ]
 
 /** The instance sets these options of its producer. */

@@ -41,7 +41,7 @@ export class RuntimeFixture {
   readonly client: Client
   /** The events of all instances. */
   readonly events: StreamsEvent[] = []
-  /** The process warnings of all instances. */
+  /** The `warning` events of all instances, which `events` omits. */
   readonly warnings: { readonly code: string; readonly message: string }[] = []
   readonly #directories = new Map<string, MemoryStateDirectory>()
 
@@ -65,9 +65,9 @@ export class RuntimeFixture {
   options(stateDirectory = 'first'): StreamsRunOptions {
     const directory = this.#directories.get(stateDirectory) ?? new MemoryStateDirectory()
     this.#directories.set(stateDirectory, directory)
-    const onEvent = (event: StreamsEvent): void => void this.events.push(event)
-    const warn = (code: string, message: string): void => void this.warnings.push({ code, message })
-    return { kafka: { client: async () => this.client }, stateDirectory, openStateFile: directory.open, onEvent, warn }
+    const onEvent = (event: StreamsEvent): void =>
+      void (event.type === 'warning' ? this.warnings.push(event) : this.events.push(event))
+    return { kafka: { client: async () => this.client }, stateDirectory, openStateFile: directory.open, onEvent }
   }
 
   /** Sends each word as both key and value. */

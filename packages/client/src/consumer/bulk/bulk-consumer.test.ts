@@ -51,7 +51,10 @@ async function openFixture(t: TestContext, application: Application) {
       ofForEach: BulkForEachOptions = {},
     ) {
       const events: string[] = []
-      const kafka = open({ onEvent: ({ type }) => void events.push(type) })
+      const kafka = open({
+        onEvent: (event) =>
+          void (event.type === 'warning' ? warnings.push(`${event.text} ${event.code}`) : events.push(event.type)),
+      })
       const consumer = await kafka.bulkConsumer({ group: 'g', topics: ['t'], from: 'beginning', ...options })
       const calls: string[] = []
       const timesMs: number[] = []

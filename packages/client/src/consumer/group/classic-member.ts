@@ -63,7 +63,7 @@ export interface ClassicMemberOptions extends Omit<MembershipOptions, 'host' | '
   /** Default: a lease without a listener. */
   readonly session?: SessionLease
   readonly heartbeatIntervalMs: number
-  /** Called at most once, if the first join waits long for another member. Default: a process warning. */
+  /** Called at most once, if the first join waits long for another member. Default: a `warning` event. */
   readonly onWaiting?: (message: string) => void
 }
 
