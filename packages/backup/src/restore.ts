@@ -14,7 +14,7 @@
 import { errorMessageOf } from '@ottla/base'
 import { SILENT_LOGGER } from '@ottla/base/logging'
 import { localAddressTowards } from '@ottla/base/network'
-import { oneTimeIdentity } from '@ottla/base/tls'
+import { oneTimeIdentity } from '@ottla/base/tls/certificate-writer'
 import { Broker } from '@ottla/broker'
 import { addressText, type Client, isOneOf, listOffsets } from '@ottla/client'
 import {

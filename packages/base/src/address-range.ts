@@ -51,7 +51,7 @@ export function isInRange(text: string, range: AddressRange): boolean {
   return address?.bits === range.bits && address.value >> BigInt(range.bits - range.length) === range.value
 }
 
-function parseAddress(text: string): Address | null {
+export function parseAddress(text: string): Address | null {
   const ipv4 = parseIpv4(text)
   if (ipv4 !== null) return { bits: IPV4_BITS, value: ipv4 }
   const value = parseIpv6(text)

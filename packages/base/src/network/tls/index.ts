@@ -8,7 +8,6 @@ export {
   TlsSettingsError,
   type TlsSources,
 } from './kafka-tls.ts'
-export { oneTimeIdentity } from './one-time-identity.ts'
 export { secureContextProblem } from './secure-context.ts'
 export { securedNetwork } from './secured-network.ts'
 export type { ClientTls, ServerTls, TlsIdentity } from './tls-settings.ts'
