@@ -19,7 +19,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   insight: ['base', 'protocol', 'schemas', 'client'],
   balance: ['base', 'protocol', 'client', 'insight'],
   backup: ['base', 'protocol', 'storage', 'config', 'client', 'broker', 'insight'],
-  setup: ['base', 'config'],
+  setup: ['base', 'config', 'insight'],
   service: ['base', 'protocol', 'client'],
   console: ['base', 'protocol', 'client', 'insight', 'balance', 'service'],
   gateway: ['base', 'protocol', 'client', 'insight', 'service'],

@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { test } from 'node:test'
 import { parseProperties } from '@ottla/base'
 import { loadConfig, parseMetadataStore } from '@ottla/config'
+import { nodeMachine } from '@ottla/setup'
 import { OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
@@ -64,4 +65,10 @@ test('ottla setup writes the files of the guide, privately, and a broker accepts
 
   directory.write('local.properties', [read('root/etc/ottla/server.properties').replaceAll('/etc/', 'root/etc/')])
   await ottla('start local.properties --add-scram root/etc/ottla/users.scram --check')
+})
+
+test('the set-up gets the outcome of a real program, and of a missing one', async () => {
+  assert.deepEqual(await nodeMachine.run('sh', ['-c', 'echo a; echo b >&2; exit 1']), { isOk: false, output: 'a\nb' })
+  assert.deepEqual(await nodeMachine.run('sh', ['-c', 'true']), { isOk: true, output: '' })
+  assert.match((await nodeMachine.run('/missing', [])).output, /ENOENT/)
 })

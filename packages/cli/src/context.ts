@@ -5,7 +5,7 @@ import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/term
 import type { Clock } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import type { Client, ClientOptions } from '@ottla/client'
-import type { Machine } from '@ottla/setup/machine.ts'
+import type { Machine } from '@ottla/setup'
 
 export interface CommandContext {
   readonly streams: Stdio

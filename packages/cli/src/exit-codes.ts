@@ -25,7 +25,7 @@ export const EXIT_CODES_HELP = `Exit codes:
 const CODES: Readonly<Record<string, number>> = {
   UsageError: EXIT_USAGE,
   AccessInputError: EXIT_USAGE,
-  SetupInputError: EXIT_USAGE,
+  SetupError: EXIT_USAGE,
   AddressError: EXIT_USAGE,
   TlsSettingsError: EXIT_USAGE,
   TextDecodingError: EXIT_USAGE,
@@ -39,11 +39,11 @@ const CODES: Readonly<Record<string, number>> = {
   GROUP_ID_NOT_FOUND: EXIT_NOT_FOUND,
   TRANSACTIONAL_ID_NOT_FOUND: EXIT_NOT_FOUND,
   BROKER_ID_NOT_REGISTERED: EXIT_NOT_FOUND,
-  MissingFileError: EXIT_NOT_FOUND,
+  'missing-file': EXIT_NOT_FOUND,
   ENOENT: EXIT_NOT_FOUND,
   'missing-topic': EXIT_NOT_FOUND,
   TOPIC_ALREADY_EXISTS: EXIT_EXISTS,
-  ExistsError: EXIT_EXISTS,
+  'existing-file': EXIT_EXISTS,
   TOPIC_AUTHORIZATION_FAILED: EXIT_DENIED,
   CLUSTER_AUTHORIZATION_FAILED: EXIT_DENIED,
   GROUP_AUTHORIZATION_FAILED: EXIT_DENIED,
@@ -51,6 +51,7 @@ const CODES: Readonly<Record<string, number>> = {
   EACCES: EXIT_DENIED,
   AuthenticationError: EXIT_DENIED,
   DeniedError: EXIT_DENIED,
+  'not-root': EXIT_DENIED,
   HiddenTopicsError: EXIT_DENIED,
   NotFoundError: EXIT_NOT_FOUND,
 }
@@ -58,11 +59,6 @@ const CODES: Readonly<Record<string, number>> = {
 /** Thrown if a named resource does not exist. The command exits with code 4. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
-}
-
-/** Thrown if something that the command would create exists. The command exits with code 5. */
-export class ExistsError extends Error {
-  override readonly name = 'ExistsError'
 }
 
 /** Thrown if the schema registry is unreachable or failing. The command exits with code 3. */

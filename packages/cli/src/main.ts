@@ -43,7 +43,7 @@ const running = runCommand(process.argv.slice(2), {
     const { runShellCommand } = await import('@ottla/base/child-processes')
     return await runShellCommand(command, variables)
   },
-  openMachine: async () => (await import('@ottla/setup/node-machine.ts')).nodeMachine,
+  openMachine: async () => (await import('@ottla/setup')).nodeMachine,
   exitDeadline: (options) => new ExitDeadline(options),
   ...(streams.inputIsTerminal ? { readSecretLine, openPrompt } : {}),
   ...(streams.inputIsTerminal && streams.outputIsTerminal ? { openTerminal } : {}),

@@ -1,20 +1,18 @@
 /** Reads and checks the certificates of a host, whoever has issued them. */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, isAddress } from '@ottla/base'
 import type { ClientTls } from '@ottla/base/tls'
-import { type Certificates, isAddress } from './host-file.ts'
+import type { Certificates } from './host-file.ts'
+import type { Machine } from './machine.ts'
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
+/** The codes with which OpenSSL says that no trusted CA has issued a certificate. */
+export const UNTRUSTED = /UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE/
 const SERVER_AUTHENTICATION = '1.3.6.1.5.5.7.3.1'
 
 /** Returns only the certificates of a PEM file, without any key or comment. */
 export function certificatesIn(pem: string): string {
   return (pem.match(CERTIFICATE) ?? []).map((block) => `${block}\n`).join('')
-}
-
-/** Returns the host's own certificate, which is the first. Throws if there is none. */
-export function leafOf(identity: string): X509Certificate {
-  return new X509Certificate(certificatesIn(identity))
 }
 
 /** Returns why clients cannot trust these certificates, as the end of a sentence about their file, or null. */
@@ -28,8 +26,9 @@ export function caProblem(ca: string): string | null {
   }
 }
 
+/** The host's own certificate is the first of its file. */
 export function expiryOf(identity: string): string {
-  return dayOf(leafOf(identity).validToDate)
+  return new X509Certificate(identity).validToDate.toISOString().slice(0, 'YYYY-MM-DD'.length)
 }
 
 export function tlsOf({ ca, identity }: Certificates): ClientTls {
@@ -43,50 +42,40 @@ export function tlsOf({ ca, identity }: Certificates): ClientTls {
   }
 }
 
-/** Returns why a client would reject the certificate, as the end of a sentence about it, or null. */
-export function certificateProblem(
-  { ca, identity }: Certificates,
-  { host, nowMs }: { readonly host: string; readonly nowMs: number },
-): string | null {
+/**
+ * Returns why the certificate would be rejected, as the end of a sentence about it, or null. OpenSSL judges the chain.
+ * Clients need it to reach a root, whereas a host's services may trust an intermediate CA.
+ */
+export async function certificateProblem(
+  machine: Machine,
+  { ca, identity, host, isForClients }: Certificates & { readonly host: string; readonly isForClients: boolean },
+): Promise<string | null> {
   if (certificatesIn(identity) === '') return 'is not in PEM format'
   if (!identity.includes('PRIVATE KEY-----')) return 'lacks its private key'
   if (/-----BEGIN ENCRYPTED|^Proc-Type: 4,ENCRYPTED/m.test(identity)) return 'has an encrypted key: decrypt it first'
   try {
-    const leaf = leafOf(identity)
+    const leaf = new X509Certificate(identity)
     if (!leaf.checkPrivateKey(createPrivateKey(identity)))
       return "does not match the private key. The host's certificate must be the first in its file"
     const name = isAddress(host) ? leaf.checkIP(host) : leaf.checkHost(host, { subject: 'never' })
     if (name === undefined) return `is for ${leaf.subjectAltName ?? 'no subjectAltName'}, not for ${host}`
     if (leaf.keyUsage?.includes(SERVER_AUTHENTICATION) === false) return 'lacks the extended key usage serverAuth'
-    return chainProblem(allOf(identity), { trusted: allOf(ca), nowMs })
+    const verification = { host, trusted: ca, allowsPartialChain: !isForClients }
+    const handshake = machine.handshake({ key: identity, chain: certificatesIn(identity) }, verification)
+    const explain = (error: Error) => rejectionText(error, { pem: identity + ca, nowMs: machine.clock.wallMs() })
+    return await handshake.then(() => null, explain)
   } catch (error) {
     return `cannot be read: ${errorMessageOf(error)}`
   }
 }
 
-function chainProblem(
-  chain: readonly X509Certificate[],
-  { trusted, nowMs }: { readonly trusted: readonly X509Certificate[]; readonly nowMs: number },
-): string | null {
-  const isValid = (one: X509Certificate) => +one.validFromDate <= nowMs && nowMs <= +one.validToDate
-  const invalid = (one: X509Certificate) =>
-    `needs a time from ${one.validFromDate.toISOString()} to ${one.validToDate.toISOString()}, but this machine's clock says ` +
-    `${new Date(nowMs).toISOString()}. Correct the clock, or renew the certificate`
-  for (const [index, certificate] of chain.entries()) {
-    if (!isValid(certificate)) return invalid(certificate)
-    const hasIssued = (issuer: X509Certificate) =>
-      certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
-    const anchors = trusted.filter(hasIssued)
-    if (anchors.length > 0) return anchors.some(isValid) ? null : invalid(anchors[0]!)
-    if (index + 1 < chain.length && !hasIssued(chain[index + 1]!)) break
-  }
-  return 'is not from the CA in ca.pem. Intermediate certificates must follow it in its file, in order'
+function rejectionText({ code, message }: NodeJS.ErrnoException, { pem, nowMs }: { pem: string; nowMs: number }) {
+  if (UNTRUSTED.test(code!)) return 'is not from the root CA in ca.pem. Intermediate CAs must follow it in its file'
+  const invalid = allOf(pem).find((one) => nowMs < +one.validFromDate || +one.validToDate < nowMs)
+  if (!/HAS_EXPIRED|NOT_YET_VALID/.test(code!) || invalid === undefined) return `is rejected by OpenSSL: ${message}`
+  return `needs a time from ${invalid.validFromDate.toISOString()} to ${invalid.validToDate.toISOString()}, but this machine's clock says ${new Date(nowMs).toISOString()}. Correct the clock, or renew the certificate`
 }
 
 function allOf(pem: string): X509Certificate[] {
   return (pem.match(CERTIFICATE) ?? []).map((block) => new X509Certificate(block))
-}
-
-function dayOf(date: Date): string {
-  return date.toISOString().slice(0, 'YYYY-MM-DD'.length)
 }

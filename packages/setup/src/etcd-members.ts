@@ -1,10 +1,4 @@
-/**
- * Inspects the cluster's etcd, and replaces this host's member, through etcd's HTTP API.
- *
- * Invariant: a member that has served, and has lost its data, never starts under its old id, because Raft relies on the
- * votes and entries of that id. It holds whenever another member or a broker answers. If none does, an empty host cannot
- * be told from the first host of a new cluster, and the command's report says so.
- */
+/** Inspects the cluster's etcd, and replaces this host's member, through etcd's HTTP API. README.md has the invariant. */
 import { errorMessageOf } from '@ottla/base'
 import { retry } from '@ottla/base/time'
 import { tlsOf } from './certificates.ts'
@@ -34,14 +28,20 @@ export const RESPONSE_MS_MAX = 3_000
 /** etcd rejects a change of its members until they have been connected for five seconds. */
 const CHANGE_ATTEMPTS_MAX = 30
 const CHANGE_BACKOFF_MS = 1_000
+const IF_DOWN = 'Start them, and check that ports 2379 and 2380 are open. If two are lost, see docs/operate/etcd.md'
+const IF_ALIVE = 'If its machine has just stopped, try again in ten seconds'
 
 export class EtcdMembers {
   readonly #machine: Machine
   readonly #file: HostFile
+  readonly #name: string
+  readonly #otherNames: readonly string[]
 
   constructor(machine: Machine, file: HostFile) {
     this.#machine = machine
     this.#file = file
+    this.#name = file.host.name
+    this.#otherNames = file.cluster.etcdMembers.filter((name) => name !== file.host.name)
   }
 
   /** Returns the hosts whose member runs, with or without a quorum. */
@@ -58,7 +58,7 @@ export class EtcdMembers {
     return etcdMembers.filter((_, index) => answers[index])
   }
 
-  /** Decides how this host's member starts without data. Throws Error if it must be replaced instead. */
+  /** Decides how this host's member starts without data. Throws if it must be replaced instead. */
   async bootstrap({ hasBrokerJoined }: { readonly hasBrokerJoined: boolean }): Promise<EtcdBootstrap> {
     // The brokers are asked first, because in a new cluster they answer only after the members.
     const hadQuorum = hasBrokerJoined || (await this.#doesBrokerAnswer())
@@ -74,13 +74,10 @@ export class EtcdMembers {
     return { ...firstBootstrap(this.#file), state: owns.some((own) => !own!.name) ? 'existing' : 'new' }
   }
 
-  /** Throws Error unless the member is unreachable, and all others are healthy. Changes nothing. */
+  /** Throws unless the member is unreachable, and all others are healthy. Changes nothing. */
   async planReplacement(): Promise<Replacement> {
     const unhealthy = (names: readonly string[]) =>
-      new Error(
-        `Cannot replace the etcd member ${this.#name}: all other members must be healthy, and this is not true of ${names.join(' and ')}. ` +
-          'Start them, and check that ports 2379 and 2380 are open. If two members are lost, see docs/operate/etcd.md',
-      )
+      this.#refusal(`all other members must be healthy, and this is not true of ${names.join(' and ')}. ${IF_DOWN}`)
     // A healthy member has just read through a quorum, so its list of members is current.
     const healthy = await this.healthy()
     const survivor = this.#otherNames.find((name) => healthy.includes(name))
@@ -96,12 +93,11 @@ export class EtcdMembers {
       throw unhealthy(others.filter((_, index) => !answers[index]).map(({ name, peerURLs }) => name || peerURLs[0]!))
     const oldId = members.find((member) => this.#isOwn(member))?.id ?? null
     for (const other of others) {
-      if (oldId !== null && (await this.#isConnected(other, oldId)))
-        throw new Error(
-          `Cannot replace the etcd member ${this.#name}: it is alive, and connected to ${other.name}. If its machine has just stopped, try again in ten seconds`,
-        )
+      if (oldId === null || !(await this.#isConnected(other, oldId))) continue
+      throw this.#refusal(`it is alive, and connected to ${other.name}. ${IF_ALIVE}`)
     }
-    const entries = [...others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`), `${this.#name}=${this.#peerUrl}`]
+    const own = `${this.#name}=${peerUrlOf(this.#name)}`
+    const entries = [...others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`), own]
     return { bootstrap: { state: 'existing', members: entries }, oldId, survivor }
   }
 
@@ -112,32 +108,21 @@ export class EtcdMembers {
       const own = (await this.#membersAt(peerUrlOf(survivor))).find((member) => this.#isOwn(member))
       if (own !== undefined && own.id !== oldId) return
       if (own !== undefined) await this.#call(`${api}/remove`, { ID: oldId })
-      await this.#call(`${api}/add`, { peerURLs: [this.#peerUrl] })
+      await this.#call(`${api}/add`, { peerURLs: [peerUrlOf(this.#name)] })
     }
     const canRetry = (_: unknown, failures: number): boolean => failures < CHANGE_ATTEMPTS_MAX
-    try {
-      await retry(attempt, { timers: this.#machine.timers, canRetry, backoffMs: () => CHANGE_BACKOFF_MS, signal })
-    } catch (error) {
-      throw new Error(
-        `Cannot replace the etcd member ${this.#name}: ${errorMessageOf(error)}. You can run this command again`,
-      )
-    }
+    const options = { timers: this.#machine.timers, canRetry, backoffMs: () => CHANGE_BACKOFF_MS, signal }
+    await retry(attempt, options).catch((error) => {
+      throw this.#refusal(`${errorMessageOf(error)}. You can run this command again`)
+    })
   }
 
-  get #name(): string {
-    return this.#file.host.name
-  }
-
-  get #peerUrl(): string {
-    return peerUrlOf(this.#name)
-  }
-
-  get #otherNames(): string[] {
-    return this.#file.cluster.etcdMembers.filter((name) => name !== this.#name)
+  #refusal(reason: string): Error {
+    return new Error(`Cannot replace the etcd member ${this.#name}: ${reason}`)
   }
 
   #isOwn({ peerURLs }: Member): boolean {
-    return peerURLs.includes(this.#peerUrl)
+    return peerURLs.includes(peerUrlOf(this.#name))
   }
 
   /** A broker listens only after it has read its cluster from etcd. */
@@ -171,9 +156,8 @@ export class EtcdMembers {
   /** The old member's name now leads to this machine, so only the other members know whether it still runs. */
   async #isConnected(member: Member, id: string): Promise<boolean> {
     const metrics = await this.#call(`${member.clientURLs![0]}/metrics`)
-    return new RegExp(`^etcd_network_active_peers\\{.*Remote="${BigInt(id).toString(16)}".*\\} [1-9]`, 'm').test(
-      metrics,
-    )
+    const hex = BigInt(id).toString(16)
+    return new RegExp(`^etcd_network_active_peers\\{.*Remote="${hex}".*\\} [1-9]`, 'm').test(metrics)
   }
 
   async #call(url: string, body?: object): Promise<string> {

@@ -2,10 +2,11 @@
  * Decides which of a host's files `ottla setup install` writes, and writes them. Once a file is installed it belongs to
  * the operator: only a certificate is ever replaced, and only by its renewal.
  */
+import { X509Certificate } from 'node:crypto'
 import { dirname, join } from 'node:path'
-import { certificateProblem, expiryOf, leafOf } from './certificates.ts'
+import { certificateProblem, expiryOf } from './certificates.ts'
 import { type HostFile, SETTINGS_DIRECTORY } from './host-file.ts'
-import type { Machine, Permissions } from './machine.ts'
+import type { Permissions, Target } from './machine.ts'
 import { MARKER, markerText, type SystemFile, systemFiles } from './system-files.ts'
 
 export interface FileChange extends SystemFile {
@@ -14,17 +15,10 @@ export interface FileChange extends SystemFile {
   readonly keptBecause?: string
 }
 
-export interface Target {
-  readonly machine: Machine
-  readonly file: HostFile
-  /** The directory that stands for `/`. */
-  readonly root: string
-}
-
 /** The ids of each service's user and group. An image or a staging directory may have none. */
 export type Accounts = Partial<Record<'ottla' | 'etcd', { readonly uid: number; readonly gid: number }>>
 
-/** Returns whether an earlier run has written to this host. Throws Error if that run had another file. */
+/** Returns whether an earlier run has written to this host. Throws if that run had another file. */
 export function isMarked({ machine, file, root }: Target): boolean {
   const marker = machine.read(join(root, MARKER))
   if (marker === null || marker === markerText(file)) return marker !== null
@@ -37,7 +31,7 @@ export function isMarked({ machine, file, root }: Target): boolean {
 }
 
 /** On a complete installation, a missing file stays missing, because the operator has removed it. */
-export function planFiles(target: Target, { isComplete, nowMs }: { isComplete: boolean; nowMs: number }): FileChange[] {
+export async function planFiles(target: Target, { isComplete }: { isComplete: boolean }): Promise<FileChange[]> {
   const { machine, file, root } = target
   const isOurs = isMarked(target)
   const decide = ({ path, text, caPath }: SystemFile): Pick<FileChange, 'action' | 'keptBecause'> => {
@@ -55,11 +49,16 @@ export function planFiles(target: Target, { isComplete, nowMs }: { isComplete: b
     return keptBecause === null ? { action: 'renew' } : { action: 'keep', keptBecause }
   }
   const changes = systemFiles(file).map((one) => ({ ...one, ...decide(one) }))
-  for (const { action, caPath, text } of changes) {
+  for (const { action, caPath, text: identity } of changes) {
     if (action === 'keep' || caPath === undefined) continue
     const ca = changes.find(({ path }) => path === caPath)!
     const trusted = ca.action === 'keep' ? (machine.read(join(root, caPath)) ?? ca.text) : ca.text
-    const problem = certificateProblem({ ca: trusted, identity: text }, { host: file.host.name, nowMs })
+    const problem = await certificateProblem(machine, {
+      ca: trusted,
+      identity,
+      host: file.host.name,
+      isForClients: false,
+    })
     if (problem !== null) throw new Error(`The certificate in this file ${problem}`)
   }
   return changes
@@ -69,12 +68,9 @@ export function planFiles(target: Target, { isComplete, nowMs }: { isComplete: b
  * Clients may rely on the issuer and the names of a certificate that the operator has put on the host. So only one that
  * the operator has supplied may change them. A certificate that cannot be parsed is of no use to the host.
  */
-function reasonToKeep(
-  present: string,
-  { offered, isSupplied }: { offered: string; isSupplied: boolean },
-): string | null {
+function reasonToKeep(present: string, { offered, isSupplied }: { offered: string; isSupplied: boolean }) {
   try {
-    const [old, next] = [leafOf(present), leafOf(offered)]
+    const [old, next] = [new X509Certificate(present), new X509Certificate(offered)]
     if (!isSupplied && (old.issuer !== next.issuer || old.subjectAltName !== next.subjectAltName))
       return `it has another issuer or other names than the certificate in this file. Renew it yourself before ${expiryOf(present)}`
     return old.validFromDate > next.validFromDate ? 'it was issued later than the certificate in this file' : null

@@ -1,31 +1,20 @@
 /** The checks of `ottla setup install` before a host's first start. None of them changes anything. */
-import { parseProperties } from '@ottla/base'
+import { join } from 'node:path'
+import { errorMessageOf, parseProperties } from '@ottla/base'
 import { isLoopback } from '@ottla/config'
-import { tlsOf } from './certificates.ts'
+import { tlsOf, UNTRUSTED } from './certificates.ts'
+import { hasEtcdData } from './etcd-data.ts'
 import { RESPONSE_MS_MAX } from './etcd-members.ts'
-import { type HostFile, PORTS } from './host-file.ts'
-import type { Machine } from './machine.ts'
+import { bootstrapOf, type Certificates, type HostFile, PORTS } from './host-file.ts'
+import type { Machine, Target } from './machine.ts'
 import type { Service } from './services.ts'
 import { ETCD_DATA, isEtcdMember, peerUrlOf } from './system-files.ts'
 
-export interface Finding {
-  /** A problem prevents the installation, and a warning does not. */
-  readonly kind: 'problem' | 'warning'
-  readonly text: string
-}
-
-export interface Inspected {
-  readonly machine: Machine
-  readonly file: HostFile
+interface Inspected extends Target {
   readonly ottla: Service
   readonly etcd: Service
   /** Whether no earlier run has written a file. */
   readonly isFirstRun: boolean
-  /** Whether this host's member of etcd has ever started. */
-  readonly hasMemberData: boolean
-  readonly nowMs: () => number
-  /** Asks the other brokers for Kafka's cluster id. Resolves with null if none answers. */
-  readonly clusterId: () => Promise<string | null>
 }
 
 const DATA = '/var/lib/ottla'
@@ -34,65 +23,67 @@ const PRIVATE_DATA = '/var/lib/private/ottla'
 const IDENTITY = `${DATA}-identity`
 /** The broker writes this file when it first joins its cluster. */
 export const CLUSTER_ID_FILE = `${IDENTITY}/cluster.id`
-export const DATA_DIRECTORIES = [DATA, PRIVATE_DATA, IDENTITY, ETCD_DATA]
 const FREE_BYTES_MIN = 2 ** 30
-const CLOCK_SKEW_MS_MAX = 30_000
+const CLOCK_SKEW_SECONDS_MAX = 30
 /** The address of the etcd that Debian's package starts. */
 const PACKAGED_ETCD = `http://127.0.0.1:${PORTS.etcdClients}`
-const UNTRUSTED = /^(UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|(DEPTH_ZERO_)?SELF_SIGNED_CERT|CERT_SIGNATURE_FAILURE)/
 /** The state of a listening socket in /proc/net/tcp. */
 const LISTEN = '0A'
 
-const problem = (text: string): Finding => ({ kind: 'problem', text })
-const warning = (text: string): Finding => ({ kind: 'warning', text })
+const unresolved = (name: string) => `The name ${name} does not resolve. Add it to DNS or to /etc/hosts`
+const foreign = (path: string) =>
+  `${path} has data that may belong to another cluster or broker. If nothing needs it, move it away`
 
-export async function checkHost(host: Inspected): Promise<Finding[]> {
+/** Throws with all problems. Each check returns its problems, and reports what is only a warning itself. */
+export async function checkHost(host: Inspected): Promise<void> {
   const own = await checkOwnName(host)
-  // With another host's file, the other findings would only mislead.
-  if (own.length > 0) return own
   const checks = [checkOtherNames, checkServices, checkPorts, checkDisk, checkData, checkOtherHosts, checkNtp]
-  return (await Promise.all(checks.map((check) => check(host)))).flat()
+  // With another host's file, the other findings would only mislead.
+  const problems = own.length > 0 ? own : (await Promise.all(checks.map((check) => check(host)))).flat()
+  if (problems.length > 0) throw new Error(problems.join('\n'))
 }
 
-async function checkOwnName({ machine, file }: Inspected): Promise<Finding[]> {
+/** Throws if there is data below the root, because a later run takes all data below a marker for its own. */
+export function checkStaging({ machine, root }: Target): void {
+  for (const path of [DATA, PRIVATE_DATA, IDENTITY, ETCD_DATA].map((path) => join(root, path)))
+    if (hasData(machine, path)) throw new Error(foreign(path))
+}
+
+async function checkOwnName({ machine, file }: Inspected): Promise<string[]> {
   const { name } = file.host
   const addresses = await machine.resolve(name)
-  if (addresses.length === 0) return [problem(`The name ${name} does not resolve. Add it to DNS or to /etc/hosts`)]
+  if (addresses.length === 0) return [unresolved(name)]
   const loopback = addresses.find(isLoopback)
   if (loopback !== undefined)
-    return [problem(`${name} resolves to ${loopback}, which other hosts cannot reach. Correct that line of /etc/hosts`)]
+    return [`${name} resolves to ${loopback}, which other hosts cannot reach. Correct that line of /etc/hosts`]
   if (addresses.some((address) => machine.addresses().includes(address))) return []
-  return [
-    problem(`This file is for ${name}, but ${addresses[0]} is not an address of this machine. Use this host's file`),
-  ]
+  return [`This file is for ${name}, but ${addresses[0]} is not an address of this machine. Use this host's file`]
 }
 
-async function checkOtherNames({ machine, file }: Inspected): Promise<Finding[]> {
-  const check = async (name: string): Promise<Finding[]> => {
-    if ((await machine.resolve(name)).length > 0) return []
+async function checkOtherNames(host: Inspected): Promise<string[]> {
+  const check = async (name: string): Promise<string[]> => {
+    if ((await host.machine.resolve(name)).length > 0) return []
     // A host without etcd may have been decommissioned.
-    const report = file.cluster.etcdMembers.includes(name) ? problem : warning
-    return [report(`The name ${name} does not resolve. Add it to DNS or to /etc/hosts`)]
+    return host.file.cluster.etcdMembers.includes(name) ? [unresolved(name)] : warning(host, unresolved(name))
   }
-  return (await Promise.all(othersOf(file).map(check))).flat()
+  return (await Promise.all(othersOf(host.file).map(check))).flat()
 }
 
-async function checkServices({ machine, file, ottla, etcd, isFirstRun, hasMemberData }: Inspected): Promise<Finding[]> {
-  if (!ottla.isInstalled)
-    return [problem("The service ottla is not installed. Install Ottla's package: deploy/README.md")]
-  if (isFirstRun && ottla.isRunning) return [problem('The service ottla already runs, with other settings')]
+async function checkServices({ machine, file, ottla, etcd, isFirstRun }: Inspected): Promise<string[]> {
+  if (!ottla.isInstalled) return ["The service ottla is not installed. Install Ottla's package: deploy/README.md"]
+  if (isFirstRun && ottla.isRunning) return ['The service ottla already runs, with other settings']
   if (!isEtcdMember(file)) return []
-  if (!etcd.isInstalled) return [problem('etcd is not installed. On Debian: apt-get install etcd-server etcd-client')]
-  if (hasMemberData || !etcd.isRunning) return []
+  if (!etcd.isInstalled) return ['etcd is not installed. On Debian: apt-get install etcd-server etcd-client']
+  if (hasEtcdData(machine) || !etcd.isRunning) return []
   // Debian's package starts an empty etcd, which may be restarted with other settings unless somebody uses it.
   const body = JSON.stringify({ key: 'AA==', range_end: 'AA==', count_only: true })
   const request = { url: new URL(`${PACKAGED_ETCD}/v3/kv/range`), body, timeoutMs: RESPONSE_MS_MAX }
   const reply = await machine.http(request).catch(() => null)
   if (reply?.status === 200 && !/"count":"[1-9]/.test(reply.body)) return []
-  return [problem('The service etcd already runs, and may be in use. If nothing needs it, run: systemctl stop etcd')]
+  return ['The service etcd already runs, and may be in use. If nothing needs it, run: systemctl stop etcd']
 }
 
-async function checkPorts({ machine, file, ottla, etcd }: Inspected): Promise<Finding[]> {
+async function checkPorts({ machine, file, ottla, etcd }: Inspected): Promise<string[]> {
   const needed = [
     ...(ottla.isRunning ? [] : [PORTS.clients, PORTS.metrics]),
     ...(etcd.isRunning || !isEtcdMember(file) ? [] : [PORTS.etcdClients, PORTS.etcdPeers]),
@@ -102,32 +93,35 @@ async function checkPorts({ machine, file, ottla, etcd }: Inspected): Promise<Fi
     .map(([, address]) => Number.parseInt(address!.split(':')[1]!, 16))
   return needed
     .filter((port) => taken.includes(port))
-    .map((port) => problem(`Port ${port} is in use. To find the program, run: ss -ltnp sport ${port}`))
+    .map((port) => `Port ${port} is in use. To find the program, run: ss -ltnp sport ${port}`)
 }
 
-async function checkDisk({ machine }: Inspected): Promise<Finding[]> {
+async function checkDisk(host: Inspected): Promise<string[]> {
+  const { machine } = host
   const mountOf = (table: string) => rowsOf(machine, table).findLast(([, path]) => path?.replace(/\/$/, '') === DATA)
   const mount = mountOf('/proc/self/mounts')
   if (mount === undefined && mountOf('/etc/fstab') !== undefined)
-    return [problem(`/etc/fstab lists ${DATA}, but it is not mounted. Run: mount ${DATA}`)]
-  if (mount?.[3]?.split(',').includes('ro')) return [problem(`${DATA} is mounted read-only`)]
-  const isEmpty = dataIn(machine, DATA).length === 0
-  if (isEmpty && machine.freeBytes(mount === undefined ? '/var/lib' : DATA) < FREE_BYTES_MIN)
-    return [problem(`The disk of ${DATA} has less than 1 GiB free`)]
-  return mount === undefined
-    ? [warning(`No disk is mounted at ${DATA}, so the records share a disk with other files`)]
-    : []
+    return [`/etc/fstab lists ${DATA}, but it is not mounted. Run: mount ${DATA}`]
+  if (mount?.[3]?.split(',').includes('ro')) return [`${DATA} is mounted read-only`]
+  if (!hasData(machine, DATA) && machine.freeBytes(mount === undefined ? '/var/lib' : DATA) < FREE_BYTES_MIN)
+    return [`The disk of ${DATA} has less than 1 GiB free`]
+  return mount ? [] : warning(host, `No disk is mounted at ${DATA}, so the records share a disk with other files`)
 }
 
 /** A data disk may outlive its machine, so data of this very broker is accepted. */
-async function checkData({ machine, file, isFirstRun, clusterId }: Inspected): Promise<Finding[]> {
+async function checkData(host: Inspected): Promise<string[]> {
+  const { machine, file, isFirstRun } = host
   if (!isFirstRun) return []
-  const foreign = (path: string) => problem(foreignDataText(path))
-  if (isEtcdMember(file) && dataIn(machine, ETCD_DATA).length > 0) return [foreign(ETCD_DATA)]
+  if (isEtcdMember(file) && hasData(machine, ETCD_DATA)) return [foreign(ETCD_DATA)]
   const recorded = machine.read(CLUSTER_ID_FILE)?.trim()
-  const directory = [DATA, PRIVATE_DATA].find((path) => dataIn(machine, path).length > 0)
+  const directory = [DATA, PRIVATE_DATA].find((path) => hasData(machine, path))
   if (recorded === undefined && directory === undefined) return []
-  const running = await clusterId()
+  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'broker', password: file.cluster.passwords.broker } as const
+  const asking = host.clusterIdAt(bootstrapOf(file.cluster), { sasl, tls: tlsOf(file.listener) })
+  const running = await asking.catch((error) => {
+    warning(host, `Cannot ask the other brokers for the cluster id: ${errorMessageOf(error)}`)
+    return null
+  })
   if (directory !== undefined) {
     const meta = parseProperties(machine.read(`${directory}/meta.properties`) ?? '')
     const setting = (name: string) => meta.find(({ key }) => key === name)?.value
@@ -136,63 +130,46 @@ async function checkData({ machine, file, isFirstRun, clusterId }: Inspected): P
   return recorded === undefined || recorded === running ? [] : [foreign(CLUSTER_ID_FILE)]
 }
 
-export function foreignDataText(path: string): string {
-  return `${path} has data that may belong to another cluster or broker. If nothing needs it, move it away`
-}
-
 /** The hosts that already run show whether this file is of their cluster, and what time it is. */
-async function checkOtherHosts({ machine, file, nowMs }: Inspected): Promise<Finding[]> {
+async function checkOtherHosts({ machine, file }: Inspected): Promise<string[]> {
   const skews: number[] = []
   const untrusted = new Set<string>()
-  let isTrusted = false
-  const ask = async (name: string, { url, certificates = file.listener }: Question): Promise<void> => {
-    const onHeaders = ({ date }: { date?: string | undefined }): void => {
-      isTrusted = true
-      if (date !== undefined) skews.push(Math.abs(Date.parse(date) - nowMs()))
-    }
+  const ask = async (url: URL, certificates: Certificates): Promise<void> => {
+    const onHeaders = ({ date }: { date?: string | undefined }) =>
+      skews.push(Math.abs(Date.parse(date!) - machine.clock.wallMs()))
     await machine
-      .http({ url: new URL(url), tls: tlsOf(certificates), timeoutMs: RESPONSE_MS_MAX, onHeaders })
-      .catch((error) => UNTRUSTED.test(error.code) && untrusted.add(name))
+      .http({ url, tls: tlsOf(certificates), timeoutMs: RESPONSE_MS_MAX, onHeaders })
+      .catch((error) => UNTRUSTED.test(error.code) && untrusted.add(url.hostname))
   }
   const members = othersOf(file).filter((name) => file.cluster.etcdMembers.includes(name))
   await Promise.all([
-    ...othersOf(file).map((name) => ask(name, { url: `https://${name}:${PORTS.clients}/live` })),
-    ...members.map((name) =>
-      ask(name, { url: `${peerUrlOf(name)}/version`, certificates: file.etcd ?? file.listener }),
-    ),
+    ...othersOf(file).map((name) => ask(new URL(`https://${name}:${PORTS.clients}/live`), file.listener)),
+    ...members.map((name) => ask(new URL(`${peerUrlOf(name)}/version`), file.etcd ?? file.listener)),
   ])
-  const isMemberForeign = members.some((name) => untrusted.has(name))
-  if (isMemberForeign || (untrusted.size > 0 && !isTrusted))
-    return [
-      problem(
-        `This file is of another cluster: its CA has not issued the certificate of ${[...untrusted].toSorted().join(' and ')}`,
-      ),
-    ]
-  const skewMs = Math.min(...skews)
-  if (skews.length === 0 || skewMs <= CLOCK_SKEW_MS_MAX) return []
-  return [
-    problem(
-      `This machine's clock differs from the other hosts' by ${Math.round(skewMs / 1000)} s. Synchronize them with NTP`,
-    ),
-  ]
+  const names = [...untrusted].toSorted().join(' and ')
+  if (members.some((name) => untrusted.has(name)) || (untrusted.size > 0 && skews.length === 0))
+    return [`This file is of another cluster: its CA has not issued the certificate of ${names}`]
+  const seconds = Math.round(Math.min(...skews.filter(Number.isFinite)) / 1000)
+  if (!Number.isFinite(seconds) || seconds <= CLOCK_SKEW_SECONDS_MAX) return []
+  return [`This machine's clock differs from the other hosts' by ${seconds} s. Synchronize them with NTP`]
 }
 
-interface Question {
-  readonly url: string
-  readonly certificates?: HostFile['listener']
+async function checkNtp(host: Inspected): Promise<string[]> {
+  const { output } = await host.machine.run('timedatectl', ['show', '--property=NTPSynchronized', '--value'])
+  return output === 'no' ? warning(host, 'The clock is not synchronized. Enable NTP: timedatectl set-ntp true') : []
 }
 
-async function checkNtp({ machine }: Inspected): Promise<Finding[]> {
-  const { isOk, output } = await machine.run('timedatectl', ['show', '--property=NTPSynchronized', '--value'])
-  return isOk && output === 'no' ? [warning('The clock is not synchronized. Enable NTP: timedatectl set-ntp true')] : []
+function warning({ warn }: Target, text: string): [] {
+  warn(`Warning: ${text}\n`)
+  return []
 }
 
 function othersOf({ cluster, host }: HostFile): string[] {
   return cluster.hosts.map(({ name }) => name).filter((name) => name !== host.name)
 }
 
-export function dataIn(machine: Machine, directory: string): string[] {
-  return machine.list(directory).filter((name) => name !== 'lost+found')
+function hasData(machine: Machine, directory: string): boolean {
+  return machine.list(directory).some((name) => name !== 'lost+found')
 }
 
 /** Returns the columns of each line that is no comment. */

@@ -4,10 +4,10 @@
  * - `cluster.json` is a `Cluster`. It stays in the operator's directory, for added hosts and renewals.
  * - `HOST.host` is a `HostFile`: the same description, and the certificates of one host. It never has a CA's key.
  *
- * Each is written atomically. A reader rejects another `format`, and a file that lacks a field.
+ * Each is written atomically. A reader throws SetupError for another `format`, and for a file that lacks a field.
  */
 import { isObject } from '@ottla/base'
-import { SetupInputError } from './errors.ts'
+import { SetupError } from './setup-error.ts'
 
 export const FORMAT = 1
 export const PORTS = { clients: 9093, metrics: 9644, etcdClients: 2379, etcdPeers: 2380 } as const
@@ -66,79 +66,58 @@ const HOST_NAME = new RegExp(`^(?=.{1,240}$)${LABEL}(?:\\.${LABEL})*$`)
 const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
 const IPV4_ADDRESS = new RegExp(`^${OCTET}(?:\\.${OCTET}){3}$`)
 
-export function isAddress(name: string): boolean {
-  return IPV4_ADDRESS.test(name)
+export function isHostName(name: unknown): name is string {
+  return isText(name) && (/^[\d.]+$/.test(name) ? IPV4_ADDRESS : HOST_NAME).test(name)
 }
 
-export function isHostName(name: unknown): name is string {
-  return isText(name) && (/^[\d.]+$/.test(name) ? isAddress(name) : HOST_NAME.test(name))
+/** The addresses of all brokers, for a client. */
+export function bootstrapOf({ hosts }: Cluster): string {
+  return hosts.map(({ name }) => `${name}:${PORTS.clients}`).join(',')
 }
 
 export function fileText(content: Cluster | HostFile): string {
   return `${JSON.stringify(content, null, 2)}\n`
 }
 
-/** Throws SetupInputError. */
 export function parseCluster(text: string, path: string): Cluster {
-  const value = parsed(text)
-  if (isCluster(value)) return value
-  throw new SetupInputError(`${path} is damaged, or is from a later version of Ottla`)
+  return parsed(text, isCluster, `${path} is damaged, or is from a later version of Ottla`)
 }
 
-/** Throws SetupInputError. */
 export function parseHostFile(text: string, path: string): HostFile {
-  const value = parsed(text)
-  const { cluster, host, listener, etcd } = fieldsOf(value)
-  if (isCluster(cluster) && isHost(host) && areCertificates(listener) && (etcd === null || areCertificates(etcd)))
-    return { cluster, host, listener, etcd }
-  throw new SetupInputError(
-    `${path} is not a complete host file of this version of Ottla. Use the file HOST.host that "ottla setup create" has written`,
-  )
+  const advice = 'Use the file HOST.host that "ottla setup create" has written'
+  return parsed(text, isHostFile, `${path} is not a complete host file of this version of Ottla. ${advice}`)
 }
 
-/** The parser's error is dropped, because it quotes the text, which has secrets. */
-function parsed(text: string): unknown {
+function parsed<Content>(text: string, isValid: Check, problem: string): Content {
   try {
-    return JSON.parse(text)
+    const value = JSON.parse(text)
+    if (isValid(value)) return value
   } catch {
-    return null
+    // The parser's error is dropped, because it quotes the text, which has secrets.
   }
+  throw new SetupError(problem)
 }
 
-function isCluster(value: unknown): value is Cluster {
-  const { format, id, hosts, etcdMembers, postgres, hasCompanyCa, settings, passwords } = fieldsOf(value)
-  const { admin, broker } = fieldsOf(passwords)
-  const { url, files } = fieldsOf(postgres)
-  const isDatabaseFile = ([option, text]: [string, unknown]) => Object.hasOwn(DATABASE_FILES, option) && isText(text)
-  return (
-    format === FORMAT &&
-    [id, admin, broker].every(isText) &&
-    isListOf(hosts, isHost) &&
-    isListOf(etcdMembers, isHostName) &&
-    isListOf(settings, isText) &&
-    typeof hasCompanyCa === 'boolean' &&
-    (postgres === null || (isText(url) && isObject(files) && Object.entries(files).every(isDatabaseFile)))
-  )
-}
+type Check = (value: unknown) => boolean
 
-function isHost(value: unknown): value is Host {
-  const { name, nodeId, rack } = fieldsOf(value)
-  return isHostName(name) && Number.isInteger(nodeId) && (rack === null || isText(rack))
-}
+const isText = (value: unknown) => typeof value === 'string'
+const orNull = (isValid: Check) => (value: unknown) => value === null || isValid(value)
+const listOf = (isItem: Check) => (value: unknown) => Array.isArray(value) && value.every(isItem)
+const having = (fields: Readonly<Record<string, Check>>) => (value: unknown) =>
+  isObject(value) && Object.entries(fields).every(([name, isValid]) => isValid(Reflect.get(value, name)))
+const areDatabaseFiles: Check = (files) =>
+  isObject(files) && Object.entries(files).every(([name, text]) => Object.hasOwn(DATABASE_FILES, name) && isText(text))
 
-function areCertificates(value: unknown): value is Certificates {
-  const { ca, identity } = fieldsOf(value)
-  return isText(ca) && isText(identity)
-}
-
-function fieldsOf(value: unknown): Record<string, unknown> {
-  return isObject(value) ? { ...value } : {}
-}
-
-function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
-  return Array.isArray(value) && value.every(isItem)
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string'
-}
+const isHost = having({ name: isHostName, nodeId: Number.isInteger, rack: orNull(isText) })
+const isPair = having({ ca: isText, identity: isText })
+const isCluster = having({
+  format: (format) => format === FORMAT,
+  id: isText,
+  hosts: listOf(isHost),
+  etcdMembers: listOf(isHostName),
+  postgres: orNull(having({ url: isText, files: areDatabaseFiles })),
+  hasCompanyCa: (value) => typeof value === 'boolean',
+  settings: listOf(isText),
+  passwords: having({ admin: isText, broker: isText }),
+})
+const isHostFile = having({ cluster: isCluster, host: isHost, listener: isPair, etcd: orNull(isPair) })

@@ -1,6 +1,9 @@
-/** The port to the machine on which `ottla setup` runs: its files, programs, names and network. */
+/** The ports of `ottla setup`: the machine on which it runs, and the command that installs a host. */
 import type { HttpClient } from '@ottla/base/http'
-import type { Timers } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { ClientTls } from '@ottla/base/tls'
+import type { handshakeInMemory } from '@ottla/base/tls/memory-handshake'
+import type { HostFile } from './host-file.ts'
 
 export interface Permissions {
   readonly mode: number
@@ -11,6 +14,8 @@ export interface Permissions {
 export interface Machine {
   readonly isRoot: boolean
   readonly http: HttpClient
+  readonly handshake: typeof handshakeInMemory
+  readonly clock: Clock
   readonly timers: Pick<Timers, 'sleep'>
   /** Returns null if the file does not exist. Throws if it cannot be read. */
   read(path: string): string | null
@@ -29,3 +34,19 @@ export interface Machine {
   /** The addresses of the machine's network interfaces. */
   addresses(): string[]
 }
+
+export interface Target {
+  readonly machine: Machine
+  readonly file: HostFile
+  /** `stage` only writes the files, below `root`. For the other jobs, that is `/`. */
+  readonly job: 'install' | 'replace' | 'stage'
+  readonly root: string
+  readonly signal: AbortSignal
+  /** Write to standard output and to standard error. */
+  print(text: string): Promise<void>
+  warn(text: string): void
+  /** Asks the brokers for Kafka's cluster id. */
+  clusterIdAt(bootstrap: string, access: { sasl: Login; tls: ClientTls }): Promise<string | null>
+}
+
+type Login = { readonly mechanism: 'SCRAM-SHA-256'; readonly username: string; readonly password: string }

@@ -2,9 +2,9 @@
 import { errorMessageOf, parseProperties, propertiesText, systemRandom } from '@ottla/base'
 import { HOST_ID_STEP, isEveryAddress, isLoopback, isSecret, loadConfig, parseMetadataStore } from '@ottla/config'
 import { certificatesIn } from './certificates.ts'
-import { MissingFileError, SetupInputError } from './errors.ts'
 import { type Cluster, DATABASE_FILES, FORMAT, type Host, isHostName, SETTINGS_DIRECTORY } from './host-file.ts'
 import type { Machine } from './machine.ts'
+import { SetupError } from './setup-error.ts'
 import { serverProperties } from './system-files.ts'
 
 export interface ClusterOptions {
@@ -21,11 +21,11 @@ const ID_BYTES = 8
 /** The unit's own arguments would override these settings. */
 const SET_BY_UNIT = ['log.dirs', 'log.dir', 'cluster.id.file']
 
-/** Throws SetupInputError or MissingFileError. */
+/** Throws SetupError. */
 export function newCluster(machine: Machine, names: string, options: ClusterOptions): Cluster {
   const hosts = hostsOf(names, { racks: options.racks, firstId: 1 })
   if (hosts.length < HOSTS_MIN)
-    throw new SetupInputError(`A cluster needs at least ${HOSTS_MIN} hosts, so that it can lose one`)
+    throw new SetupError(`A cluster needs at least ${HOSTS_MIN} hosts, so that it can lose one`)
   const random = (bytes: number): string => systemRandom.bytes(bytes).toString('hex')
   const cluster: Cluster = {
     format: FORMAT,
@@ -40,23 +40,19 @@ export function newCluster(machine: Machine, names: string, options: ClusterOpti
   return withSettings(cluster, options.set ?? [])
 }
 
-/** Numbers the hosts of a comma-separated list from `firstId`. Throws SetupInputError. */
+/** Numbers the hosts of a comma-separated list from `firstId`. Throws SetupError. */
 export function hostsOf(list: string, { racks, firstId }: { racks: string | undefined; firstId: number }): Host[] {
   const itemsOf = (text: string): string[] => text.split(',').map((item) => item.trim())
   const names = itemsOf(list.toLowerCase())
   const rackNames = racks === undefined ? null : itemsOf(racks)
-  if (firstId + names.length > HOST_ID_STEP)
-    throw new SetupInputError(`A cluster has at most ${HOST_ID_STEP - 1} hosts`)
+  if (firstId + names.length > HOST_ID_STEP) throw new SetupError(`A cluster has at most ${HOST_ID_STEP - 1} hosts`)
   if (rackNames !== null && (rackNames.length !== names.length || rackNames.includes('')))
-    throw new SetupInputError(`--racks needs one name for each of the ${names.length} hosts`)
+    throw new SetupError(`--racks needs one name for each of the ${names.length} hosts`)
   return names.map((name, index) => {
     if (!isHostName(name))
-      throw new SetupInputError(
-        `"${name}" is not a host name or an IPv4 address. Give no port, and use a name for IPv6`,
-      )
-    if (isLoopback(name) || isEveryAddress(name))
-      throw new SetupInputError(`Other machines cannot reach a host at ${name}`)
-    if (names.indexOf(name) !== index) throw new SetupInputError(`The host ${name} is listed twice`)
+      throw new SetupError(`"${name}" is not a host name or an IPv4 address. Give no port, and use a name for IPv6`)
+    if (isLoopback(name) || isEveryAddress(name)) throw new SetupError(`Other machines cannot reach a host at ${name}`)
+    if (names.indexOf(name) !== index) throw new SetupError(`The host ${name} is listed twice`)
     return { name, nodeId: firstId + index, rack: rackNames?.[index] ?? null }
   })
 }
@@ -69,27 +65,24 @@ function acrossRacks(hosts: readonly Host[]): string[] {
 
 /** Reads the files that the URL names, and replaces their paths with those on a host. */
 function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgres']> {
-  if (!/^postgres(ql)?:/.test(url))
-    throw new SetupInputError('Invalid --postgres: expected postgres://user@host/database')
+  if (!/^postgres(ql)?:/.test(url)) throw new SetupError('Invalid --postgres: expected postgres://user@host/database')
   let location: ReturnType<typeof parseMetadataStore>
   try {
     location = parseMetadataStore(url)
   } catch (error) {
-    throw new SetupInputError(`Invalid --postgres: ${errorMessageOf(error)}`)
+    throw new SetupError(`Invalid --postgres: ${errorMessageOf(error)}`)
   }
   if (location.type === 'postgres' && location.password !== null && 'text' in location.password)
-    throw new SetupInputError(
-      'Other users can see a password in --postgres. Put it in a file, and add password-file=FILE',
-    )
+    throw new SetupError('Other users can see a password in --postgres. Put it in a file, and add password-file=FILE')
   const files: Record<string, string> = {}
   const onHosts = url.replaceAll(/(?<=[?&])([\w-]+)=([^&]*)/g, (pair, option: string, value: string) => {
     if (!Object.hasOwn(DATABASE_FILES, option) || pair === 'sslrootcert=system') return pair
     const path = decodeURIComponent(value)
     const text = machine.read(path)
-    if (text === null) throw new MissingFileError(`The file ${path} does not exist (${option} in --postgres)`)
+    if (text === null) throw new SetupError(`The file ${path} does not exist (${option} in --postgres)`, 'missing-file')
     files[option] = option === 'sslrootcert' ? certificatesIn(text) : text
     if (files[option].trim() === '')
-      throw new SetupInputError(`The file ${path} is empty or invalid (${option} in --postgres)`)
+      throw new SetupError(`The file ${path} is empty or invalid (${option} in --postgres)`)
     return `${option}=${SETTINGS_DIRECTORY}/${DATABASE_FILES[option]}`
   })
   return { url: onHosts, files }
@@ -98,19 +91,22 @@ function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgre
 function withSettings(cluster: Cluster, pairs: NonNullable<ClusterOptions['set']>): Cluster {
   const host = cluster.hosts[0]!
   const taken = [...SET_BY_UNIT, ...parseProperties(serverProperties({ cluster, host })).map(({ key }) => key)]
-  const settings = pairs.map(([name, value]) => {
-    if (taken.includes(name)) throw new SetupInputError(`--set cannot change ${name}, which the installation sets`)
+  const settings = pairs.map(([spaced, value]) => {
+    const name = spaced.trim()
+    // A properties file ends a name at a space or a colon, and reads `#` as a comment.
+    if (/[\s:#!\\]/.test(name)) throw new SetupError('--set needs NAME=VALUE, with the name of one setting')
+    if (taken.includes(name)) throw new SetupError(`--set cannot change ${name}, which the installation sets`)
     if (isSecret(name, value))
-      throw new SetupInputError(`Other users can see a secret in --set. Add ${name} to server.properties on the hosts`)
+      throw new SetupError(`Other users can see a secret in --set. Add ${name} to server.properties on the hosts`)
     return propertiesText({ [name]: value }).trimEnd()
   })
   const complete = { ...cluster, settings }
   try {
     const text = serverProperties({ cluster: complete, host })
     const [ignored] = loadConfig({ files: [{ name: '--set', text }] }).ignored
-    if (ignored !== undefined) throw new SetupInputError(`A broker would ignore ${ignored.key}: ${ignored.reason}`)
+    if (ignored !== undefined) throw new SetupError(`A broker would ignore ${ignored.key}: ${ignored.reason}`)
   } catch (error) {
-    throw new SetupInputError(errorMessageOf(error))
+    throw new SetupError(errorMessageOf(error))
   }
   return complete
 }

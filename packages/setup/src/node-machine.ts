@@ -9,7 +9,8 @@ import { dirname } from 'node:path'
 import { decodeProperties, deferred, withLineFeeds } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { httpRequest } from '@ottla/base/http'
-import { systemTimers } from '@ottla/base/time'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { handshakeInMemory } from '@ottla/base/tls/memory-handshake'
 import type { Machine, Permissions } from './machine.ts'
 
 const PROGRAM_MS_MAX = 120_000
@@ -18,6 +19,8 @@ const PARENT_MODE = 0o755
 export const nodeMachine: Machine = {
   isRoot: process.getuid?.() === 0,
   http: httpRequest,
+  handshake: handshakeInMemory,
+  clock: systemClock,
   timers: systemTimers,
   read: (path) =>
     unlessMissing(() => withLineFeeds(decodeProperties(fs.readFileSync(path), path)).replaceAll('\r\n', '\n')),
@@ -34,7 +37,7 @@ export const nodeMachine: Machine = {
     return promise
   },
   resolve: async (name) => (await lookup(name, { all: true }).catch(() => [])).map(({ address }) => address),
-  addresses: () => Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address)),
+  addresses: () => Object.values(networkInterfaces()).flatMap((list) => list!.map(({ address }) => address)),
 }
 
 function unlessMissing<Result>(read: () => Result): Result | null {

@@ -110,7 +110,7 @@ async function slipsOnEmptyHost(site: Site): Promise<void> {
   const directory = await site.operate('sha256sum prod/*')
   await slip(site, machine, {
     command: block('production', 'create prod --hosts').trim(),
-    told: /already has a cluster/,
+    told: /already has cluster.json/,
   })
   assert.equal(await site.operate('sha256sum prod/*'), directory)
   await slip(site, machine, { command: installOn('kafka1', { file: 'prod/kafka2.host' }), told: /is for kafka2/ })

@@ -2,6 +2,5 @@
  * Internals of this package that the simulator and the tests of other packages use. Product code cannot import them.
  */
 
-export { nodeMachine } from '@ottla/setup/node-machine.ts'
 export { parseRate } from '../arguments/arguments.ts'
 export { runCommand } from '../run.ts'

@@ -9,7 +9,7 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { hasKeyUsage } from './certificate-rules.ts'
-import { type DerValue, derValues } from './der.ts'
+import { type DerValue, derOf, derValues } from './der.ts'
 
 const SEQUENCE = 0x30
 const VERSION = 0xa0
@@ -54,16 +54,7 @@ function partsOf(certificate: Buffer): { fields: DerValue[]; keyAt: number; sign
 
 function placeholderOf({ raw }: X509Certificate): X509Certificate {
   const { fields, keyAt, signature } = partsOf(raw)
-  const changed = sequenceOf(fields.with(keyAt, { tag: SEQUENCE, content: KEY_WITHOUT_SIGNATURES }))
-  return new X509Certificate(encoded(sequenceOf([changed, ...signature])))
-}
-
-function sequenceOf(values: readonly DerValue[]): DerValue {
-  return { tag: SEQUENCE, content: Buffer.concat(values.map(encoded)) }
-}
-
-function encoded({ tag, content }: DerValue): Buffer {
-  const hex = content.length.toString(16)
-  const size = Buffer.from(hex.padStart(hex.length + (hex.length % 2), '0'), 'hex')
-  return Buffer.concat([content.length < 0x80 ? Buffer.of(tag) : Buffer.of(tag, 0x80 + size.length), size, content])
+  const encoded = (values: readonly DerValue[]) => values.map(({ tag, content }) => derOf(tag, content))
+  const changed = derOf(SEQUENCE, ...encoded(fields.with(keyAt, { tag: SEQUENCE, content: KEY_WITHOUT_SIGNATURES })))
+  return new X509Certificate(derOf(SEQUENCE, changed, ...encoded(signature)))
 }

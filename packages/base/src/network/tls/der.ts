@@ -34,14 +34,12 @@ function extentAt(bytes: Buffer, at: number): { start: number; end: number } {
   return { start, end }
 }
 
-/**
- * Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB.
- */
+/** Encodes a DER value: the tag, the length in its shortest form, and the content. */
 export function derOf(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
-  const size = content.length
-  const length = size < 0x80 ? [size] : size < 0x100 ? [0x81, size] : [0x82, size >> 8, size & 0xff]
-  return Buffer.concat([Buffer.of(tag, ...length), content])
+  const hex = content.length.toString(16)
+  const size = Buffer.from(hex.padStart(hex.length + (hex.length % 2), '0'), 'hex')
+  return Buffer.concat([content.length < 0x80 ? Buffer.of(tag) : Buffer.of(tag, 0x80 + size.length), size, content])
 }
 
 /** Returns the dotted notation of an object identifier. */

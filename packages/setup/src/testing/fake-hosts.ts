@@ -3,14 +3,19 @@
  * the broker as the command sees. `npm run interop -- manual-systemd setup` runs the command on the real ones.
  */
 import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
 import { posix } from 'node:path'
-import { MemoryDisk } from '@ottla/base/disk'
+import { getOrInsert } from '@ottla/base'
 import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
 import { systemClock } from '@ottla/base/time'
-import type { Machine, Permissions } from '@ottla/setup/machine.ts'
-import type { CommandContext } from '../context.ts'
-import { runCommand } from '../run.ts'
-import { fakeStreams } from './cli-fixture.ts'
+import { handshakeInMemory } from '@ottla/base/tls/memory-handshake'
+import { type HostFile, parseHostFile } from '../host-file.ts'
+import type { HostReport } from '../host-status.ts'
+import { planInstallation } from '../install-plan.ts'
+import { install } from '../installation.ts'
+import type { Machine, Permissions, Target } from '../machine.ts'
+import type { ClusterOptions } from '../new-cluster.ts'
+import { OperatorDirectory } from '../operator-directory.ts'
 
 interface Member {
   readonly id: bigint
@@ -20,15 +25,48 @@ interface Member {
 }
 
 export const WAL = '/var/lib/etcd/ottla/member/wal/0.wal'
-const CLUSTER_ID = '/var/lib/ottla-identity/cluster.id'
+export const CLUSTER_ID = '/var/lib/ottla-identity/cluster.id'
+export const NAMES = ['kafka1', 'kafka2', 'kafka3']
+const OVERRIDE = '/etc/systemd/system/ottla.service.d/override.conf'
+/** OpenSSL uses the real clock, so a site starts in the past, and its time may pass up to the present. */
+const START_MS = systemClock.wallMs() - 100 * 86_400_000
+const COUNT_OF_ALL_KEYS = { key: 'AA==', range_end: 'AA==', count_only: true }
 /** Such ids lose digits in a double. */
 const FIRST_ID = 2n ** 63n + 1n
+
+/** These take most of a test's time, and depend only on their keys. */
+const handshakes = new Map<string, Promise<void>>()
+const issuers = new Map<string, string>()
+const directories = new Map<string, ReadonlyMap<string, string>>()
+
+export interface Installation extends Partial<Omit<Target, 'file'>> {
+  /** A path on the operator's machine. */
+  readonly file?: string
+}
+
+/** Returns a site whose operator has created `/prod`, and has installed these hosts. */
+export async function siteWith(
+  installed: readonly string[],
+  { files = {}, ...options }: ClusterOptions & { readonly files?: Readonly<Record<string, string>> } = {},
+): Promise<FakeSite> {
+  const site = new FakeSite()
+  const key = JSON.stringify([files, options])
+  site.operator.files = new Map(directories.get(key) ?? Object.entries(files))
+  if (!directories.has(key)) await site.prod.create(NAMES.join(), options)
+  directories.set(key, new Map(site.operator.files))
+  for (const name of installed) await site.install(name)
+  site.output = ''
+  return site
+}
 
 export class FakeSite {
   readonly hosts = new Map<string, FakeHost>()
   readonly operator = new FakeHost(this, 'operator')
+  readonly prod = new OperatorDirectory(this.operator, '/prod')
   members: Member[] = []
-  nowMs = systemClock.wallMs()
+  nowMs = START_MS
+  /** What the installations have printed, to either stream. */
+  output = ''
   /** The number of changes after which the running command is killed. */
   changesLeft = Number.POSITIVE_INFINITY
   /** The number of etcd's next answers to a change of its members that get lost. */
@@ -39,7 +77,7 @@ export class FakeSite {
   readonly aliveElsewhere = new Set<bigint>()
   #nextId = FIRST_ID + 100n
 
-  constructor(names = ['kafka1', 'kafka2', 'kafka3']) {
+  constructor(names = NAMES) {
     for (const name of names) this.boot(name)
   }
 
@@ -53,9 +91,47 @@ export class FakeSite {
     return this.hosts.get(name)!
   }
 
-  /** Runs `ottla setup install` on a host, with a file of the operator's machine. */
-  install(name: string, { file = `/prod/${name}.host`, options = '' } = {}) {
-    return this.host(name).ottla(`setup install - ${options}`, this.operator.read(file) ?? '')
+  fileOf(name: string, path = `/prod/${name}.host`): HostFile {
+    return parseHostFile(this.operator.read(path)!, path)
+  }
+
+  targetOf(name: string, { file, ...more }: Installation = {}): Target {
+    const warn = (text: string): void => {
+      this.output += text
+    }
+    return {
+      machine: this.host(name),
+      file: this.fileOf(name, file),
+      job: 'install',
+      root: '/',
+      signal: new AbortController().signal,
+      print: async (text) => warn(await text),
+      warn,
+      clusterIdAt: () => Promise.reject(new Error('No broker answers')),
+      ...more,
+    }
+  }
+
+  async install(name: string, how: Installation = {}): Promise<HostReport | null> {
+    const target = this.targetOf(name, how)
+    return await install(target, await planInstallation(target), async () => {})
+  }
+
+  /** Asserts that kafka2 is not installed, and stays as it is. */
+  async refuses(told: RegExp, how: Installation = {}): Promise<void> {
+    const before = this.host('kafka2').state
+    await assert.rejects(this.install('kafka2', how), ({ message }: Error) => assert.match(message, told) ?? true)
+    assert.deepEqual(this.host('kafka2').state, before)
+  }
+
+  assertWhole(): void {
+    assert.deepEqual(this.members.map(({ name }) => name).toSorted(), NAMES)
+    assert.equal(this.running.length, 3)
+    assert.deepEqual(this.amnesiacs, [])
+    for (const [name, { services }] of this.hosts) {
+      assert.ok(services.ottla.isRunning && services.ottla.isEnabled)
+      assert.equal(services.etcd.isEnabled, NAMES.includes(name))
+    }
   }
 
   /** A killed command fails at this change, and at every later one. */
@@ -76,6 +152,9 @@ export class FakeSite {
     const names = Array.from(settings.matchAll(/[=,]([\w.]+)=https/g), ([, name]) => name!)
     if (this.members.length === 0)
       this.members = names.map((name, i) => ({ id: FIRST_ID + BigInt(i), name, host: name, hasServed: false }))
+    const known = this.members.map((member) => member.host)
+    assert.deepEqual(names.toSorted(), known.toSorted(), 'etcd starts only with the list of all members')
+    assert.match(settings, /^ETCD_INITIAL_CLUSTER_STATE=(new|existing)$/m)
     const id = settings.includes('STATE=existing')
       ? this.members.find((member) => member.host === host)!.id
       : FIRST_ID + BigInt(names.indexOf(host))
@@ -91,14 +170,14 @@ export class FakeSite {
   }
 
   answerOfEtcd({ url, body }: OutgoingRequest): string {
-    switch (url.pathname) {
-      case '/version':
+    switch (url.port + url.pathname) {
+      case '2380/version':
         return '{}'
-      case '/health':
+      case '2379/health':
         return `{"health":"${this.hasQuorum}"}`
-      case '/members':
+      case '2380/members':
         return `[${this.members.map(memberText)}]`
-      case '/metrics':
+      case '2379/metrics':
         return [...this.running.map(({ id }) => id), ...this.aliveElsewhere]
           .map((id) => `etcd_network_active_peers{Local="1",Remote="${id.toString(16)}"} 1\n`)
           .join('')
@@ -106,6 +185,7 @@ export class FakeSite {
     this.change()
     assert.ok(this.hasQuorum)
     const { ID, peerURLs } = JSON.parse(body!)
+    assert.equal(url.port + url.pathname, `2379/v3/cluster/member/${ID === undefined ? 'add' : 'remove'}`)
     if (ID !== undefined) this.members = this.members.filter(({ id }) => id !== BigInt(ID))
     else this.members.push({ id: this.#nextId++, name: '', host: new URL(peerURLs[0]).hostname, hasServed: false })
     if (this.lostAnswers-- > 0) throw new Error('timed out')
@@ -124,7 +204,7 @@ export class FakeHost implements Machine {
   readonly permissions = new Map<string, Permissions>()
   readonly services = {
     ottla: { isInstalled: true, isEnabled: false, isRunning: false },
-    etcd: { isInstalled: true, isEnabled: true, isRunning: false },
+    etcd: { isInstalled: true, isEnabled: false, isRunning: false },
   }
   /** Overrides of name resolution. */
   readonly names = new Map<string, string[]>()
@@ -133,13 +213,27 @@ export class FakeHost implements Machine {
   /** The time at which the broker has copied its replicas. */
   inSyncAtMs = 0
   canStartBroker = true
+  passwd = 'ottla:x:101:102::/:\netcd:x:103:104::/:'
+  /** The answer of timedatectl. */
+  ntp = 'yes'
+  /** Replaces the reply to a request of this machine, unless it returns undefined. */
+  intercept: (request: OutgoingRequest) => HttpReply | undefined = () => undefined
+  readonly clock = {
+    wallMs: () => this.#site.nowMs + this.clockErrorMs,
+    monotonicMs: () => this.#site.nowMs - START_MS,
+  }
+  readonly handshake: Machine['handshake'] = (...args) =>
+    getOrInsert(handshakes, JSON.stringify(args), () => handshakeInMemory(...args))
   readonly timers = {
-    sleep: async (ms: number) => {
+    sleep: async (ms: number, options?: { readonly signal?: AbortSignal | undefined }) => {
+      options?.signal?.throwIfAborted()
       this.#site.nowMs += ms
     },
   }
   readonly #site: FakeSite
   readonly #name: string
+  /** The broker's unit as systemd has loaded it. */
+  #loaded: string | null = null
 
   constructor(site: FakeSite, name: string) {
     this.#site = site
@@ -156,32 +250,6 @@ export class FakeHost implements Machine {
     return this.services.etcd.isRunning && wal !== null ? BigInt(wal) : null
   }
 
-  /** Runs a command line. `text` has both output streams. */
-  async ottla(line: string, input = ''): Promise<{ code: number; text: string }> {
-    let text = ''
-    const write = (more: string | Uint8Array): null => {
-      text += more
-      return null
-    }
-    const site = this.#site
-    const context: CommandContext = {
-      streams: fakeStreams({
-        write,
-        writeError: write,
-        input: async function* () {
-          yield Buffer.from(input)
-        },
-      }),
-      clock: { wallMs: () => site.nowMs + this.clockErrorMs, monotonicMs: () => site.nowMs },
-      disk: new MemoryDisk(),
-      signal: new AbortController().signal,
-      openClient: () => Promise.reject(new Error('No broker answers')),
-      openMachine: async () => this,
-    }
-    const code = await runCommand(line.trim().split(' '), context)
-    return { code, text }
-  }
-
   read(path: string): string | null {
     return this.files.get(normal(path)) ?? null
   }
@@ -194,6 +262,8 @@ export class FakeHost implements Machine {
 
   write(path: string, text: string, permissions: Permissions): void {
     this.#site.change()
+    const directory = posix.dirname(normal(path))
+    assert.ok(this.permissions.has(directory) || this.list(directory).length > 0, `${directory} exists`)
     this.files.set(normal(path), text)
     this.permissions.set(normal(path), permissions)
   }
@@ -209,13 +279,22 @@ export class FakeHost implements Machine {
     )
   }
 
-  freeBytes(): number {
+  freeBytes(path: string): number {
+    const isMounted = /\/var\/lib\/ottla\/? /.test(this.read('/proc/self/mounts') ?? '')
+    assert.equal(path, isMounted ? '/var/lib/ottla' : '/var/lib', 'An existing path on the disk of the data')
     return this.free
   }
 
   async run(program: string, args: readonly string[]) {
-    if (program === 'getent') return { isOk: true, output: 'ottla:x:101:102::/:\netcd:x:103:104::/:' }
-    if (program !== 'systemctl') return { isOk: false, output: 'not found' }
+    const line = [program, ...args].join(' ')
+    if (line === 'getent passwd ottla etcd') return { isOk: true, output: this.passwd }
+    if (line === 'timedatectl show --property=NTPSynchronized --value') return { isOk: true, output: this.ntp }
+    if (
+      !/^systemctl (daemon-reload|(show --property=LoadState,ActiveState|enable|stop|start( --no-block)?) (ottla|etcd))$/.test(
+        line,
+      )
+    )
+      return { isOk: false, output: 'Unknown command' }
     const [action, name] = [args[0], args.at(-1) as 'ottla' | 'etcd']
     const service = this.services[name]
     if (action === 'show') {
@@ -226,10 +305,12 @@ export class FakeHost implements Machine {
       return { isOk: true, output: lines.join('\n') }
     }
     this.#site.change()
+    if (action === 'daemon-reload') this.#loaded = this.read(OVERRIDE)
+    if (line === 'systemctl start etcd' && !this.#site.hasQuorum) return { isOk: false, output: 'Timed out' }
     if (action === 'enable') service.isEnabled = true
     if (action === 'stop') service.isRunning = false
     if (action === 'start' && !service.isRunning) {
-      service.isRunning = name === 'etcd' || this.canStartBroker
+      service.isRunning = name === 'etcd' || (this.canStartBroker && this.#loaded !== null)
       if (name === 'etcd' && this.read(WAL) === null)
         this.files.set(WAL, `${this.#site.join(this.#name, this.read('/etc/default/etcd')!)}`)
       this.#site.publish()
@@ -246,6 +327,8 @@ export class FakeHost implements Machine {
   }
 
   http = async (request: OutgoingRequest): Promise<HttpReply> => {
+    const intercepted = this.intercept(request)
+    if (intercepted !== undefined) return intercepted
     const { hostname, port, pathname } = request.url
     const site = this.#site
     const peer = hostname === '127.0.0.1' ? this : site.hosts.get(hostname)
@@ -255,6 +338,7 @@ export class FakeHost implements Machine {
     if (isEtcd && peer.memberId === null) {
       // The etcd of Debian's package serves only its own machine, without TLS.
       if (request.tls !== undefined) throw new Error('connection refused')
+      assert.deepEqual([pathname, JSON.parse(request.body!)], ['/v3/kv/range', COUNT_OF_ALL_KEYS])
       return { status: 200, body: this.list('/var/lib/etcd/default').includes('key') ? '{"count":"1"}' : '{}' }
     }
     if (
@@ -262,12 +346,19 @@ export class FakeHost implements Machine {
       request.tls.trusted !== peer.read(isEtcd ? '/etc/etcd/ca.pem' : '/etc/ottla/ca.pem')
     )
       throw Object.assign(new Error('untrusted'), { code: 'SELF_SIGNED_CERT_IN_CHAIN' })
+    if (isEtcd && issuerOf(request.tls!.identity!.chain) !== issuerOf(request.tls!.trusted!))
+      throw new Error('bad certificate')
     request.onHeaders?.({ date: new Date(site.nowMs + peer.clockErrorMs).toUTCString() })
     if (isEtcd) return { status: 200, body: site.answerOfEtcd(request) }
+    if (!['9093/live', '9644/ready', '9644/in-sync'].includes(port + pathname)) return { status: 404, body: '' }
     if (site.members.length > 0 && !site.hasQuorum) return { status: 503, body: 'not ready' }
     if (pathname === '/in-sync' && site.nowMs < peer.inSyncAtMs) return { status: 503, body: 'replicas out of sync: 6' }
     return { status: 200, body: 'ok' }
   }
+}
+
+function issuerOf(pem: string): string {
+  return getOrInsert(issuers, pem, () => new X509Certificate(pem).issuer)
 }
 
 /** On Windows, the command's paths have a drive and backslashes. */

@@ -1,0 +1,127 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
+import { issue, newAuthority } from './certificate-authority.ts'
+import { ownershipOf, planFiles, withoutSecrets } from './file-changes.ts'
+import { systemFiles } from './system-files.ts'
+import { alone, COMPANY, ISSUING, identityOf } from './testing/company.ts'
+import { type FakeSite, type Installation, NAMES, siteWith } from './testing/fake-hosts.ts'
+
+const SETTINGS = '/etc/ottla/server.properties'
+const LISTENER = '/etc/ottla/broker.pem'
+const ETCD = '/etc/etcd/broker.pem'
+
+/** Returns what a run on the installed kafka2 would change, or why it would not. */
+async function changesOf(site: FakeSite, how: Installation = {}): Promise<string[]> {
+  const changes = await planFiles(site.targetOf('kafka2', how), { isComplete: true })
+  return changes.flatMap(({ path, action, keptBecause }) =>
+    keptBecause !== undefined ? [`${action} ${path}: ${keptBecause}`] : action === 'keep' ? [] : [`${action} ${path}`],
+  )
+}
+
+function authorityOf({ operator }: FakeSite) {
+  return { chain: operator.read('/prod/ca.pem')!, key: operator.read('/prod/ca.key')! }
+}
+
+test('only its service can read a secret, and the owners and modes are those that the command shows', async () => {
+  const site = await siteWith(['kafka1'])
+  const { permissions } = site.host('kafka1')
+  const ofBroker = { mode: 0o640, owner: { uid: 0, gid: 102 } }
+  const ofEtcd = { mode: 0o600, owner: { uid: 103, gid: 104 } }
+  const kinds = { 'root:ottla 640': ofBroker, 'etcd:etcd 600': ofEtcd, 'root:root 644': { mode: 0o644 } }
+  const files = systemFiles(site.fileOf('kafka1'))
+  assert.deepEqual(Object.fromEntries(permissions), {
+    ...Object.fromEntries(files.map((file) => [file.path, kinds[ownershipOf(file) as keyof typeof kinds]])),
+    ...Object.fromEntries(
+      ['ottla', 'etcd', 'default', 'systemd/system/ottla.service.d'].map((path) => [`/etc/${path}`, { mode: 0o755 }]),
+    ),
+  })
+  assert.deepEqual(
+    [LISTENER, SETTINGS, '/etc/ottla/users.scram', ETCD].map((path) => permissions.get(path)),
+    [ofBroker, ofBroker, ofBroker, ofEtcd],
+  )
+})
+
+test('a dry run shows no key and no password', async () => {
+  const file = (await siteWith([])).fileOf('kafka1')
+  const { admin, broker } = file.cluster.passwords
+  const shown = (path: string, text = 'secret') => withoutSecrets({ path, text, reader: null }, file)
+  assert.deepEqual([shown('broker.pem'), shown('db-client.key'), shown('db-password')], Array(3).fill('(not shown)\n'))
+  assert.equal(shown('/a.pem/password/users', `${admin} ${broker} ${admin}`), '******** ******** ********')
+})
+
+test('a host that was set up by hand is refused', async () => {
+  const site = await siteWith([])
+  for (const text of ['# Ours\nnode.id=2\n', '  node.id=2']) {
+    site.host('kafka2').files.set(SETTINGS, text)
+    await site.refuses(/server\.properties exists/)
+  }
+})
+
+test('an installed host refuses the file of another host or cluster', async () => {
+  const site = await siteWith(['kafka2'])
+  site.operator.files.set('/other.host', (await siteWith([], COMPANY)).operator.read('/prod/kafka2.host')!)
+  await site.refuses(/installed as kafka2\. Use kafka2\.host/, { file: '/prod/kafka3.host' })
+  await site.refuses(/belongs to another cluster/, { file: '/other.host' })
+})
+
+test('a renewal changes only the certificates, and an earlier file does not undo it', async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  host.files.set(SETTINGS, 'node.id=2\n').delete('/etc/ottla/users.scram')
+  assert.deepEqual(await changesOf(site), [])
+  site.nowMs += DAY_MS
+  await site.prod.renew({})
+  assert.deepEqual(await changesOf(site), [`renew ${LISTENER}`, `renew ${ETCD}`])
+  site.changesLeft = 2
+  await site.install('kafka2')
+  assert.equal(host.read(ETCD), site.fileOf('kafka2').listener.identity)
+  assert.deepEqual(
+    await changesOf(site, { file: '/prod/replaced/1/kafka2.host' }),
+    [LISTENER, ETCD].map((path) => `keep ${path}: it was issued later than the certificate in this file`),
+  )
+})
+
+test('a damaged certificate is renewed, as is one of the same second, or one that has expired', async () => {
+  const site = await siteWith(['kafka2'])
+  const issuedAt = (nowMs: number) => issue(authorityOf(site), { host: 'kafka2', nowMs })
+  for (const present of ['damaged', issuedAt(site.nowMs), issuedAt(site.nowMs - 400 * DAY_MS)]) {
+    site.host('kafka2').files.set(LISTENER, present)
+    assert.deepEqual(await changesOf(site), [`renew ${LISTENER}`])
+  }
+})
+
+test("the operator's own certificate is kept, unless the operator supplies the new one", async () => {
+  const site = await siteWith(['kafka2'])
+  const nowMs = site.nowMs - DAY_MS
+  const ofOtherCa = issue(newAuthority('Company', nowMs), { host: 'kafka2', nowMs })
+  for (const own of [ofOtherCa, issue(authorityOf(site), { host: 'kafka2.example.com', nowMs })]) {
+    site.host('kafka2').files.set(LISTENER, own)
+    assert.match(`${await changesOf(site)}`, /^keep \S*ottla\S*: it has another issuer or other names[^,]*$/)
+  }
+  const company = await siteWith(['kafka2'], COMPANY)
+  company.host('kafka2').files.set(LISTENER, ofOtherCa).set(ETCD, ofOtherCa)
+  assert.match(`${await changesOf(company)}`, /^renew \S*ottla.broker.pem,keep \S*etcd\S*: it has another issuer/)
+})
+
+test('a certificate must be from the CA that the host trusts, which may be the issuing one', async () => {
+  const site = await siteWith(['kafka2'], COMPANY)
+  const { files } = site.host('kafka2')
+  files.set(LISTENER, identityOf('kafka2', { days: -1 })).set('/etc/ottla/ca.pem', alone(ISSUING))
+  assert.deepEqual(await changesOf(site), [`renew ${LISTENER}`])
+  files.delete('/etc/ottla/ca.pem')
+  assert.deepEqual(await changesOf(site), [`renew ${LISTENER}`])
+  files.set('/etc/ottla/ca.pem', files.get('/etc/etcd/ca.pem')!)
+  await site.refuses(/^The certificate in this file is not from the root CA/)
+})
+
+test('a file whose certificate has expired is refused, unless the host has that certificate', async () => {
+  const site = await siteWith([])
+  const file = site.fileOf('kafka2')
+  const identity = issue(authorityOf(site), { host: 'kafka2', nowMs: site.nowMs - 400 * DAY_MS })
+  site.operator.files.set('/prod/kafka2.host', JSON.stringify({ ...file, listener: { ...file.listener, identity } }))
+  site.host('kafka2').files.set('/etc/ottla/ca.pem', '# Put the CA here\n')
+  await site.refuses(/Correct the clock, or renew/)
+  site.boot('kafka2').files.set(LISTENER, identity).set(ETCD, identity)
+  assert.deepEqual(await changesOf(site), [])
+})

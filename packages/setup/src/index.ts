@@ -1,0 +1,11 @@
+/** The library of `ottla setup`. */
+export { certificatesIn, expiryOf } from './certificates.ts'
+export { ownershipOf, withoutSecrets } from './file-changes.ts'
+export { type HostFile, parseHostFile } from './host-file.ts'
+export { type Plan, planInstallation } from './install-plan.ts'
+export { install } from './installation.ts'
+export type { Machine, Target } from './machine.ts'
+export type { ClusterOptions } from './new-cluster.ts'
+export { nodeMachine } from './node-machine.ts'
+export { ADMIN_SETTINGS, fileNameOf, OperatorDirectory } from './operator-directory.ts'
+export { isEtcdMember } from './system-files.ts'
