@@ -5,17 +5,19 @@
  * by one beyond the cut, and a stream application deletes a record when it has written its result beyond the cut. In
  * both cases a later cut has what is missing. So a pass that has met a gap is followed by another, which is shorter,
  * and the backup is complete after a pass without one.
+ *
+ * A partition that cannot be read to its end keeps what has been copied, and makes the backup partial (`damageOf`).
  */
 import { join } from 'node:path'
 import { getOrInsert } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
-import { isCompacted, type SourceTopic, takeCut } from './cut.ts'
+import { findUnavailable, isCompacted, takeCut } from './cut.ts'
 import type { BackupDirectory } from './directory.ts'
 import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
 import { withinTopics } from './group-offsets.ts'
 import { type Backup, partitionsOf, SCHEMAS_TOPIC, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
-import { PartitionCopy } from './partition-copy.ts'
+import { type OffsetBounds, PartitionCopy } from './partition-copy.ts'
 import { isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
 import {
   allOf,
@@ -26,6 +28,7 @@ import {
   readTopics,
   readUsers,
   type SourceOptions,
+  type SourceTopic,
   survey,
 } from './source.ts'
 import { Verifier } from './verification.ts'
@@ -35,7 +38,7 @@ export interface CreateOptions extends SourceOptions, FetchingOptions {
   readonly keep?: number | undefined
   /** Shares nothing with the previous backup. */
   readonly full?: boolean | undefined
-  /** Receives what needs the operator's attention, although the backup is complete. */
+  /** Receives what needs the operator's attention, but does not make the backup partial. */
   readonly onWarning: (message: string) => void
 }
 
@@ -54,6 +57,8 @@ interface TopicCopy {
 }
 
 const PASSES_MAX = 20
+const OVERTAKEN_TEXT =
+  'The cluster removes its records faster than they are copied. Raise --rate-limit, or the retention or min.compaction.lag.ms of the topic'
 
 export async function createBackup(
   client: Client,
@@ -71,7 +76,7 @@ export async function createBackup(
   checkPatterns(surveyed.topics, options)
   const quotas = await read(() => readQuotas(client, options))
   const users = await read(() => readUsers(client, options))
-  const groups = await read(() => readGroups(client, surveyed.groups, options))
+  const { groups, damage: groupDamage } = await read(() => readGroups(client, surveyed.groups, options))
   using copies = new TopicCopies(client, directory, { ...options, previous })
   await copies.copy()
   const topics = await copies.finish()
@@ -87,6 +92,7 @@ export async function createBackup(
     selection,
     topics,
     groups: withinTopics(groups, topics, isReplaced),
+    ...(groupDamage.length > 0 && { groupDamage }),
     acls,
     quotas,
   }
@@ -133,6 +139,7 @@ class TopicCopies implements Disposable {
   readonly #directory: BackupDirectory
   readonly #options: CreateOptions & { readonly previous: Backup | null }
   readonly #topics = new Map<string, TopicCopy>()
+  readonly #damage = new Map<string, string>()
   readonly #startMs: number
   /** The topics that have lost records of the previous backup. */
   readonly truncated = new Set<string>()
@@ -156,13 +163,15 @@ class TopicCopies implements Disposable {
 
   /** The topics whose oldest records the cluster has deleted during this run, so that the backup lacks them. */
   get overtaken(): string[] {
-    const copies = this.#copies.filter(({ startOffset, firstStartOffset }) => startOffset > firstStartOffset!)
+    const copies = this.#copies.filter(
+      ({ startOffset, firstStartOffset }) => startOffset > (firstStartOffset ?? startOffset),
+    )
     return [...new Set(copies.map(({ topic }) => topic))]
   }
 
   async copy(): Promise<void> {
-    const fetching = new Fetching(this.#client, this.#options)
-    for (let pass = 1; ; pass++) {
+    const fetching = new Fetching(this.#client, { ...this.#options, damage: this.#damage })
+    for (let pass = 1; pass <= PASSES_MAX; pass++) {
       const failed = await fetching.fetch(await this.#beginPass())
       for (const copy of failed) copy.doubt()
       for (const copy of this.#copies.filter(({ isTruncated }) => isTruncated)) {
@@ -170,11 +179,11 @@ class TopicCopies implements Disposable {
         topics.add(copy.topic)
         copy.isTruncated = false
       }
-      const changing = [...failed, ...this.#copies.filter(({ hasGaps }) => hasGaps)].map(({ name }) => name)
+      const changing = [...failed, ...this.#copies.filter(({ hasGaps }) => hasGaps)].filter(
+        ({ name }) => !this.#damage.has(name),
+      )
       if (changing.length === 0) return
-      if (pass < PASSES_MAX) continue
-      const advice = 'Raise --rate-limit, or the retention or min.compaction.lag.ms of these topics'
-      throw new Error(`The cluster removes records of ${listed(changing)} faster than they are copied. ${advice}`)
+      if (pass === PASSES_MAX) for (const { name } of changing) this.#damage.set(name, OVERTAKEN_TEXT)
     }
   }
 
@@ -191,7 +200,11 @@ class TopicCopies implements Disposable {
       const isFinal = isCompacted(topic) && elapsedMs >= Number(settingOf(topic, 'delete.retention.ms'))
       topics.push({
         ...definition,
-        partitions: partitions.map((copy) => ({ ...stored.get(copy)!, ...(isFinal && { lastBatch: null }) })),
+        partitions: partitions.map((copy) => ({
+          ...stored.get(copy)!,
+          ...(isFinal && { lastBatch: null }),
+          ...(this.#damage.has(copy.name) && { damage: this.#damage.get(copy.name) }),
+        })),
       })
     }
     if (copies.some(({ lacksHardLinks }) => lacksHardLinks))
@@ -203,12 +216,22 @@ class TopicCopies implements Disposable {
     for (const copy of this.#copies) copy[Symbol.dispose]()
   }
 
-  async #beginPass(): Promise<Range[]> {
+  /** Lists the topics, and cuts the partitions that are available within the time of a failover. */
+  async #takeCut(): Promise<{ topics: SourceTopic[]; cut: Map<string, OffsetBounds> }> {
+    const client = this.#client
+    const options = { ...this.#options, damage: this.#damage }
     const look = async () => {
-      const topics = await readTopics(this.#client, this.#options)
-      return { topics, cut: await takeCut(this.#client, topics, this.#options) }
+      const topics = await readTopics(client, options)
+      return { topics, cut: await takeCut(client, topics, options) }
     }
-    const { topics, cut } = await persistently(this.#client, look, this.#options)
+    return await persistently(client, look, options).catch(async (error: unknown) => {
+      if (!(await findUnavailable(client, await readTopics(client, options), options))) throw error
+      return await this.#takeCut()
+    })
+  }
+
+  async #beginPass(): Promise<Range[]> {
+    const { topics, cut } = await this.#takeCut()
     const current = new Map(topics.map((topic) => [topic.name, topic]))
     for (const [name, { topic, partitions }] of this.#topics) {
       const now = current.get(name)
@@ -223,12 +246,14 @@ class TopicCopies implements Disposable {
     for (const topic of topics) {
       const entry = getOrInsert(this.#topics, topic.name, () => ({ topic, partitions: [] }))
       entry.topic = topic
-      for (const [partition, bounds] of cut.get(topic.name)!.entries()) {
+      for (let partition = 0; partition < topic.partitionCount; partition++) {
         entry.partitions[partition] ??= await this.#newCopy(topic, partition, {
           before: previous.get(topic.name),
           hasSchemas,
         })
-        const copy = entry.partitions[partition]
+        const copy = entry.partitions[partition]!
+        const bounds = cut.get(copy.name)
+        if (bounds === undefined) continue
         const offset = copy.begin(bounds, { isCompacted: isCompacted(topic) })
         ranges.push({ copy, topicId: topic.topicId, offset, untilOffset: bounds.endOffset })
       }
@@ -271,7 +296,8 @@ function changesSince(
     if (topic.topicId !== before.topicId) return 'Recreated'
     if (now.truncated.has(topic.name)) return 'Truncated at the end'
     const isShorter = partitionsOf([before]).some(
-      ({ partition, startOffset }) => (topic.partitions[partition]?.startOffset ?? 0) > startOffset,
+      ({ partition, startOffset, damage }) =>
+        damage === undefined && (topic.partitions[partition]?.startOffset ?? 0) > startOffset,
     )
     return isShorter ? 'Truncated at the start, by retention or delete-records,' : null
   }

@@ -17,6 +17,7 @@ import { type BlockingDisk, type DirectoryLock, DiskError, type NodeDisk } from 
 import {
   type Backup,
   bytesOf,
+  damageOf,
   decodeManifest,
   encodeManifest,
   MANIFEST_NAME,
@@ -103,8 +104,8 @@ export class BackupDirectory {
   }
 
   /**
-   * Removes each backup that `keep` newer ones replace. Returns a sentence for each other backup beyond the newest
-   * `keep`. A directory without a readable manifest is never removed, because it may be anything.
+   * Removes each backup that `keep` newer, whole ones replace. Returns a sentence for each other backup beyond those.
+   * A directory without a readable manifest is never removed, because it may be anything.
    */
   async prune(keep: number): Promise<{ removed: string[]; spared: string[] }> {
     const ids = this.ids()
@@ -120,7 +121,7 @@ export class BackupDirectory {
       } else if (kept.filter((newer) => replaces(newer, backup)).length < keep) {
         const reason = 'newer backups are empty, leave out some of its topics, or are of another cluster'
         if (kept.length >= keep) spared.push(`--keep does not remove ${this.pathOf(id)}, because ${reason}. ${advice}`)
-        kept.push(backup)
+        if (damageOf(backup).length === 0) kept.push(backup)
       } else if (await this.#isBeingRead(id)) {
         spared.push(`Another command is reading ${id}, so a later run will remove it`)
       } else {

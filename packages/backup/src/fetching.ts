@@ -2,8 +2,8 @@
 import { withTimeout } from '@ottla/base/time'
 import { type Client, isOneOf } from '@ottla/client'
 import { type FetchedBatch, Fetcher, PartitionPosition } from '@ottla/client/consumer'
+import type { CutOptions } from './cut.ts'
 import type { PartitionCopy } from './partition-copy.ts'
-import { listed } from './selection.ts'
 
 export interface Range {
   readonly copy: PartitionCopy
@@ -21,7 +21,7 @@ export interface FetchingOptions {
 
 /** Each partition that is being fetched has an open file. */
 const PARTITIONS_AT_ONCE_MAX = 128
-/** The backup fails if no batch arrives for this long, which is enough for a failover. */
+/** The remaining partitions count as damaged if no batch arrives for this long, which is enough for a failover. */
 const STALLED_MS_MAX = 60_000
 /** How long a topic may be missing before the topics are listed again. */
 const MISSING_MS_MAX = 2000
@@ -29,22 +29,28 @@ const FETCH_BYTES_MAX = 4 * 1024 * 1024
 /** The rate limit does not sleep for less, because timers are too coarse. */
 const SLEEP_MS_MIN = 10
 
+const STALLED_TEXT = `No records have arrived for ${STALLED_MS_MAX / 1000} s. Check that it has a leader, and that this machine reaches all brokers`
+
 /** Wakes the reader when its last partition has failed, because no response will do that. */
 class NothingLeft extends Error {}
+class Stalled extends Error {}
 
 export class Fetching {
   readonly #client: Client
-  readonly #options: FetchingOptions
+  readonly #options: FetchingOptions & CutOptions
   readonly #done = { records: 0, bytes: 0 }
   /** When the bytes so far are within the rate limit, in monotonic ms. */
   #dueMs = 0
 
-  constructor(client: Client, options: FetchingOptions) {
+  constructor(client: Client, options: FetchingOptions & CutOptions) {
     this.#client = client
     this.#options = options
   }
 
-  /** Resolves with the copies that are incomplete, because their log was deleted or truncated meanwhile. */
+  /**
+   * Resolves with the copies that are incomplete. Either their log was deleted or truncated meanwhile, or they have been
+   * added to `damage`.
+   */
   async fetch(ranges: readonly Range[]): Promise<PartitionCopy[]> {
     const open = ranges.filter(({ offset, untilOffset }) => offset < untilOffset)
     const failed: PartitionCopy[] = []
@@ -69,8 +75,11 @@ export class Fetching {
       bufferBytesMax: fetchBytesMax,
       topicTimeoutMs: MISSING_MS_MAX,
       onPartitionError: (position, error) => {
-        if (!isOneOf(error, ['OFFSET_OUT_OF_RANGE', 'UNKNOWN_TOPIC_OR_PARTITION'])) return fetcher.fail(error)
-        failed.add(copies.get(position)!)
+        if (isOneOf(error, ['TOPIC_AUTHORIZATION_FAILED'])) return fetcher.fail(error)
+        const copy = copies.get(position)!
+        failed.add(copy)
+        if (!isOneOf(error, ['OFFSET_OUT_OF_RANGE', 'UNKNOWN_TOPIC_OR_PARTITION']))
+          this.#options.damage.set(copy.name, error.message)
         if (fetcher.positions.every(({ isFinished }) => isFinished)) fetcher.fail(new NothingLeft())
       },
     })
@@ -91,17 +100,21 @@ export class Fetching {
   }
 
   async #next(fetcher: Fetcher): Promise<FetchedBatch | undefined> {
+    const { signal, damage } = this.#options
     const onTimeout = (): never => {
-      const names = fetcher.positions.filter((one) => !one.isFinished).map((one) => `${one.topic}-${one.partition}`)
-      const advice = 'See "ottla topic list --without-leader", and check that this machine reaches all brokers'
-      throw new Error(`No records of ${listed(names)} have arrived for ${STALLED_MS_MAX / 1000} s. ${advice}`)
+      throw new Stalled()
     }
-    const next = () => fetcher.next({ ends: true, signal: this.#options.signal })
+    const next = () => fetcher.next({ ends: true, signal })
     try {
       return await withTimeout(next, { timers: this.#client.activeTime, timeoutMs: STALLED_MS_MAX, onTimeout })
     } catch (error) {
       if (error instanceof NothingLeft) return undefined
-      throw error
+      if (!(error instanceof Stalled)) throw error
+      const names = fetcher.positions.filter((one) => !one.isFinished).map((one) => `${one.topic}-${one.partition}`)
+      // If the whole cluster is unreachable, this fails the run.
+      await this.#client.metadata.refresh({ signal })
+      for (const name of names) damage.set(name, STALLED_TEXT)
+      return undefined
     }
   }
 

@@ -1,8 +1,8 @@
 /**
- * Reads what a backup holds besides records: topics, groups, ACLs and quotas. Whatever cannot be read is an error,
+ * Reads what a backup holds besides records: topics, groups, ACLs and quotas. Whatever cannot be read is reported,
  * because a backup must not lack it silently.
  */
-import { forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import { type Client, Coordinator, isOneOf, retryRequest } from '@ottla/client'
 import {
   type ConfigEntry,
@@ -22,12 +22,15 @@ import { fetchOnce } from '@ottla/client/consumer'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
-import type { SourceTopic } from './cut.ts'
-import type { GroupBackup, GroupOffset, Quota, Selection, Settings } from './manifest.ts'
+import type { GroupBackup, GroupOffset, Quota, Selection, Settings, TopicDefinition } from './manifest.ts'
 import { isWanted, listed } from './selection.ts'
 
 export interface SourceOptions extends Selection {
   readonly signal: AbortSignal
+}
+
+export interface SourceTopic extends TopicDefinition {
+  readonly partitionCount: number
 }
 
 /** The names of the links that a restore creates begin with this. */
@@ -40,6 +43,7 @@ const PERMISSIONS: Settings = {
   group: 'Describe on the group',
 }
 const PERMISSIONS_PAGE = 'docs/operate/backup.md#permissions'
+const COORDINATOR_TOPICS = ['__consumer_offsets', '__share_group_state']
 /** Long enough for a failover. */
 const RETRY_MS_MAX = 60_000
 
@@ -83,19 +87,28 @@ export async function survey(client: Client, options: SourceOptions) {
   })
   if (missing.length > 0)
     throw new ProtocolError('TOPIC_AUTHORIZATION_FAILED', `This user lacks ${listed(missing)}: see ${PERMISSIONS_PAGE}`)
-  const offline = uncertain.find(({ name }) => name === 'groups')
-  if (offline !== undefined) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', offline.reason)
-  return { topics, groups, isComplete: uncertain.length === 0 }
+  return { topics, groups, isComplete: !uncertain.some(({ name }) => name === 'topics') }
 }
 
-/** Reads the offsets and settings of all groups. `known` is an earlier listing. */
+/**
+ * Reads the offsets and settings of all groups. `known` is an earlier listing. `damage` has a sentence for whatever has
+ * remained unavailable for the time of a failover.
+ */
 export async function readGroups(
   client: Client,
   known: readonly GroupListing[],
   { signal }: SourceOptions,
-): Promise<GroupBackup[]> {
+): Promise<{ groups: GroupBackup[]; damage: string[] }> {
+  const damage: string[] = []
+  const orDamage = <T>(what: string, step: () => Promise<T>): Promise<T | null> =>
+    persistently(client, step, { signal }).catch((error: unknown) => {
+      if (!(error instanceof ProtocolError) || error.error.endsWith('AUTHORIZATION_FAILED')) throw error
+      damage.push(`${what}: ${errorMessageOf(error)}`)
+      return null
+    })
+  const list = () => checkCoordinators(client, signal).then(() => listGroups(client, { signal }))
   // One listing may miss a group whose coordinator moves between the responses of two brokers.
-  const listings = [...known, ...(await listGroups(client, { signal }))]
+  const listings = [...known, ...((await orDamage('Some groups', list)) ?? [])]
   const types = new Map(listings.map(({ groupId, type }) => [groupId, type]))
   // A queue has settings before it has a worker. Only Kafka 4.1 and later list such groups.
   const configured = await listConfigResources(client, 'group', { signal }).catch(noneIfUnsupported)
@@ -106,7 +119,7 @@ export async function readGroups(
       isShare
         ? await listShareOffsets(coordinator, { signal, withFinished: true })
         : await fetchOnce(coordinator, { partitions: null, identity: null, signal })
-    const positions = types.has(groupId) ? await persistently(client, readOffsets, { signal }) : []
+    const positions = types.has(groupId) ? await orDamage(`The group ${groupId}`, readOffsets) : []
     const entries = await entriesOf(client, { type: 'group', name: groupId }, signal).catch(noneIfUnsupported)
     return {
       groupId,
@@ -115,7 +128,17 @@ export async function readGroups(
       offsets: (positions ?? []).map(offsetOf),
     }
   }
-  return await allOf(new Set([...types.keys(), ...configured]), read, signal)
+  return { groups: await allOf(new Set([...types.keys(), ...configured]), read, signal), damage }
+}
+
+/** Rejects if a coordinator has no leader, because the brokers then omit its groups or offsets without an error. */
+async function checkCoordinators(client: Client, signal: AbortSignal): Promise<void> {
+  const offline = (await listTopics(client, { signal }))
+    .filter(({ name }) => COORDINATOR_TOPICS.includes(name))
+    .flatMap(({ name, partitions }) =>
+      partitions.filter(({ leader }) => leader < 0).map((one) => `${name}-${one.partition}`),
+    )
+  if (offline.length > 0) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', `No broker leads ${listed(offline)}`)
 }
 
 function offsetOf(row: Omit<GroupOffset, 'finished'> & { readonly finished?: Buffer }): GroupOffset {

@@ -5,6 +5,7 @@ import { MemoryDisk } from '@ottla/base/disk'
 import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { type CreateOptions, createBackup } from '../create.ts'
 import { BackupDirectory, type BackupDisk } from '../directory.ts'
+import { type Backup, partitionsOf } from '../manifest.ts'
 
 export class SimulatedDisk extends MemoryDisk implements BackupDisk {
   constructor(random: Random = seededRandom(1)) {
@@ -32,6 +33,13 @@ export type SimulatedBackups = ReturnType<typeof backupsOf>
 /** Returns the body of a test. */
 export function withBackups(scenario: (site: SimulatedBackups) => Promise<void>): (t: TestContext) => Promise<void> {
   return onTwoBrokers((cluster) => scenario(backupsOf(cluster)))
+}
+
+/** Such as `a-0=4 a-1=6`. */
+export function endsOf({ topics }: Backup): string {
+  return partitionsOf(topics)
+    .map(({ name, endOffset }) => `${name}=${endOffset}`)
+    .join(' ')
 }
 
 function backupsOf(cluster: TwoBrokers) {

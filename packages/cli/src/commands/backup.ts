@@ -6,6 +6,7 @@ import {
   checkFiles,
   chooseBackup,
   createBackup,
+  damageOf,
   executeRestore,
   interruptedBackup,
   offsetCountOf,
@@ -45,6 +46,10 @@ interface RestoreOptions extends BrokerOptions, Choice {
   readonly execute?: boolean
 }
 
+const DAMAGE_LINES_MAX = 20
+const PARTIAL_ADVICE =
+  'The rest was backed up, but --keep does not count this backup. Repair the cause, or leave out these topics with --exclude: see docs/operate/backup.md#partial-backups'
+
 export async function create(context: CommandContext, path: string, options: CreateOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const progress = new Progress(context.streams, context.clock)
@@ -58,17 +63,19 @@ export async function create(context: CommandContext, path: string, options: Cre
       warn(context, message)
     },
   }).finally(() => progress.clear())
-  if (options.json === true) return await print(context, json({ ...summaryOf(backup), newBytes, notes, removed }))
   const size = `${bytesText(bytesOf(backup.topics))}, of which ${bytesText(newBytes)} is new`
-  const lines = [`Created the backup ${backup.id}: ${contentText(backup)}; ${size}`, ...notes]
-  await printLines(context, [...lines, ...removed.map((id) => `Removed the backup ${id}`)])
+  const lines = [`Created ${titleOf(backup)}: ${contentText(backup)}; ${size}`, ...notes]
+  if (options.json === true) await print(context, json({ ...summaryOf(backup), newBytes, notes, removed }))
+  else await printLines(context, [...lines, ...removed.map((id) => `Removed the backup ${id}`)])
+  if (isPartial(backup)) throw new CommandError(`${damageText(backup)}\n${PARTIAL_ADVICE}`)
 }
 
 export async function list(context: CommandContext, path: string, options: Choice & { json?: boolean }): Promise<void> {
   const directory = directoryAt(path)
   if (options.backup !== undefined) {
-    const { topics } = chooseBackup(directory, options)
-    const rows = topics.map(topicSummaryOf)
+    const backup = chooseBackup(directory, options)
+    warnIfPartial(context, backup)
+    const rows = backup.topics.map((topic) => ({ ...topicSummaryOf(topic), damage: damageOf({ topics: [topic] }) }))
     return await print(context, options.json === true ? json(rows) : topicTable(rows))
   }
   const damaged: string[] = []
@@ -77,16 +84,17 @@ export async function list(context: CommandContext, path: string, options: Choic
     if (backup instanceof Error) damaged.push(backup.message)
     return backup instanceof Error ? [] : [summaryOf(backup)]
   })
-  const rows = summaries.map(({ id, time, topics, groups, bytes }) => [
+  const rows = summaries.map(({ id, time, topics, groups, bytes, damage }) => [
     id,
     time,
     topics.length,
     groups,
     bytesText(bytes),
+    damage.length === 0 ? 'complete' : 'partial',
   ])
   await print(
     context,
-    options.json === true ? json(summaries) : table(['BACKUP', 'TIME', 'TOPICS', 'GROUPS', 'SIZE'], rows),
+    options.json === true ? json(summaries) : table(['BACKUP', 'TIME', 'TOPICS', 'GROUPS', 'SIZE', 'STATE'], rows),
   )
   if (damaged.length > 0) throw new CommandError(damaged.join('\n'))
 }
@@ -106,7 +114,8 @@ export async function verify(context: CommandContext, path: string, options: Cho
     progress.clear()
     // `create --keep` may have removed the backup meanwhile.
     if (!directory.ids().includes(id)) continue
-    await print(context, `${id} is ${found.length === 0 ? 'intact' : 'damaged'}\n`)
+    const mark = backup instanceof Error || !isPartial(backup) ? '' : 'partial, and its files are '
+    await print(context, `${id} is ${mark}${found.length === 0 ? 'intact' : 'damaged'}\n`)
     problems.push(...found)
   }
   if (problems.length > 0)
@@ -144,13 +153,16 @@ export async function serve(context: CommandContext, path: string, options: Choi
   const { signal } = context
   const directory = directoryAt(path)
   const backup = chooseBackup(directory, { ...options, withSchemas: true })
-  const { id } = backup
-  await using _reading = directory.beginReading(id, randomUuid(systemRandom))
+  warnIfPartial(context, backup)
+  await using _reading = directory.beginReading(backup.id, randomUuid(systemRandom))
   await checkFiles(directory, backup, { signal })
   await using served = await ServedBackup.open(directory, backup, { purpose: 'look', signal })
   const settings = { listeners: `PLAINTEXT://127.0.0.1:${options.port ?? 0}`, 'console.read.only': 'true' }
   await withConsoleBroker(served.brokerOptions(settings), async ({ bootstrap }) => {
-    await print(context, `Serving the backup ${id} read-only at ${bootstrap}. The console is at http://${bootstrap}\n`)
+    await print(
+      context,
+      `Serving ${titleOf(backup)} read-only at ${bootstrap}. The console is at http://${bootstrap}\n`,
+    )
     await aborted(signal)
   })
 }
@@ -171,9 +183,31 @@ async function printPlan(context: CommandContext, { backup, topics, groups, acls
   for (const warning of warnings) warn(context, warning)
 }
 
-function summaryOf({ id, timeMs, clusterId, topics, groups }: Backup) {
+function isPartial(backup: Backup): boolean {
+  return damageOf(backup).length > 0
+}
+
+function titleOf(backup: Backup): string {
+  return `the ${isPartial(backup) ? 'partial ' : ''}backup ${backup.id}`
+}
+
+function damageText(backup: Backup): string {
+  const lines = damageOf(backup)
+  const more = lines.length > DAMAGE_LINES_MAX ? ['For the others, add --json to "ottla backup list"'] : []
+  return [`The backup ${backup.id} is partial:`, ...lines.slice(0, DAMAGE_LINES_MAX), ...more]
+    .map((line) => printable(line))
+    .join('\n')
+}
+
+function warnIfPartial(context: CommandContext, backup: Backup): void {
+  if (isPartial(backup)) context.streams.writeError(`Warning: ${damageText(backup)}\n`)
+}
+
+function summaryOf(backup: Backup) {
+  const { id, timeMs, clusterId, topics, groups } = backup
   const time = `${new Date(timeMs).toISOString().slice(0, 19)}Z`
-  return { id, time, clusterId, topics: topics.map(({ name }) => name), groups: groups.length, bytes: bytesOf(topics) }
+  const content = { topics: topics.map(({ name }) => name), groups: groups.length, bytes: bytesOf(topics) }
+  return { id, time, clusterId, ...content, damage: damageOf(backup) }
 }
 
 function topicSummaryOf(topic: Backup['topics'][number]) {

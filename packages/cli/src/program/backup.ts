@@ -16,8 +16,9 @@ const PORT_MAX = 65_535
 
 const CREATE_HELP = `
 Copies the topics with their settings, the groups' offsets, the schemas, ACLs and quotas of a running cluster, which may also be
-Apache Kafka. It needs only read permissions. Later runs copy only what is new, and share the rest by hard links. A backup that
-could not be completed is not listed, and the exit code is not 0. In a PATTERN, * matches any text. See docs/operate/backup.md.`
+Apache Kafka. It needs only read permissions. Later runs copy only what is new, and share the rest by hard links. If a partition
+cannot be read, the backup is marked as partial, and the exit code is not 0. In a PATTERN, * matches any text. See
+docs/operate/backup.md.`
 
 const RESTORE_HELP = `
 Restores topics with their offsets, settings and replication, and the offsets of their groups. Without --topic, it restores all
@@ -34,7 +35,7 @@ export function addBackup(program: Command, run: Runner): void {
   const offline = (name: string, description: string): Command =>
     backup.command(`${name} <directory>`).description(`${description}; needs no broker`)
   selecting(brokerCommand(backup, 'create <directory>', 'add a backup of the cluster to a directory'))
-    .option('--keep <count>', 'afterwards, remove all but this many backups', wholeUpTo(KEEP_MAX, 1))
+    .option('--keep <count>', 'afterwards, remove the backups before this many complete ones', wholeUpTo(KEEP_MAX, 1))
     .option('--rate-limit <rate>', 'bytes per second to read at most, such as 50MB', parseRate)
     .option('--full', 'copy everything again, and share no file with earlier backups')
     .option('--json', 'print JSON')
