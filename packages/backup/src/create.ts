@@ -83,6 +83,8 @@ export async function createBackup(
   const topicIds = new Map(surveyed.topics.map(({ name, topicId }) => [name, topicId]))
   const isReplaced = ({ name, topicId }: TopicBackup) =>
     copies.truncatedMeanwhile.has(name) || (topicIds.get(name) ?? topicId) !== topicId
+  const clockWarning = directory.clockWarning(timeMs)
+  if (clockWarning !== null) options.onWarning(clockWarning)
   const id = directory.nextId(timeMs)
   const selection = { topic: options.topic, exclude: options.exclude }
   const backup = {

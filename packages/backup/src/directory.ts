@@ -29,6 +29,8 @@ import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './
 
 const ID = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/
 const READER_PREFIX = '.reading-'
+/** Runs in quick succession get ids that are a little ahead of the clock. */
+const AHEAD_MS_MAX = 600_000
 
 export type BackupDisk = BlockingDisk & Pick<NodeDisk, 'link' | 'fileId' | 'makePrivate'>
 
@@ -92,8 +94,15 @@ export class BackupDirectory {
   /** An id sorts after all earlier ones, even if the clock was set back, because `prune` relies on that order. */
   nextId(nowMs: number): string {
     const newest = this.ids().at(-1)
-    const newestMs = newest === undefined ? 0 : Date.parse(newest.replace(/-(\d\d)-(\d\d)Z/, ':$1:$2Z'))
-    return `${new Date(Math.max(nowMs, newestMs + 1000)).toISOString().slice(0, 19).replaceAll(':', '-')}Z`
+    return idAt(Math.max(nowMs, newest === undefined ? 0 : timeOf(newest) + 1000))
+  }
+
+  /** Returns a warning if `nextId` cannot name the next backup after this time, because a clock is or was wrong. */
+  clockWarning(nowMs: number): string | null {
+    const ahead = this.ids().find((id) => timeOf(id) > nowMs + AHEAD_MS_MAX)
+    if (ahead === undefined) return null
+    const advice = `Correct the clock if it is wrong. Otherwise move ${ahead} and the later backups to another directory, to get true names again`
+    return `This machine's time is ${idAt(nowMs)}, but the backup ${ahead} has a later one. The new backup's name is later still, so that it remains the newest. ${advice}`
   }
 
   /** Makes `incompletePath` a backup. The caller has fsynced the segments and their directories. */
@@ -142,8 +151,9 @@ export class BackupDirectory {
       this.disk.makeDirectory(path)
       lock = this.#lock(path)
     } catch {
-      // A backup on a read-only or full file system must remain readable, so it is read without the protection.
-      return { [Symbol.asyncDispose]: async () => {} }
+      // A backup must remain readable on a file system that is read-only or full, or has no locks, so it is read
+      // without the protection.
+      return { [Symbol.asyncDispose]: () => this.disk.removeTree(path).catch(() => {}) }
     }
     if (lock === null) throw new Error(`The same command is already running on the backup ${id}`)
     return {
@@ -179,6 +189,14 @@ export class BackupDirectory {
       throw error
     }
   }
+}
+
+function idAt(timeMs: number): string {
+  return `${new Date(timeMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z`
+}
+
+function timeOf(id: string): number {
+  return Date.parse(id.replace(/-(\d\d)-(\d\d)Z/, ':$1:$2Z'))
 }
 
 /** Whether the newer backup counts towards `--keep` for the older one. A topic that was deleted does not prevent that. */

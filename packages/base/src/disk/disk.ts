@@ -57,7 +57,8 @@ export interface Disk {
   space(path: string): { totalBytes: number; usableBytes: number }
   /**
    * Locks `path/.lock` until `release` is called. The kernel releases the lock when the process exits, so a crash
-   * leaves no stale lock. Throws DiskError with code ELOCKED if this or another process holds the lock.
+   * leaves no stale lock. Throws DiskError with code ELOCKED if this or another process holds the lock, and with
+   * ENOLCK if the file system has no locks.
    */
   lockDirectory(path: string): DirectoryLock
 }
