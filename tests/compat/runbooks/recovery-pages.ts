@@ -15,8 +15,7 @@ import {
   untilUploaded,
 } from './states.ts'
 
-export async function backup(page: ManualPage): Promise<void> {
-  await backUpRunningCluster(page)
+export async function diskCopies(page: ManualPage): Promise<void> {
   page.substitute('/var/lib/ottla', page.directory.of('data'))
   page.substitute('/backup/ottla-2026-01-31', page.directory.of('backup'))
   const settings = await fillBucket(page)
@@ -52,8 +51,7 @@ export async function restoreTopic(page: ManualPage): Promise<void> {
   assert.equal(await page.shell('ottla consume orders --partitions 0'), 'paid\nshipped\nnew\n')
 }
 
-/** Follows the sections on `ottla backup`. */
-async function backUpRunningCluster(page: ManualPage): Promise<void> {
+export async function backup(page: ManualPage): Promise<void> {
   await using _original = await startWithOrders(page, { data: 'original', timestampMs: Date.now() })
   await page.run('backup create')
   await page.run('backup verify')

@@ -19,6 +19,7 @@ type Runbook = readonly [follow: (page: ManualPage) => Promise<void>, ...tools: 
 /** The pages of docs/operate. The slowest come first. */
 export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   backup: [recovery.backup],
+  'disk-copies': [recovery.diskCopies],
   'restore-topic': [recovery.restoreTopic],
   'recover-metadata': [cluster.recoverMetadata, 'etcd-server'],
   clusters: [cluster.clusters, 'etcd-server'],
