@@ -306,7 +306,8 @@ test('a queue does not overwrite group configs set by an operator, and rejects i
   await using fixture = await startFixture()
   const settings = ['--set', 'errors.deadletterqueue.topic.name=dlq.own', '--config', 'share.delivery.count.limit=3']
   assert.match(await fixture.ottla('group', 'alter', 'mails', ...settings), /^Altered group mails/)
-  await assert.rejects(fixture.queue.add('late', { delayMs: 31 * DAY_MS }), /retention\.ms/)
+  await fixture.ottla('topic', 'create', 'mails', '--config', `retention.ms=${7 * DAY_MS}`)
+  await assert.rejects(fixture.queue.add('late', { delayMs: 8 * DAY_MS }), /retention\.ms/)
   assert.match(await fixture.ottla('group', 'settings', 'mails'), /name +dlq\.own +group[\s\S]*limit +3 +group/)
   await assert.rejects(fixture.queue.add('x', { delay: 5 } as object), /did you mean "delayMs"/)
   await assert.rejects(fixture.queue.add('x', { priority: 1 } as object), /Invalid priority 1: choose 'high'/)

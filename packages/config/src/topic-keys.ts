@@ -514,6 +514,15 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
     chinese:
       '对压缩的批次检查哪些内容：每条消息（full），或只检查校验和与批次头（checksum）。后者节省 CPU 时间，但有缺陷的生产者可能写入消费者无法读取的消息。',
   }),
+  // An earlier release ignores this, and deletes unfinished records too.
+  string('retention.share.group', '', {
+    level: 1,
+    traits: ['protected', 'local'],
+    readsRecords: false,
+    description:
+      'A share group whose unfinished records do not expire: retention.ms deletes only those that it has finished. A job queue sets this on its topics.',
+    chinese: '该共享组尚未处理完的消息不会过期：retention.ms 只删除它已处理完的消息。任务队列会为自己的主题设置此项。',
+  }),
   string('retention.time.basis', 'append', {
     from: ['log.retention.time.basis'],
     valid: { oneOf: ['timestamp', 'append'] },

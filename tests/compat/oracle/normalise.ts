@@ -146,6 +146,8 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   finished: [null],
   groupSessionTimeoutMs: [-1],
   repeatsLastDelivery: [false],
+  reconnectGraceMs: [0],
+  keptRecords: [[]],
   hasNextBegun: [false, true],
   isExtensible: [false, true],
   readsAhead: [false, true],

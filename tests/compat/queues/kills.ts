@@ -51,7 +51,7 @@ const NOTICED_MS_MAX = 5_000
 const STORIES_MAX = 5
 /**
  * The drain timeout, from the last fault. A killed member is removed after 45 s, but its records are released
- * immediately.
+ * after 7 s.
  */
 const EMPTY_MS_MAX = 60_000
 

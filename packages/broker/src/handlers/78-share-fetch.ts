@@ -14,6 +14,7 @@ import { ShareFetchOperation, type ShareFetchResult } from '../share-partition/s
 import type { SharePartition } from '../share-partition/share-partition.ts'
 import {
   FINAL_EPOCH,
+  RECONNECT_GRACE_MS,
   rotatePartitions,
   type ShareSession,
   type TopicPartitionId,
@@ -73,6 +74,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     groupId,
     memberId,
     epoch,
+    number: request.sessionNumber,
     added: request.topics.flatMap(({ topicId, partitions }) =>
       partitions.map(({ partitionIndex: partition }) => ({ topicId, partition })),
     ),
@@ -83,6 +85,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   })
   if (session === 'SHARE_SESSION_LIMIT_REACHED') return failedLater(parts, context, request.maxWaitMs)
   if (typeof session === 'string') return failed(session)
+  const resumed = epoch === 0 && session.number > 0 ? resume(parts, session, request) : null
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
@@ -91,7 +94,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()
   parts.clients.of(context)?.fetchesShared(groupId, targets.found)
-  const operation = operationOf(parts, { context, request, partitions: targets.found })
+  const operation = operationOf(parts, { context, request, session, partitions: targets.found })
   const respond = async (): Promise<Response> => {
     if (onlyLoads) await Promise.all(targets.found.map(({ loaded }) => loaded))
     const fetched = targets.found.length > 0 && !onlyLoads ? await operation.run() : []
@@ -113,11 +116,25 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
       acquisitionLockTimeoutMs,
       deliveryCountLimit,
       repeatsLastDelivery,
+      ...resumed,
       ...replyOf(parts, context, rows),
     }
   }
   context.releaseAfterSend(operation.release)
   return respond()
+}
+
+/** Gives a numbered session the locks that both the member and this broker know of. */
+function resume({ shareDelivery }: Parts, { groupId, memberId }: ShareSession, { heldRecords }: Request) {
+  const byPartition = new Map(heldRecords.map((row) => [`${row.topicId}:${row.partitionIndex}`, row]))
+  const keptRecords = shareDelivery.partitions.of(groupId).flatMap((one) => {
+    const { topicId, partition: partitionIndex } = one.id
+    const row = byPartition.get(`${topicId}:${partitionIndex}`)
+    const held = new Map(row?.offsets.map((offset, index) => [offset, row.deliveryCounts[index] ?? 0]))
+    const offsets = one.keepOnly(memberId, held)
+    return offsets.length === 0 ? [] : [{ topicId, partitionIndex, offsets }]
+  })
+  return { reconnectGraceMs: RECONNECT_GRACE_MS, keptRecords }
 }
 
 interface TopicRow {
@@ -159,10 +176,11 @@ function operationOf(
   requested: {
     readonly context: RequestContext
     readonly request: Request
+    readonly session: ShareSession
     readonly partitions: readonly SharePartition[]
   },
 ): ShareFetchOperation {
-  const { context, request, partitions } = requested
+  const { context, request, session, partitions } = requested
   const { receivedMs, closed } = context
   return new ShareFetchOperation(
     {
@@ -182,6 +200,7 @@ function operationOf(
       isExact: request.shareAcquireMode === RECORD_LIMIT,
       repeatsLast: request.repeatsLastDelivery,
       closed,
+      session,
     },
   )
 }

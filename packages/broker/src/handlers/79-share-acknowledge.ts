@@ -30,7 +30,7 @@ async function acknowledge(
 ): Promise<Response> {
   const { shareDelivery } = parts
   const [groupId, memberId, epoch] = [request.groupId!, request.memberId!, request.shareSessionEpoch]
-  const session = shareDelivery.sessions.acknowledge({ groupId, memberId, epoch })
+  const session = shareDelivery.sessions.acknowledge({ groupId, memberId, epoch, closed: context.closed })
   if (typeof session === 'string') return failed(session)
   const { isRenewAck = false } = request
   const results = await acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, request.topics)

@@ -631,6 +631,11 @@ function makeHandling(
   const shareOffsets: ShareOffsets = new ShareOffsets({ ...shared, groups, states: shareStates, leaders })
   const newestImage = () => forwarding.caughtUp().then(image)
   const late = lazyParts({ ...shared, persister: shareStates, shareCapacity, lines, newestImage })
+  partitions.onExpired = (partition, endOffset) => {
+    const expiry = { endOffset, rules: partition.rules, leaderEpoch: partition.leaderEpoch }
+    void late.shareDelivery.use().then(({ retention }) => retention.expire(partition, expiry))
+  }
+  lifetime.parts.defer(() => late.shareDelivery.made?.sessions.stop())
   const autoCreations = new ChangeLog(ports)
   const served = servedApis({
     ...shared,

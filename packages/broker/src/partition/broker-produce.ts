@@ -26,12 +26,14 @@ export interface OwnBatch {
   readonly name: string
   readonly index: number
   readonly records: Buffer
+  /** How long to wait for the replicas. Default: 5 s. */
+  readonly timeoutMs?: number
 }
 
 /** Makes one attempt. After a rejection, the batch may still be stored. */
 export async function produceBatch(
   { image, brokerId, partitions, lines }: ProducingParts,
-  { topicId, name, index, records }: OwnBatch,
+  { topicId, name, index, records, timeoutMs = PRODUCE_MS_MAX }: OwnBatch,
 ): Promise<void> {
   const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? -1
   if (leader === brokerId) {
@@ -41,7 +43,7 @@ export async function produceBatch(
       at: 0,
       end: records.length,
       acks: -1,
-      timeoutMs: PRODUCE_MS_MAX,
+      timeoutMs,
       waiter,
     } as const
     const outcome = partitions.find(topicId, index)?.append(appendRequest)
@@ -52,7 +54,7 @@ export async function produceBatch(
   }
   if (leader < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
   const topicData = [{ name, topicId, partitionData: [{ index, records }] }]
-  const { responses } = await lines.send(leader, Produce, { acks: -1, timeoutMs: PRODUCE_MS_MAX, topicData })
+  const { responses } = await lines.send(leader, Produce, { acks: -1, timeoutMs, topicData })
   const code = responses[0]!.partitionResponses[0]!.errorCode
   if (code !== 0) throw new ProtocolError(errorName(code))
 }

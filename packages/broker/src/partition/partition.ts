@@ -83,6 +83,8 @@ export interface PartitionPorts extends LeaderPorts, EpochPorts {
   /** See `LogObserver`. */
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<void>
+  /** See `Partition.reportExpired`. */
+  readonly onExpired?: (partition: Partition, endOffset: number) => void
   readonly deletionGate: Pick<DeletionGate, 'permits'>
   /** Called when a follower has a new log start offset that it has not reported to the leader yet. */
   readonly logStartMoved: (partition: Partition) => void
@@ -461,6 +463,11 @@ export class Partition implements FollowedPartition {
   isNearlyInSync(replicaId: number): boolean {
     if (this.#follower !== null) return replicaId === this.#ports.brokerId && this.#follower.hasCommitted
     return this.#leader!.isNearlyInSync(replicaId)
+  }
+
+  /** Leaves the deletion of the expired records below `endOffset` to the rules' `retainingGroup`. */
+  reportExpired(endOffset: number): void {
+    if (this.isLeader) this.#ports.onExpired?.(this, endOffset)
   }
 
   /** See `DeletionGate.permits`. */

@@ -76,6 +76,8 @@ export class Partitions implements AsyncDisposable {
   readonly #removals: DelayedRemovals
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
+  /** Receives the calls of `Partition.reportExpired`. */
+  onExpired: (partition: Partition, endOffset: number) => void = () => {}
   readonly guardTable: GuardTable
   readonly rejectedBatches: RejectedBatches
   readonly #deletionGate: DeletionGate
@@ -194,6 +196,7 @@ export class Partitions implements AsyncDisposable {
       rejectedBatches: this.rejectedBatches,
       deletionGate: this.#deletionGate,
       lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
+      onExpired: (partition, endOffset) => this.onExpired(partition, endOffset),
       advanceLogStart: async (partition, offset) => void (await this.#advanceLogStart(partition, offset)),
     }
   }

@@ -20,6 +20,8 @@ export interface PartitionRules extends LeaderRules {
   readonly mayLoseRecords: boolean
   /** The rules that determine which segments the partition retains. */
   readonly retention: RetentionRules
+  /** `retention.share.group`, or null. `retention.ms` deletes only the records that this group has finished. */
+  readonly retainingGroup: string | null
   /** The tiered storage rules, or null if `remote.storage.enable` is not set. */
   readonly remote: RemoteRules | null
   /** The value of `diskless.enable`. */
@@ -68,6 +70,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
       retentionMs: isMirror ? -1 : config.retentionMs,
       retentionBytes: isMirror ? -1 : config.retentionBytes,
     },
+    retainingGroup: config.text('retention.share.group') || null,
     remote: isTiered(topic, config) ? remoteRules(config) : null,
     isDiskless: isTiered(topic, config) && isDiskless(topic.configs),
     deletesRemote: !config.boolean('remote.storage.enable') && config.boolean('remote.log.delete.on.disable'),

@@ -518,7 +518,7 @@ test('archiving finishes exactly the given records, even if some were deleted in
     records.expire(LOCK_MS, DEAD_LETTERS)
     store(records)
     records.logStartsAt(logStartOffset, DEAD_LETTERS)
-    records.archive([{ ...range(12, 13, 5), cause: 'exhausted' }])
+    records.archive([{ ...range(12, 13, 5) }])
     assert.deepEqual([store(records).batches, records.counts.waiting], [[stateBatch(12, 13, ARCHIVED, 5)], waiting])
     records.verify()
   }

@@ -54,6 +54,8 @@ const DEAD_RANGES_MAX = 1_000
  * record. A stored index may have thousands, and each removal costs a pass over the index.
  */
 const STALE_RANGES_MAX = 8
+/** The state of a delayed record that the leader is moving. No consumer has an empty member id. */
+const MOVING: Delivery = { ...IDLE, state: 'acquired', memberId: '' }
 
 export class InFlightRecords {
   /**
@@ -290,9 +292,7 @@ export class InFlightRecords {
     for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, start)])) {
       this.#spans.change(first, last, (span) => {
         if (type === ACK_TYPES.renew) return { ...span, lockEndMs }
-        // An acquisition is never stored, so releasing an unprocessed record has no stored state to undo.
-        if (type === ACK_TYPES.unprocessed)
-          return { ...IDLE, state: 'available', deliveryCount: span.deliveryCount - 1 }
+        if (type === ACK_TYPES.unprocessed) return asUnprocessed(span)
         isDone = false
         return {
           ...span,
@@ -324,6 +324,24 @@ export class InFlightRecords {
       at = span.last + 1
     }
     return true
+  }
+
+  /**
+   * Reconciles a member's locks after a reconnect. `held` has the delivery count of each offset that the member knows it
+   * holds. Its other records were in a lost response, so they are released as unprocessed. Returns the offsets that the
+   * member still holds and has not acknowledged.
+   */
+  keepOnly(memberId: string, held: ReadonlyMap<number, number>): number[] {
+    const kept: number[] = []
+    const own = this.#spans.all.filter((span) => span.memberId === memberId && span.next === null)
+    for (const { first, last, deliveryCount } of own) {
+      for (let offset = first; offset <= last; offset++) {
+        // A lower count is that of an earlier delivery. A higher one is that of a last delivery that is not counted.
+        if ((held.get(offset) ?? 0) >= deliveryCount) kept.push(offset)
+        else this.#spans.change(offset, offset, asUnprocessed)
+      }
+    }
+    return kept
   }
 
   /** Releases the records of a consumer that has left. */
@@ -390,12 +408,59 @@ export class InFlightRecords {
     })
   }
 
-  archive(ranges: readonly DeadRange[]): void {
+  archive(ranges: readonly Omit<DeadRange, 'cause'>[]): void {
     const { start } = this.#spans
     for (const { first, last } of ranges)
       if (last >= start) this.#spans.change(Math.max(first, start), last, () => IDLE)
     this.#finished.addUnsaved(ranges.map((range) => stateBatch({ ...IDLE, ...range, next: 'archived' })))
     this.#dropFinished()
+  }
+
+  /**
+   * Whether at least half of the records from the start offset up to `endOffset` are finished. Moving the others then
+   * writes no more records than it lets retention delete.
+   */
+  isMostlyFinished(endOffset: number): boolean {
+    return 2 * this.#finished.unfinishedCount({ first: 0, last: endOffset - 1 }) <= endOffset - this.startOffset
+  }
+
+  /**
+   * Locks the first records below `endOffset` that are known not to be due, and returns them in ascending order. The
+   * caller archives those that it has moved, and calls `unlockDelayed`.
+   */
+  lockDelayed(
+    nowMs: number,
+    { endOffset, recordsMax }: { readonly endOffset: number; readonly recordsMax: number },
+  ): OffsetRange[] {
+    const locked: OffsetRange[] = []
+    let left = recordsMax
+    for (const range of this.#index.ranges.filter(({ first, dueMs }) => first < endOffset && dueMs > nowMs)) {
+      for (const open of this.#finished.unfinishedIn({
+        first: range.first,
+        last: Math.min(range.last, endOffset - 1),
+      })) {
+        for (let first = open.first; first <= open.last && left > 0; ) {
+          const span = this.#spans.at(first)
+          const last = Math.min(span.last, open.last, first + left - 1)
+          if (span.state === 'idle') {
+            this.#spans.change(first, last, () => MOVING)
+            locked.push({ first, last })
+            left -= last - first + 1
+          }
+          first = last + 1
+        }
+      }
+      if (left === 0) break
+    }
+    return locked
+  }
+
+  /** Returns the records of `lockDelayed` that were not archived to the index, which may have dropped them. */
+  unlockDelayed(): void {
+    for (const span of this.#spans.all.filter(({ memberId }) => memberId === MOVING.memberId)) {
+      this.#spans.change(span.first, span.last, () => IDLE)
+      this.#index.markUnread(span)
+    }
   }
 
   /** Whether there is any unsaved state. */
@@ -490,6 +555,11 @@ function sizeOf(ranges: readonly OffsetRange[]): number {
 /** Whether the records have a pending transition to the acknowledged or archived state. */
 function isFinishing({ next }: Delivery): boolean {
   return next === 'acknowledged' || next === 'archived'
+}
+
+/** An acquisition is never stored, so releasing an unprocessed record has no stored state to undo. */
+function asUnprocessed({ deliveryCount }: RecordSpan): Delivery {
+  return { ...IDLE, state: 'available', deliveryCount: deliveryCount - 1 }
 }
 
 function asStored(span: RecordSpan): Delivery {

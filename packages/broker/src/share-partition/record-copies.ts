@@ -1,6 +1,6 @@
 /**
- * Reads the keys, values and headers that are copied into dead letters. It reads the log sequentially and holds one
- * batch at a time, so each batch is read only once, even if it produces many dead letters.
+ * Reads the records that are copied into dead letters, or moved by retention. It reads the log sequentially and holds
+ * one batch at a time, so each batch is read only once, even if many of its records are copied.
  */
 import type { Timers } from '@ottla/base/time'
 import { batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
@@ -11,6 +11,8 @@ export interface RecordCopy {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]
+  /** The timestamp of the original. */
+  readonly createdMs: number
 }
 
 export class RecordCopier {
@@ -66,7 +68,12 @@ function advance(reader: RecordReader, offset: number): boolean {
 function copyAt(reader: RecordReader, offset: number): RecordCopy | null {
   if (reader.offset > offset || reader.cursor.headerCount > HEADERS_MAX) return null
   const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
-  return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }
+  return {
+    key: copyOf(reader.cursor.key()),
+    value: copyOf(reader.cursor.value()),
+    headers,
+    createdMs: reader.timestamp,
+  }
 }
 
 function copyOf(bytes: Buffer | null): Buffer | null {

@@ -2,15 +2,18 @@
 import type { Clock } from '@ottla/base/time'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
+import type { Partitions } from '../partition/partitions.ts'
 import type { SessionCapacity } from '../quotas/session-capacity.ts'
 import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
 import { ShareCounters } from './share-counters.ts'
 import { SharePartitions } from './share-partitions.ts'
 import type { SharePersister } from './share-persister.ts'
+import { ShareRetention } from './share-retention.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { type ShareSettings, shareSettings } from './share-settings.ts'
 
 export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' | 'counts'> {
+  readonly partitions: Pick<Partitions, 'find' | 'deleteRecords'>
   readonly persister: SharePersister
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
@@ -22,6 +25,7 @@ export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' |
 export class ShareDelivery {
   readonly partitions: SharePartitions
   readonly sessions: ShareSessions
+  readonly retention: ShareRetention
   readonly counters = new ShareCounters()
   readonly #options: ShareDeliveryOptions
 
@@ -38,12 +42,24 @@ export class ShareDelivery {
     this.sessions = new ShareSessions({
       sessionsMax: () => options.config().int('group.share.max.share.sessions'),
       capacity: options.shareCapacity,
-      onEnded: ({ groupId, memberId }, isLast) => {
+      timers: options.timers,
+      holdsRecords: ({ groupId, memberId }) => this.partitions.of(groupId).some((one) => one.hasRecordsOf(memberId)),
+      onEnded: ({ groupId, memberId }) => {
         options.probes?.reach('share.session-ended')
         this.partitions.release(groupId, memberId)
-        if (isLast) this.partitions.leave(groupId)
+        this.#leaveIfUnused(groupId)
       },
     })
+    this.retention = new ShareRetention({
+      ...options,
+      open: (groupId, partition) => this.partitions.open(groupId, partition),
+      onIdle: (groupId) => this.#leaveIfUnused(groupId),
+      deleteRecords: (partition, offset) => options.partitions.deleteRecords(partition, offset),
+    })
+  }
+
+  #leaveIfUnused(groupId: string): void {
+    if (!this.sessions.hasGroup(groupId) && this.retention.groupId !== groupId) this.partitions.leave(groupId)
   }
 
   /** Whether the `share.version` feature enables share groups in the cluster. */

@@ -42,6 +42,7 @@ export interface ShareFetchRequest {
   readonly isExact: boolean
   readonly repeatsLast?: boolean
   readonly closed: AbortSignal
+  readonly session: { readonly isReplaced: boolean }
 }
 
 export interface ShareFetchResult {
@@ -121,8 +122,13 @@ export class ShareFetchOperation {
     this.#drop()
   }
 
+  /** Whether the consumer will not read the response. It may know of a lost connection before this broker does. */
+  get #isAbandoned(): boolean {
+    return this.#request.closed.aborted || this.#request.session.isReplaced
+  }
+
   get #remainingMs(): number {
-    return this.#request.closed.aborted ? 0 : this.#deadlineMs - this.#parts.clock.monotonicMs()
+    return this.#isAbandoned ? 0 : this.#deadlineMs - this.#parts.clock.monotonicMs()
   }
 
   readonly #wake = (): void => {
@@ -157,7 +163,7 @@ export class ShareFetchOperation {
       if (started.length === 0) return this.#withoutRecords()
       const found = await this.#readAll(started)
       const foundBytes = found.reduce((sum, { lease }) => sum + lease.bytes, 0)
-      if (this.#request.closed.aborted || this.#isReleased) return this.#drop()
+      if (this.#isAbandoned || this.#isReleased) return this.#drop()
       if (foundBytes < this.#request.minBytes && this.#remainingMs > 0 && !this.#isDue(found)) return this.#drop()
       const results = this.#acquire(found)
       if (results.length > 0) return results

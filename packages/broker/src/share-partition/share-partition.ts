@@ -9,7 +9,7 @@
  * because the state belongs to another leader or was reinitialized. The next fetch then creates a new instance, which
  * reloads the state. Acquired records become available again in that instance.
  */
-import { deferred } from '@ottla/base'
+import { deferred, type OffsetRange } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
@@ -87,7 +87,7 @@ export class SharePartition implements PartitionListener {
   /** The monotonic time in ms at which a failed write is retried, unless another change triggers a write earlier. */
   #retryMs = Infinity
   #isBeingCompared = false
-  /** Callbacks of the acknowledgements that wait for the next write. */
+  /** Callbacks of the acknowledgements and other callers that wait for the next write. */
   #ackCallbacks: ((error: ErrorName | null) => void)[] = []
   #readSinceMs = 0
   /** When the previous read ended. Null before the first read. */
@@ -95,8 +95,11 @@ export class SharePartition implements PartitionListener {
   #expiry: { readonly atMs: number; readonly timer: Timer } | null = null
   /** The delivery delay with which the due times were computed. */
   #delayMs: number
-  /** The version of the last written delayed-record index, and the earliest monotonic time for the next write. */
-  #savedIndex = { version: -1, nextMs: 0 }
+  /**
+   * The version of the last written delayed-record index, the earliest monotonic time for the next write, and whether
+   * records in flight hid the due times of their neighbors.
+   */
+  #savedIndex = { version: -1, nextMs: 0, hadInFlight: false }
   readonly #fetchQueue: FetchQueue
   readonly #letters: DeadLetterWrites
   readonly #bounds: BoundReports
@@ -299,11 +302,60 @@ export class SharePartition implements PartitionListener {
       this.#options.probes?.reach('share.records-returned')
       this.#fetchQueue.more()
     }
-    if (result === 'done') return null
+    return result === 'done' ? null : this.store()
+  }
+
+  /** Resolves when the coordinator has stored the current state, even if it is unchanged. The state must be loaded. */
+  store(): Promise<ErrorName | null> {
+    if (this.#error !== null) return Promise.resolve(this.#error)
     const { promise, resolve } = deferred<ErrorName | null>()
     this.#ackCallbacks.push(resolve)
     this.#changed()
     return promise
+  }
+
+  /** The first unfinished offset, or −1 if the state is not loaded. It may not be stored yet. */
+  get startOffset(): number {
+    return this.#records?.startOffset ?? -1
+  }
+
+  get delayMs(): number {
+    return this.#delayMs
+  }
+
+  /** See `InFlightRecords.isMostlyFinished`. */
+  isMostlyFinished(endOffset: number): boolean {
+    return this.#records?.isMostlyFinished(endOffset) === true
+  }
+
+  /** See `InFlightRecords.lockDelayed`. The state must be loaded. */
+  lockDelayed(limits: { readonly endOffset: number; readonly recordsMax: number }): readonly OffsetRange[] {
+    this.#expire()
+    return this.#records!.lockDelayed(this.#options.clock.wallMs(), limits)
+  }
+
+  /** Finishes records of `lockDelayed` whose copies are committed. */
+  archiveMoved(offsets: readonly number[]): void {
+    this.#records!.archive(offsets.map((offset) => ({ first: offset, last: offset, deliveryCount: 0 })))
+  }
+
+  unlockDelayed(): void {
+    this.#records!.unlockDelayed()
+    this.#changed()
+    this.#fetchQueue.more()
+  }
+
+  hasRecordsOf(memberId: string): boolean {
+    return this.#records?.spans.some((span) => span.memberId === memberId) === true
+  }
+
+  /** See `InFlightRecords.keepOnly`. */
+  keepOnly(memberId: string, held: ReadonlyMap<number, number>): number[] {
+    this.#expire()
+    const kept = this.#records?.keepOnly(memberId, held) ?? []
+    if (kept.length > 0) this.#options.probes?.reach('share.locks-kept')
+    this.#fetchQueue.more()
+    return kept
   }
 
   /** Immediately releases the records of a consumer that has left. */
@@ -364,13 +416,16 @@ export class SharePartition implements PartitionListener {
   }
 
   get #isUnsaved(): boolean {
+    if (this.#ackCallbacks.length > 0) return true
     return this.#records?.isUnsaved === true || this.#indexWriteMs <= this.#options.clock.monotonicMs()
   }
 
   /** When the index of delayed records has to be stored, in monotonic ms. Infinity if it has not changed. */
   get #indexWriteMs(): number {
     const version = this.#records?.indexVersion ?? null
-    if (version === null || version === this.#savedIndex.version) return Infinity
+    // Without a consumer, nobody reads the due times again, and retention needs them.
+    const isImproved = this.#isLeaving && this.#savedIndex.hadInFlight && this.spansInFlight === 0
+    if (version === null || (version === this.#savedIndex.version && !isImproved)) return Infinity
     return this.#isLeaving ? 0 : this.#savedIndex.nextMs
   }
 
@@ -383,7 +438,7 @@ export class SharePartition implements PartitionListener {
     if (this.#indexWriteMs > nowMs) return null
     const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs })
     const nextMs = nowMs + Math.max(INDEX_INTERVAL_MS, bytes.length / INDEX_BYTES_PER_MS)
-    this.#savedIndex = { version: records.indexVersion!, nextMs }
+    this.#savedIndex = { version: records.indexVersion!, nextMs, hadInFlight: records.spansInFlight > 0 }
     return bytes
   }
 

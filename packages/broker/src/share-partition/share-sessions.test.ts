@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { SessionCapacity } from '../quotas/session-capacity.ts'
 import { rotatePartitions, ShareSessions } from './share-sessions.ts'
+
+const NO_RECORDS = { timers: new FakeTime(), holdsRecords: () => false }
 
 test('limits the number of partitions in share sessions', () => {
   const ended: string[] = []
   const capacity = new SessionCapacity(() => 0)
   const onEnded = ({ memberId }: { readonly memberId: string }): unknown => ended.push(memberId)
-  const sessions = new ShareSessions({ sessionsMax: () => 100, capacity, onEnded })
+  const sessions = new ShareSessions({ sessionsMax: () => 100, capacity, onEnded, ...NO_RECORDS })
   const { signal: closed } = new AbortController()
   const fetch = (memberId: string, epoch: number, [from, count]: readonly [from: number, count: number]) => {
     const added = Array.from({ length: count }, (_, i) => ({ topicId: 't', partition: from + i }))
@@ -26,6 +29,7 @@ test('limits the number of partitions in share sessions', () => {
 
 test('rotates the partition order with each fetch, even if acknowledgements are interleaved', () => {
   const sessions = new ShareSessions({
+    ...NO_RECORDS,
     sessionsMax: () => 1,
     capacity: new SessionCapacity(() => 0),
     onEnded: () => undefined,
@@ -45,6 +49,7 @@ test('rotates the partition order with each fetch, even if acknowledgements are 
 
 test('every partition comes first at times, even if only every nth fetch returns records', () => {
   const sessions = new ShareSessions({
+    ...NO_RECORDS,
     sessionsMax: () => 1,
     capacity: new SessionCapacity(() => 0),
     onEnded: () => {},

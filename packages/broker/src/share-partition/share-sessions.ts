@@ -1,10 +1,12 @@
 /**
  * The share sessions on this broker (KIP-932). A session tracks the partitions that a consumer fetches, so that
  * requests list only changes. A session is bound to the connection that created it. When that connection closes, the
- * session ends and the consumer's records are released.
+ * session ends and the consumer's records are released. A numbered session ends only after a grace period, in which its
+ * member may replace it (README.md).
  *
  * This file manages sessions and their epochs, not records.
  */
+import type { Timer, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import type { SessionCapacity } from '../quotas/session-capacity.ts'
 
@@ -15,6 +17,11 @@ const HASH_MULTIPLIER = 0x9e37_79b1
 const INITIAL_EPOCH = 0
 /** A request with this epoch ends the session. */
 export const FINAL_EPOCH = -1
+/**
+ * How long a numbered session outlasts its connection. A member needs up to a second to notice the loss, and the records
+ * of a crashed member should be redelivered within ten seconds.
+ */
+export const RECONNECT_GRACE_MS = 7_000
 
 export interface TopicPartitionId {
   readonly topicId: string
@@ -30,7 +37,13 @@ export interface ShareSession {
   epoch: number
   /** The number of fetches so far, which rotates the partition order. */
   rotations: number
-  /** Removes the listener that ends the session when its connection closes. */
+  /** The member's count of its sessions, or 0 if it does not keep its locks across a reconnect. */
+  readonly number: number
+  /** Aborts when the session's connection closes. */
+  readonly closed: AbortSignal
+  /** Whether the member has opened a newer session. It reads no further response of this one. */
+  isReplaced: boolean
+  /** Removes the listener and the timer that end the session after its connection has closed. */
   readonly unlisten: () => void
 }
 
@@ -38,6 +51,8 @@ export interface ShareSessionRequest {
   readonly groupId: string
   readonly memberId: string
   readonly epoch: number
+  /** The number of a new session. Default: 0. */
+  readonly number?: number
   readonly added: readonly TopicPartitionId[]
   readonly forgotten: readonly TopicPartitionId[]
   /** Aborts when the consumer's connection closes. */
@@ -48,11 +63,10 @@ export interface ShareSessionsOptions {
   /** Returns the value of `group.share.max.share.sessions`. */
   readonly sessionsMax: () => number
   readonly capacity: SessionCapacity
-  /**
-   * Called when the consumer has left and its records can be released. `isLast` is true if the group has no other
-   * consumer on this broker.
-   */
-  readonly onEnded: (session: ShareSession, isLast: boolean) => void
+  readonly timers: Pick<Timers, 'after'>
+  readonly holdsRecords: (session: ShareSession) => boolean
+  /** Called when the consumer has left and its records can be released. */
+  readonly onEnded: (session: ShareSession) => void
 }
 
 export class ShareSessions {
@@ -61,6 +75,7 @@ export class ShareSessions {
   /** Consumers waiting for a free session slot, in FIFO order. One consumer is woken for each session that ends. */
   readonly #waiting = new Set<() => void>()
   #count = 0
+  #isStopped = false
 
   constructor(options: ShareSessionsOptions) {
     this.#options = options
@@ -95,34 +110,57 @@ export class ShareSessions {
     groupId,
     memberId,
     epoch,
-  }: Pick<ShareSessionRequest, 'groupId' | 'memberId' | 'epoch'>): ShareSession | ErrorName {
+    closed,
+  }: Pick<ShareSessionRequest, 'groupId' | 'memberId' | 'epoch' | 'closed'>): ShareSession | ErrorName {
     if (epoch === INITIAL_EPOCH) return 'INVALID_SHARE_SESSION_EPOCH'
     const session = this.#groups.get(groupId)?.get(memberId)
     if (session === undefined) return 'SHARE_SESSION_NOT_FOUND'
     if (epoch === FINAL_EPOCH) return session
+    // The request is either a late one from an earlier connection, or its member has yet to learn of the reconnect.
+    if (session.number > 0 && session.closed !== closed) return 'SHARE_SESSION_NOT_FOUND'
     if (session.epoch !== epoch) return 'INVALID_SHARE_SESSION_EPOCH'
     session.epoch = epoch === INT32_MAX ? 1 : epoch + 1
     return session
   }
 
   /** Creates a session. The consumer keeps the records that it acquired in an earlier session. */
-  #begin({ groupId, memberId, added, closed }: ShareSessionRequest): ShareSession | ErrorName {
+  #begin({ groupId, memberId, number = 0, added, closed }: ShareSessionRequest): ShareSession | ErrorName {
     const earlier = this.#groups.get(groupId)?.get(memberId)
+    // A late request from an earlier connection has an outdated list of the member's records.
+    if (number < (earlier?.number ?? 0)) return 'INVALID_SHARE_SESSION_EPOCH'
     if (earlier === undefined && this.#count >= this.#options.sessionsMax()) return 'SHARE_SESSION_LIMIT_REACHED'
     const partitions = new Map(added.map((id) => [textOf(id), id]))
-    const { capacity } = this.#options
+    const { capacity, timers, holdsRecords } = this.#options
     const more = partitions.size - (earlier?.partitions.size ?? 0)
     if (capacity.isTooLarge(partitions.size) || capacity.isFull(more)) return 'SHARE_SESSION_LIMIT_REACHED'
     capacity.change(more)
     earlier?.unlisten()
-    const end = (): void => this.end(session)
-    const unlisten = (): void => closed.removeEventListener('abort', end)
-    const session: ShareSession = { groupId, memberId, partitions, epoch: INITIAL_EPOCH + 1, rotations: 0, unlisten }
+    if (earlier !== undefined) earlier.isReplaced = true
+    let grace: Timer | undefined
+    const onClosed = (): void => {
+      if (number > 0 && !this.#isStopped && holdsRecords(session))
+        grace = timers.after(RECONNECT_GRACE_MS, () => this.end(session))
+      else this.end(session)
+    }
+    const session: ShareSession = {
+      groupId,
+      memberId,
+      partitions,
+      epoch: INITIAL_EPOCH + 1,
+      rotations: 0,
+      number,
+      closed,
+      isReplaced: false,
+      unlisten: () => {
+        closed.removeEventListener('abort', onClosed)
+        grace?.cancel()
+      },
+    }
     const group = this.#groups.get(groupId) ?? new Map<string, ShareSession>()
     this.#groups.set(groupId, group.set(memberId, session))
     if (earlier === undefined) this.#count++
-    closed.addEventListener('abort', end, { once: true })
-    if (closed.aborted) end()
+    closed.addEventListener('abort', onClosed, { once: true })
+    if (closed.aborted) onClosed()
     return session
   }
 
@@ -136,10 +174,21 @@ export class ShareSessions {
     this.#options.capacity.change(-session.partitions.size)
     this.#count--
     if (group.size === 0) this.#groups.delete(groupId)
-    this.#options.onEnded(session, group.size === 0)
+    this.#options.onEnded(session)
     const [next] = this.#waiting
     if (next !== undefined) this.#waiting.delete(next)
     next?.()
+  }
+
+  hasGroup(groupId: string): boolean {
+    return this.#groups.has(groupId)
+  }
+
+  /** Cancels the timers of all grace periods, which would keep the process of a stopped broker running. */
+  stop(): void {
+    this.#isStopped = true
+    for (const group of this.#groups.values())
+      for (const session of group.values()) if (session.closed.aborted) session.unlisten()
   }
 
   /**

@@ -51,6 +51,8 @@ export class ShareFixture {
   readonly replyBytes = new ByteBudget('replies', 10_000_000)
   readonly shares: ShareDelivery
   readonly denied: Denied[number][] = []
+  /** The offsets below which records were to be deleted. */
+  readonly deletions: number[] = []
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
   /** A hook that is awaited whenever the broker catches up with the metadata store. */
@@ -83,6 +85,7 @@ export class ShareFixture {
       find: (topicId: string, index: number) =>
         index > 0 ? undefined : topicId === TOPIC ? this.source.partition : this.letters?.partition,
       isOffline: () => false,
+      deleteRecords: async (_: unknown, offset: number) => this.deletions.push(offset),
     } as unknown as BrokerParts['partitions']
     const { logger } = source.parts
     const lines = { send: () => Promise.reject(new Error('There is one broker')) }

@@ -23,6 +23,7 @@ export const RULES = {
   deletesRemote: false,
   mayLoseRecords: false,
   retention: ENDLESS,
+  retainingGroup: null,
 }
 
 /** A broker that considers itself the partition's leader, with its own log. */
@@ -69,6 +70,7 @@ export async function leader(
     reads: { failed: () => {} },
     waiters: new FetchWaiters(),
     mayDelete: async () => true,
+    reportExpired: () => {},
     epochs: { needAbove: () => {} },
   }
   const remote = new RemoteLog(

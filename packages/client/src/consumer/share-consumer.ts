@@ -87,9 +87,9 @@ const UNFINISHED_CALL =
 /**
  * A member of a share group. Several members may work on the records of one partition.
  *
- * Only deliveries to a handler are counted, except that a killed or disconnected member uses one delivery of each
- * record that it holds. With Apache Kafka, the consumer never prefetches, and the start offsets of a new group take
- * about 5 seconds and are not confirmed.
+ * Only deliveries to a handler are counted, except that a member that is killed, or disconnected for 7 seconds, uses one
+ * delivery of each record that it holds. With Apache Kafka, each lost connection does so, the consumer never prefetches,
+ * and the start offsets of a new group take about 5 seconds and are not confirmed.
  */
 export class ShareConsumer {
   /** @internal A worker calls `next` itself, directly before the application's handler. */
@@ -590,7 +590,7 @@ export class ShareConsumer {
   }
 
   #checkLocksOnce(): void {
-    for (const { session } of this.#sessions.values()) session.records.checkLocks({ renews: this.#forEachCount > 0 })
+    for (const { session } of this.#sessions.values()) session.checkLocks({ renews: this.#forEachCount > 0 })
   }
 
   /** Concurrent handlers that block the event loop run one after another, and must not use up each other's locks. */

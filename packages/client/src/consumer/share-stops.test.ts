@@ -94,7 +94,7 @@ test('without a dead-letter topic, members that die drop no record, and reject()
       const records = (await kafka.shareConsumer(JOINING)).records()
       await records.next()
       await (await kafka.client())[Symbol.asyncDispose]()
-      await application.time.sleep(1_000)
+      await application.time.sleep(8_000)
     }
     await using kafka = application.open()
     for await (const record of (await kafka.shareConsumer(JOINING)).records()) {

@@ -27,7 +27,7 @@ export interface GroupSettings {
 export interface QueueSettings {
   readonly deadTopic: string
   readonly deliveriesMax: number
-  /** The retention of the jobs, or Infinity if unlimited. */
+  /** The time after which an unfinished job expires, or Infinity. */
   readonly retentionMs: number
 }
 
@@ -54,10 +54,12 @@ const LEADER_MS_MAX = 2_000
 /** How long to wait for a topic that another client has just created. */
 const NEW_TOPIC_MS_MAX = 2_000
 /**
- * The retention is longer than Kafka's default of a week, because retention also removes unfinished jobs, and a job may
- * well be delayed by a week.
+ * The retention of finished jobs. It is longer than Kafka's default of a week, because Apache Kafka deletes unfinished
+ * jobs too.
  */
-const RETENTION_MS = 30 * DAY_MS
+const RETENTION = { 'retention.ms': String(30 * DAY_MS) }
+/** With this setting, an Ottla broker deletes only the records that the group has finished. */
+const RETAINING_GROUP = 'retention.share.group'
 
 /**
  * Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an
@@ -77,8 +79,38 @@ export async function setUpQueue(
   await setDefaults(client, { type: 'topic', name: deadTopic }, ACCEPTS_DEAD_LETTERS)
   await setDefaults(client, { type: 'group', name }, { ...DELIVERY, [DEAD_TOPIC]: deadTopic, [COPIES_RECORDS]: 'true' })
   // The topic is created last, so that a broker whose metadata has the topic also has the group's offset reset setting.
-  const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
-  return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionIn(entries) }
+  return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: await ensureJobTopic(client, name, topic) }
+}
+
+/** Sets up a topic whose unfinished jobs do not expire, if possible. Returns `QueueSettings.retentionMs`. */
+async function ensureJobTopic(
+  client: Client,
+  queue: string,
+  topic: Pick<NewTopic, 'name' | 'partitions'>,
+): Promise<number> {
+  const retaining = { [RETAINING_GROUP]: queue }
+  const entries = await ensureTopic(client, { ...topic, configs: { ...RETENTION, ...retaining } }).catch(
+    (error: unknown) => {
+      if (!isUnknownSetting(error)) throw error
+      return ensureTopic(client, { ...topic, configs: RETENTION })
+    },
+  )
+  if (settingIn(entries, RETAINING_GROUP) === queue) return Number.POSITIVE_INFINITY
+  const own = (name: string) => entries.find((entry) => entry.name === name && entry.source === 'topic')?.value
+  const isSetByHand =
+    own(RETAINING_GROUP) !== undefined ||
+    ![undefined, RETENTION['retention.ms']].includes(own('retention.ms') ?? undefined)
+  if (isSetByHand || settingIn(entries, RETAINING_GROUP) === null) return retentionIn(entries)
+  try {
+    await set(client, { type: 'topic', name: topic.name }, retaining)
+    return Number.POSITIVE_INFINITY
+  } catch (error) {
+    if (!(error instanceof ProtocolError) || error.retriable) throw error
+    const task = `set ${RETAINING_GROUP}=${queue} on the topic "${topic.name}", so its unfinished jobs expire`
+    // During a rolling upgrade, the controller may not know the setting yet.
+    if (!isUnknownSetting(error)) client.events.emit({ type: 'queue-failed', queue, task, error })
+    return retentionIn(entries)
+  }
 }
 
 /** Returns the topic that holds a queue's jobs of this priority. */
@@ -243,6 +275,10 @@ function settingIn(entries: readonly ConfigEntry[], name: string): string | null
 function retentionIn(entries: readonly ConfigEntry[]): number {
   const retentionMs = Number(settingIn(entries, 'retention.ms'))
   return retentionMs < 0 ? Number.POSITIVE_INFINITY : retentionMs
+}
+
+function isUnknownSetting(error: unknown): boolean {
+  return error instanceof ProtocolError && error.error === 'INVALID_CONFIG'
 }
 
 function isUnknownTopic(error: unknown): boolean {

@@ -91,6 +91,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
     "分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。",
   "A segment is deleted this long after its last append (see retention.time.basis); -1 for no limit.":
     "日志段最后一次追加后经过这段时间即被删除（参见 retention.time.basis）；-1 表示从不删除。",
+  "A share group whose unfinished records do not expire: retention.ms deletes only those that it has finished. A job queue sets this on its topics.":
+    "该共享组尚未处理完的消息不会过期：retention.ms 只删除它已处理完的消息。任务队列会为自己的主题设置此项。",
   "What retention.ms applies to: \"append\" is the time of the last append to a segment; \"timestamp\" is its newest timestamp, as in Kafka, so that old records expire as soon as they arrive.":
     "retention.ms 以什么时间为准：“append”是日志段最后一次追加的时间；“timestamp”是日志段中最新的时间戳，与 Kafka 相同，此时旧消息一到达就会过期。",
   "The maximum size of a segment. The log rolls to a new segment before it exceeds this.":

@@ -31,6 +31,15 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     // An Ottla extension: unless the group has a dead-letter topic, the records of this fetch are not archived at the
     // delivery limit. Their last delivery is repeated instead.
     repeatsLastDelivery:     bool.tag(10_001, 1).default(false).ignorable(),
+    // An Ottla extension, in a session's first request: the member keeps its locks across a reconnect. It numbers its
+    // sessions from 1, and lists the records that it holds. Its other records are released as unprocessed.
+    sessionNumber:           int32.tag(10_002, 1).default(0).ignorable(),
+    heldRecords:             array({
+      topicId:        uuid,
+      partitionIndex: int32,
+      offsets:        array(int64Saturating),
+      deliveryCounts: array(int16),
+    }).tag(10_003, 1).ignorable(),
   },
   response: {
     throttleTimeMs:           int32.default(0),
@@ -42,6 +51,11 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
     // An Ottla extension: confirms that the request's `repeatsLastDelivery` applies.
     repeatsLastDelivery:      bool.tag(10_001, 1).default(false).ignorable(),
+    // An Ottla extension that answers `sessionNumber`: how long the session outlasts its connection, and which of the
+    // `heldRecords` the member still holds.
+    reconnectGraceMs:         int32.tag(10_002, 1).default(0).ignorable(),
+    keptRecords:              array({ topicId: uuid, partitionIndex: int32, offsets: array(int64) })
+      .tag(10_003, 1).ignorable(),
     responses:                array({
       topicId:    uuid,
       partitions: array({

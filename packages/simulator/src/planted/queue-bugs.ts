@@ -27,6 +27,50 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'reset-releases-locks',
+    focus: 'queues',
+    what: 'A broker releases the records of a live member as soon as its connection closes',
+    edits: [
+      {
+        file: 'broker/src/share-partition/share-sessions.ts',
+        from: 'GRACE_MS, () => this.end(session))',
+        to: 'GRACE_MS * 0, () => this.end(session))',
+      },
+    ],
+  },
+  {
+    name: 'lost-response-keeps-locks',
+    focus: 'queues',
+    what: 'The records of a lost fetch response stay locked after the reconnect, and use a delivery',
+    edits: [
+      {
+        file: 'broker/src/share-partition/in-flight-records.ts',
+        from: 'else this.#spans.change(offset, offset, asUnprocessed)',
+        to: '',
+      },
+    ],
+  },
+  {
+    name: 'unfinished-jobs-expire',
+    focus: 'queues',
+    what: 'Retention deletes the expired records of a queue, whether or not they are finished',
+    edits: [
+      {
+        file: 'broker/src/share-partition/share-retention.ts',
+        from: 'Math.min(share.startOffset, expiry.endOffset)',
+        to: 'expiry.endOffset',
+      },
+    ],
+  },
+  {
+    name: 'moved-job-stays-unfinished',
+    focus: 'queues',
+    what: 'The leader copies a delayed job without archiving the original',
+    edits: [
+      { file: 'broker/src/share-partition/share-retention.ts', from: 'share.archiveMoved(offsets)', to: 'return' },
+    ],
+  },
+  {
     name: 'merged-delays-take-later-time',
     focus: 'queues',
     what: 'Delayed records that share a range of the index wait for the latest of them',

@@ -19,6 +19,7 @@ export const QUEUE_SCENARIO: Scenario = {
     ...[
       'worker stopped',
       'worker killed',
+      'worker reset',
       'job topic created',
       'job topic deleted',
       'job partition added',

@@ -91,8 +91,8 @@ export class Worker {
   }
 
   /**
-   * Kills the worker. If its host is lost too, the brokers see no connection reset, so its locks are held until they
-   * expire.
+   * Kills the worker. If its host is lost too, the brokers see no connection reset. Either way, its locks are held until
+   * they expire, because they are shorter than the grace period for a reconnect.
    */
   kill({ isHostLost }: { readonly isHostLost: boolean }): void {
     if (this.hasExited) return
@@ -103,7 +103,7 @@ export class Worker {
     if (isHostLost) cluster.network.cut(this.name)
     // Allow extra time before the records are considered released, because the worker's last fetch can still acquire
     // records.
-    this.#exit(isHostLost ? plan.group.lockMs + 1_000 : 100)
+    this.#exit(plan.group.lockMs + 1_000)
     history.addKill(this.name, { fromMs: this.#nowMs, toMs: this.releasedMs })
   }
 

@@ -10,7 +10,7 @@
  * - DeleteRecords moves the log start offset into the middle of a segment, and the new offset must be checkpointed.
  *
  * The topic's limits apply only while deletion-gate.ts permits it. Segments below the log start offset are always
- * deleted.
+ * deleted. With `retention.share.group`, expired segments are only reported (share-partition/share-retention.ts).
  *
  * Each log directory is checked independently, so that a slow disk does not block the other directories. A log that is
  * closed, is being truncated, or has failed for another reason is skipped until the next check.
@@ -108,7 +108,7 @@ interface Decision {
    * recomputed at the next check: an operator may have reverted a mistaken limit, or the segments may have to be
    * uploaded first.
    */
-  readonly rules: Pick<PartitionRules, 'retention' | 'remote'> & { readonly agesByAppend: boolean }
+  readonly rules: Pick<PartitionRules, 'retention' | 'retainingGroup' | 'remote'> & { readonly agesByAppend: boolean }
   /**
    * The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold
    * different records.
@@ -292,11 +292,17 @@ export class LogRetention implements AsyncDisposable {
     const decision = await this.#decide(check)
     if (decision === null) return this.#logFutureTimestamp(check, lines)
     if (decision.rolls) log.roll()
-    if (isStoreless(check)) return this.#expireStoreless(check, decision.deletions.at(-1)!.endOffset)
     const { truncations, rules } = decision
+    // The deletion of an uploaded segment's local copy loses no record.
+    const isRetained = rules.retainingGroup !== null && (!check.partition.tiering.isEnabled || isStoreless(check))
+    const expired = decision.deletions.find(({ reason }) => isRetained && reason === 'time')
+    if (expired !== undefined && util.isDeepStrictEqual(rules, limitsOf(check.partition)))
+      check.partition.reportExpired(expired.endOffset)
+    const deletions = decision.deletions.filter((one) => one !== expired)
+    if (isStoreless(check)) return this.#expireStoreless(check, deletions.at(-1)?.endOffset ?? 0)
     const retainedFrom =
       check.partition.tiering.isEnabled && check.belowOffset === null ? await deletableEndOffset(check) : Infinity
-    for (const { reason, endOffset } of decision.deletions) {
+    for (const { reason, endOffset } of deletions) {
       await this.#remove(check, { reason, endOffset: Math.min(endOffset, retainedFrom), truncations, rules }, lines)
     }
   }
@@ -431,8 +437,8 @@ function isStoreless({ partition, belowOffset }: Check): boolean {
   return belowOffset === null && partition.tiering.isEnabled && partition.tiering.remote === null
 }
 
-function limitsOf({ rules: { retention, remote }, log }: Partition): Decision['rules'] {
-  return { retention, remote, agesByAppend: log.settings.agesByAppend }
+function limitsOf({ rules: { retention, retainingGroup, remote }, log }: Partition): Decision['rules'] {
+  return { retention, retainingGroup, remote, agesByAppend: log.settings.agesByAppend }
 }
 
 /**

@@ -192,7 +192,7 @@ export class ObjectCleaner {
     const { partition, parts, inheritedStartOffset, recordedEndOffset } = this.#remote
     return orphanFate(object, {
       isTiered: partition.rules.remote !== null,
-      retentionMs: partition.rules.retention.retentionMs,
+      retentionMs: partition.rules.retainingGroup === null ? partition.rules.retention.retentionMs : -1,
       logStartOffset: partition.logStartOffset,
       inheritedStartOffset,
       recordedEndOffset,

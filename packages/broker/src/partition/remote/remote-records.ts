@@ -44,6 +44,7 @@ export interface TieredPartition {
     /** `unclean.leader.election.enable` */
     readonly mayLoseRecords: boolean
     readonly retention: RetentionRules
+    readonly retainingGroup: string | null
   }
   readonly tiering: {
     /**
@@ -69,6 +70,8 @@ export interface TieredPartition {
   } | null
   /** See `DeletionGate.permits`. */
   mayDelete(sinceMs: number): Promise<boolean>
+  /** See `Partition.reportExpired`. */
+  reportExpired(endOffset: number): void
 }
 
 /** The steps that a takeover applies to its partition, in their order. manifest-recovery.ts implements them. */

@@ -27,6 +27,7 @@ interface Case {
   readonly jumpMs?: number
   readonly localTimes?: 'unread' | 'changing'
   readonly isRecovering?: boolean
+  readonly retainingGroup?: string
   readonly confirmation?: 'refused' | 'deposed' | 'retention raised'
 }
 
@@ -52,7 +53,8 @@ async function retain(given: Case): Promise<string[]> {
     logStartOffset,
     highWatermark,
     recovery: { isActive: isRecovering },
-    rules: { retention: { deletes: true, retentionMs, retentionBytes } },
+    rules: { retention: { deletes: true, retentionMs, retentionBytes }, retainingGroup: given.retainingGroup ?? null },
+    reportExpired: (offset: number) => step(`report ${offset}`),
     log: {
       retainedSegments,
       logStartOffset: local[0],
@@ -103,6 +105,12 @@ const CASES: [rule: string, Case, expected: string[]][] = [
   ['keeps retention.bytes, and counts a segment in both tiers once', { retentionBytes: 401 }, []],
   ['deletes a segment beyond retention.bytes', { retentionBytes: 400 }, startAt(20)],
   ['applies both limits', { retentionBytes: 400, expiredBelow: 30 }, startAt(30)],
+  ['leaves expired records to their share group', { expiredBelow: 30, retainingGroup: 'g' }, ['confirm', 'report 30']],
+  [
+    'applies retention.bytes regardless of a share group',
+    { retentionBytes: 400, expiredBelow: 30, retainingGroup: 'g' },
+    ['confirm', 'report 30', 'start at 20'],
+  ],
   ['counts only the rest of a partly uploaded segment', { local: [25, 50], retentionBytes: 401 }, []],
   ['counts all of that rest', { local: [25, 50], retentionBytes: 400 }, startAt(20)],
   ['counts only the rest of a partly uploaded active segment', { local: [25], retentionBytes: 401 }, []],

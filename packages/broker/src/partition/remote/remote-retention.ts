@@ -3,7 +3,7 @@
  * start offset.
  */
 import { deletionTime } from '@ottla/base/time'
-import { decideRetention, type RetainedSegment, type RetentionRules } from '@ottla/storage'
+import { type Deletion, decideRetention, type RetainedSegment, type RetentionRules } from '@ottla/storage'
 import type { RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteLog } from './remote-log.ts'
 
@@ -29,12 +29,13 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
       await log.learnRetentionTime(lookedUp - localFrom)
       continue
     }
-    const nextOffset = verdict.deletions.at(-1)?.endOffset ?? 0
     // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the
     // segment after it.
-    const endOffset =
-      copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
-    if (endOffset <= logStartOffset) return
+    const endOf = (deletions: readonly Deletion[]): number => {
+      const nextOffset = deletions.at(-1)?.endOffset ?? 0
+      return copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
+    }
+    if (endOf(verdict.deletions) <= logStartOffset) return
     if (!isPermitted) {
       // The settings may change during the confirmation, so the decision is made again.
       isPermitted = await partition.mayDelete(parts.clock.monotonicMs())
@@ -43,7 +44,10 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
     }
     if (verdict.rolls) log.roll()
     parts.probes?.reach('remote.retention')
-    return await parts.advanceLogStart(partition, endOffset)
+    const own = verdict.deletions.filter(({ reason }) => reason !== 'time' || partition.rules.retainingGroup === null)
+    if (own.length < verdict.deletions.length) partition.reportExpired(endOf(verdict.deletions))
+    if (endOf(own) > logStartOffset) await parts.advanceLogStart(partition, endOf(own))
+    return
   }
 }
 

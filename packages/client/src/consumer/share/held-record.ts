@@ -16,6 +16,7 @@ export class HeldRecord {
   /** The key of the record's partition, from `keyOf`. */
   readonly key: string
   readonly offset: number
+  readonly deliveryCount: number
   lock: Lock
   /** When a renewal was last requested, in monotonic ms. Infinity if the broker has rejected the renewal. */
   renewalMs = Number.NEGATIVE_INFINITY
@@ -30,10 +31,17 @@ export class HeldRecord {
   /** Created lazily, because few handlers use the abort signal. */
   #aborting: AbortController | null = null
 
-  constructor({ topicPartition, key, offset, lock }: Pick<HeldRecord, 'topicPartition' | 'key' | 'offset' | 'lock'>) {
+  constructor({
+    topicPartition,
+    key,
+    offset,
+    deliveryCount,
+    lock,
+  }: Pick<HeldRecord, 'topicPartition' | 'key' | 'offset' | 'deliveryCount' | 'lock'>) {
     this.topicPartition = topicPartition
     this.key = key
     this.offset = offset
+    this.deliveryCount = deliveryCount
     this.lock = lock
   }
 

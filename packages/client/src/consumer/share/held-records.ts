@@ -55,6 +55,15 @@ export class HeldRecords {
     return this.#held.values().some((byOffset) => byOffset.values().some(({ isSettled }) => !isSettled))
   }
 
+  get isEmpty(): boolean {
+    return this.#held.size === 0
+  }
+
+  /** Returns the records of each partition. No list is empty. */
+  byPartition(): HeldRecord[][] {
+    return Array.from(this.#held.values(), (byOffset) => [...byOffset.values()])
+  }
+
   add(held: HeldRecord): void {
     const earlier = this.#held.get(held.key)?.get(held.offset)
     if (earlier !== undefined) this.#lose([earlier], lockLost('the broker has redelivered the record'))
@@ -144,6 +153,14 @@ export class HeldRecords {
     this.#lose(key === undefined ? this.#all() : [...(this.#held.get(key)?.values() ?? [])], error)
   }
 
+  /** Called when the broker has released the records that do not match. */
+  keepOnly(isKept: (held: HeldRecord) => boolean, error: Error): void {
+    this.#lose(
+      this.#all().filter((held) => !isKept(held)),
+      error,
+    )
+  }
+
   #queue(held: HeldRecord, type: AcknowledgeType): void {
     this.acknowledgements.add(held, type)
     if (held.loss === null) this.#options.onUnsent()
@@ -151,7 +168,7 @@ export class HeldRecords {
   }
 
   #all(): HeldRecord[] {
-    return [...this.#held.values()].flatMap((byOffset) => [...byOffset.values()])
+    return this.byPartition().flat()
   }
 
   #lose(records: readonly HeldRecord[], error: Error): void {

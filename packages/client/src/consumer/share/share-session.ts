@@ -3,8 +3,9 @@
  * accumulated since the previous request. The session fetches while a handler is idle, and otherwise only sends
  * acknowledgements.
  *
- * The session epoch counts the requests. After an error, a new session begins. The member keeps its acquired records,
- * unless the connection was lost, in which case the broker releases them to other members.
+ * The session epoch counts the requests. After an error, a new session begins, and the member keeps its acquired
+ * records. After a lost connection, Apache Kafka releases them to other members. Ottla keeps them for a grace period, and
+ * confirms them in the first response of the next session (packages/broker/src/share-partition/README.md).
  */
 import { Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -63,8 +64,15 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
 }
 
 const BYTES_MAX = 16 * 1024 * 1024
-/** How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. */
+/**
+ * How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. While
+ * it holds records, it sends a request at this interval, to notice a lost connection within the grace period.
+ */
 const IDLE_MS = 1_000
+/** The member gives up its locks this long before the grace period can end, because it checks them only periodically. */
+const GRACE_MARGIN_MS = 500
+/** A member that closes its session gives up after this many failed requests. The first may only reveal a reconnect. */
+const END_FAILURES_MAX = 2
 /** The shortest wait of a fetch that may hold back acknowledgements, in ms. */
 const BUSY_WAIT_MS_MIN = 10
 const FINAL_EPOCH = -1
@@ -98,6 +106,14 @@ export class ShareSession {
   readonly #lane: Lane
   readonly #due: WakeableSleep
   #epoch = 0
+  /** The number of sessions that the member has requested. */
+  #number = 0
+  /** How long the broker keeps the locks without a connection. 0 if it does not. */
+  #graceMs = 0
+  /** When the last successful request was sent. The grace period cannot have begun earlier. */
+  #confirmedMs = 0
+  /** The failure since which the broker has not confirmed the locks, and when the member gives them up. */
+  #outage: { readonly error: Error; readonly endMs: number } | null = null
   /** The partitions in the broker's session, by partition key (`keyOf`). */
   #known = new Map<string, AcknowledgedOffset>()
   /** When the last request was sent. */
@@ -125,6 +141,16 @@ export class ShareSession {
     this.#isWoken = true
   }
 
+  /** Requests the renewals that are due, and drops the locks that may be lost. Call it several times a second. */
+  checkLocks(options: { readonly renews: boolean }): void {
+    if (this.#outage !== null) {
+      // A new leader knows nothing of the locks.
+      const led = new Set(this.#nowMs < this.#outage.endMs ? this.#options.partitions().map(keyOf) : [])
+      this.records.keepOnly(({ key }) => led.has(key), this.#outage.error)
+    }
+    this.records.checkLocks(options)
+  }
+
   /** Resolves when no acknowledgement or renewal is queued or in flight. Rejects with the signal's reason. */
   async acknowledged(signal: AbortSignal): Promise<void> {
     while (this.#isAcknowledging || !this.records.acknowledgements.isEmpty) await this.#responses.wait({ signal })
@@ -142,7 +168,7 @@ export class ShareSession {
       this.#isAcknowledging = false
       this.#responses.notifyAll()
       if (!hasSent) {
-        if (!this.#isWoken) await this.#due.sleep(IDLE_MS, signal).catch(() => undefined)
+        if (!this.#isWoken) await this.#due.sleep(Math.min(IDLE_MS, this.#keepAliveInMs), signal).catch(() => undefined)
       } else if (this.#failures > 0) {
         const delayMs = Math.min(backoffMs(this.#failures, { backoff, random: ports.random }), WAIT_MS)
         await pause(delayMs, { timers: ports.timers, signal })
@@ -172,12 +198,34 @@ export class ShareSession {
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     this.records.releaseDue(Number.POSITIVE_INFINITY)
     try {
-      while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
-      if (this.#epoch > 0) await this.#acknowledge(FINAL_EPOCH, signal)
+      for (let failures = 0; failures < END_FAILURES_MAX && !(await this.#tryToEnd(signal)); failures++);
     } finally {
       this.records.loseAll(new DisposedError('consumer'))
       this.#options.client.connections.closeLane(this.#lane)
     }
+  }
+
+  /** Returns false if the broker may still keep records for this member. */
+  async #tryToEnd(signal: AbortSignal): Promise<boolean> {
+    if (this.#nowMs < (this.#outage?.endMs ?? 0)) await this.#reopen(signal)
+    while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
+    if (this.#epoch > 0) await this.#acknowledge(FINAL_EPOCH, signal)
+    return this.#outage === null
+  }
+
+  /** Opens a session without waiting for records. */
+  async #reopen(signal: AbortSignal): Promise<void> {
+    await this.#fetch({ partitions: this.#options.partitions(), waitMs: 0 }, { recordsMax: 0, signal })
+  }
+
+  /** The time until a request is due even if there is nothing to fetch or to acknowledge. */
+  get #keepAliveInMs(): number {
+    if (this.#outage !== null && this.#nowMs < this.#outage.endMs) return 0
+    return this.#graceMs === 0 || this.records.isEmpty ? Number.POSITIVE_INFINITY : this.#sentMs + IDLE_MS - this.#nowMs
+  }
+
+  get #nowMs(): number {
+    return this.#options.client.ports.clock.monotonicMs()
   }
 
   /** Sends the next request. Returns false if there was nothing to send. */
@@ -188,11 +236,10 @@ export class ShareSession {
     const plan = priorities?.plan(nodeId, led) ?? { partitions: led, waitMs: WAIT_MS }
     const recordsMax = plan.partitions.length === 0 ? 0 : this.#options.wantedCount(this)
     if (recordsMax === 0) priorities?.rested(nodeId)
-    if (acknowledgements.isEmpty && recordsMax === 0) return false
+    if (acknowledgements.isEmpty && recordsMax === 0 && this.#keepAliveInMs > 0) return false
     this.#isAcknowledging = !acknowledgements.isEmpty
     // The first request of a session cannot carry acknowledgements, and renewals cannot be combined with a fetch.
-    if (this.#epoch === 0 && !acknowledgements.isEmpty)
-      await this.#fetch({ partitions: led, waitMs: 0 }, { recordsMax: 0, signal })
+    if (this.#epoch === 0 && (!this.records.isEmpty || recordsMax === 0)) await this.#reopen(signal)
     else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(plan, { recordsMax, signal })
     else await this.#acknowledge(this.#epoch, signal)
     return true
@@ -223,11 +270,13 @@ export class ShareSession {
       shareAcquireMode: RECORD_LIMIT,
       wantsDeliveryCountLimit: true,
       repeatsLastDelivery: true,
+      ...(isNew && { sessionNumber: ++this.#number, heldRecords: this.records.byPartition().map(heldRowOf) }),
       topics: topicsOf(added, sent),
       forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
     }
     const response = await this.#send(sent, signal, (connection) => connection.request(ShareFetch, request, { signal }))
     if (response === null) return null
+    if (isNew) this.#resume(response)
     this.#known = new Map(now)
     this.deliveriesMax = response.deliveryCountLimit > 0 ? response.deliveryCountLimit : null
     this.records.takesUnprocessed = this.deliveriesMax !== null
@@ -236,9 +285,23 @@ export class ShareSession {
     const { nodeId, priorities, onRecords } = this.#options
     if (recordsMax > 0) priorities?.fetched(nodeId, { plan, records: deliveries.map(({ record }) => record) })
     if (deliveries.length === 0) return response
-    this.#deliveredMs = this.#options.client.ports.clock.monotonicMs()
+    this.#deliveredMs = this.#nowMs
     onRecords(deliveries)
     return response
+  }
+
+  /** Drops the records that the broker has not confirmed in the first response of a session. */
+  #resume({ reconnectGraceMs, keptRecords }: ResponseOf<typeof ShareFetch>): void {
+    this.#graceMs = reconnectGraceMs
+    if (this.#outage === null) return
+    const kept = new Map(
+      keptRecords.map(({ topicId, partitionIndex: partition, offsets }) => [
+        keyOf({ topicId, partition }),
+        new Set(offsets),
+      ]),
+    )
+    this.records.keepOnly(({ key, offset }) => kept.get(key)?.has(offset) === true, this.#outage.error)
+    this.#outage = null
   }
 
   /**
@@ -248,7 +311,7 @@ export class ShareSession {
    */
   #waitMsOf({ waitMs, rank }: FetchPlan): number {
     if (rank !== undefined || !this.records.hasUnsettled) return waitMs
-    const runningMs = this.#options.client.ports.clock.monotonicMs() - this.#deliveredMs
+    const runningMs = this.#nowMs - this.#deliveredMs
     return Math.min(waitMs, Math.max(BUSY_WAIT_MS_MIN, Math.floor(runningMs / 2)))
   }
 
@@ -278,10 +341,11 @@ export class ShareSession {
     const { client, nodeId } = this.#options
     try {
       const connection = await client.connections.to(nodeId, this.#lane, { signal })
-      this.#sentMs = client.ports.clock.monotonicMs()
+      this.#sentMs = this.#nowMs
       const response = await send(connection)
       const error = errorName(response.errorCode)
       if (error !== 'NONE') throw new ProtocolError(error, response.errorMessage ?? undefined)
+      this.#confirmedMs = this.#sentMs
       this.#epoch = this.#epoch === EPOCH_MAX ? 1 : this.#epoch + 1
       return response
     } catch (error) {
@@ -298,7 +362,13 @@ export class ShareSession {
     this.#failures++
     this.#options.priorities?.failed(this.#options.nodeId)
     this.#options.onMoved()
-    if (error instanceof ProtocolError && SESSION_ERRORS.has(error.error)) this.records.retry(sent)
+    if (this.#graceMs > 0) {
+      // After a blocked event loop, the last success is old although the connection may just have closed.
+      const endMs = Math.max(this.#confirmedMs + this.#graceMs - GRACE_MARGIN_MS, this.#nowMs + IDLE_MS)
+      this.#outage ??= { error, endMs }
+    }
+    if (this.#outage !== null || (error instanceof ProtocolError && SESSION_ERRORS.has(error.error)))
+      this.records.retry(sent)
     else this.records.loseAll(error)
   }
 
@@ -342,7 +412,7 @@ export class ShareSession {
         if (error !== 'NONE') errors++
         if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicPartition.topic)
         for (const { offset, deliveryCount, record } of acquiredOffsets(topicPartition, row)) {
-          const held = new HeldRecord({ topicPartition, key, offset, lock })
+          const held = new HeldRecord({ topicPartition, key, offset, deliveryCount, lock })
           held.isRepeatedLast = response.repeatsLastDelivery && deliveryCount >= response.deliveryCountLimit
           const { records } = this
           records.add(held)
@@ -357,6 +427,12 @@ export class ShareSession {
     this.#failures = errors > 0 && errors === partitions.size ? this.#failures + 1 : 0
     return deliveries
   }
+}
+
+function heldRowOf(records: readonly HeldRecord[]) {
+  const { topicId, partition: partitionIndex } = records[0]!.topicPartition
+  const offsets = records.map(({ offset }) => offset)
+  return { topicId, partitionIndex, offsets, deliveryCounts: records.map(({ deliveryCount }) => deliveryCount) }
 }
 
 function topicsOf(added: readonly AcknowledgedOffset[], sent: AcknowledgementsByPartition) {

@@ -6,6 +6,9 @@ export interface Stored {
   /** The first records of jobs, without those of retries. `slotMs` is in wall-clock time. */
   readonly jobs: readonly { readonly name: string; readonly id: string | null; readonly slotMs: number | null }[]
   readonly dead: ReadonlySet<string>
+  /** The offset of the first record that the queue's topic retains. */
+  readonly startOffset: number
+  readonly hasFarJob: boolean
 }
 
 export interface Checked {
@@ -24,7 +27,7 @@ const HOLD_MS = 3_000
 
 export function checkLibrary(checked: Checked): string[] {
   const checks = [checkIds, checkSlots, checkGaps, checkRetries, checkOutcomes, checkPauses, checkRate, checkPriorities]
-  return checks.flatMap((check) => [...check(checked)])
+  return [...checks, checkOverlaps, checkRetention].flatMap((check) => [...check(checked)])
 }
 
 function* checkIds({ stored }: Checked): Generator<string> {
@@ -66,12 +69,36 @@ function* checkRetries({ history, plan }: Checked): Generator<string> {
     for (const [index, next] of runs.entries()) {
       const before = runs[index - 1]
       // A fault may have forked the job at any earlier attempt, after which its runs interleave.
-      if (before === undefined || history.isDisturbed(runs[0]!.startMs - HOLD_MS, next.startMs)) continue
+      if (before === undefined || history.isDisturbed(forkableFromMs(history, runs[0]!), next.startMs)) continue
       const anomaly = checkRetry({ before, next, plan })
       if (anomaly !== null)
         yield `${anomaly}: ${name} ended as ${before.outcome} in attempt ${before.attempt} at ${seconds(before.endMs)}, and began attempt ${next.attempt} at ${seconds(next.startMs)}`
     }
   }
+}
+
+/** The time from which a fault may have forked a job. The broker may have been moving a delayed one. */
+function forkableFromMs({ added }: LibraryHistory, { name, startMs }: Run): number {
+  return ((name.startsWith('delayed-') ? added.find((one) => one.name === name)?.atMs : null) ?? startMs) - HOLD_MS
+}
+
+function* checkOverlaps({ history }: Checked): Generator<string> {
+  for (const [name, runs] of Map.groupBy(history.runs, (run) => run.name)) {
+    for (const [index, { startMs, worker }] of runs.entries()) {
+      const before = runs[index - 1]
+      // A stopping worker hands back the job of a handler that ignores its signal.
+      if (before === undefined || Math.min(before.endMs, history.stopsMs.get(before.worker) ?? Infinity) <= startMs)
+        continue
+      if (!history.isDisturbed(forkableFromMs(history, runs[0]!), startMs))
+        yield `twice at once: ${name} began on ${worker} at ${seconds(startMs)}, while it ran on ${before.worker}`
+    }
+  }
+}
+
+function* checkRetention({ history: { farOffset }, stored }: Checked): Generator<string> {
+  if (farOffset === null) return
+  if (!stored.hasFarJob) yield 'expired: the job that is due after the run is gone'
+  else if (stored.startOffset <= farOffset) yield 'retained: a delayed job keeps the finished jobs that follow it'
 }
 
 function checkRetry({ before, next, plan }: { before: Run; next: Run; plan: LibraryPlan }): string | null {
@@ -87,6 +114,8 @@ function* checkOutcomes({ history, plan, stored }: Checked): Generator<string> {
     const runs = history.runs.filter((run) => run.name === name)
     const [isDone, isDead] = [runs.some(({ outcome }) => outcome === 'done'), stored.dead.has(name)]
     if (!isDone && !isDead) yield `lost: ${name} was added, but is neither done nor dead`
+    if (runs[0] !== undefined && runs[0].attempt > 1 && !history.isDisturbed(atMs - HOLD_MS, runs[0].startMs))
+      yield `attempt used unseen: ${name} began with attempt ${runs[0].attempt} at ${seconds(runs[0].startMs)}`
     const failures = runs.filter(({ outcome }) => outcome === 'failed').length
     const isDue = failures >= (kind === 'hopeless' ? 1 : plan.attempts)
     if (isDead && !isDue && !history.isDisturbed(atMs - HOLD_MS, Infinity))
@@ -101,7 +130,9 @@ function* checkPauses({ history }: Checked): Generator<string> {
     const pause = history.pauses.find(({ fromMs, toMs }) => fromMs + LATENCY_MS < startMs && startMs < toMs)
     if (pause === undefined) continue
     // A worker that was cut off may not know of the pause. A new worker must know of it.
-    if (workerSinceMs > pause.fromMs + LATENCY_MS || !history.faults.isDisturbed(pause.fromMs - HOLD_MS, startMs))
+    const mayBeCutOff =
+      history.faults.isDisturbed(pause.fromMs - HOLD_MS, startMs) || history.hasReset(pause.fromMs, startMs)
+    if (workerSinceMs > pause.fromMs + LATENCY_MS || !mayBeCutOff)
       yield `started while paused: ${name} on ${worker} at ${seconds(startMs)}`
   }
 }
@@ -132,7 +163,7 @@ function* checkPriorities({ history, plan, brokers }: Checked): Generator<string
   if (plan.hasRateLimit) return
   for (const { name, atMs } of history.added.filter(({ priority }) => priority === 'high')) {
     const untilMs = history.runs.find((run) => run.name === name)?.startMs
-    if (untilMs === undefined || history.isDisturbed(atMs, untilMs)) continue
+    if (untilMs === undefined || history.isDisturbed(atMs, untilMs) || history.hasReset(atMs, untilMs)) continue
     const lower = history.runs.filter(
       ({ topic, startMs }) => topic !== `${QUEUE}.priority-high` && startMs > atMs + LATENCY_MS && startMs < untilMs,
     )

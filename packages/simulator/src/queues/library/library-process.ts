@@ -11,8 +11,10 @@ import type { ActiveJob, Queue } from '@ottla/client/queue'
 import type { SimulatedCluster } from '../../cluster.ts'
 import type { Trial } from '../../search/trial.ts'
 import {
+  CUT_OFF_JOB,
   type LibraryHistory,
   type LibraryPlan,
+  LOCK_MS,
   QUEUE,
   RATE_LIMIT,
   type Run,
@@ -72,7 +74,8 @@ export class LibraryProcess {
 
   /** Stops the process as a rollout does. */
   async stop(): Promise<void> {
-    const { trial, anomalies } = this.#context
+    const { trial, anomalies, history } = this.#context
+    history.stopsMs.set(this.name, this.#nowMs)
     trial.log(`${this.name} stops gracefully`)
     trial.count('worker stopped')
     this.#stopping.abort()
@@ -162,7 +165,8 @@ export class LibraryProcess {
     const signal = kind === 'long' && history.runs.length % 2 === 0 ? job.signal : null
     this.#running.set(run, signal)
     try {
-      await timers.sleep(kind === 'long' && !draining.aborted ? LONG_MS : WORK_MS, signal === null ? {} : { signal })
+      const longMs = name === CUT_OFF_JOB && attempt === 1 ? LOCK_MS + LONG_MS : LONG_MS
+      await timers.sleep(kind === 'long' && !draining.aborted ? longMs : WORK_MS, signal === null ? {} : { signal })
     } catch (error) {
       this.#end(run, 'interrupted')
       // A handler may obey its signal by returning, or by throwing.

@@ -4,7 +4,7 @@
  * the queue has drained.
  */
 import type { Random } from '@ottla/base'
-import { pause } from '@ottla/base/time'
+import { DAY_MS, pause } from '@ottla/base/time'
 import { JobFailedError } from '@ottla/client/errors'
 import type { Kafka } from '@ottla/client/kafka'
 import type { Queue } from '@ottla/client/queue'
@@ -14,11 +14,20 @@ import type { Trial } from '../../search/trial.ts'
 import { runOutage } from '../outage.ts'
 import { brokerSettings, configure } from '../queue-setup.ts'
 import { checkLibrary, type Stored } from './library-checks.ts'
-import { type Added, LibraryHistory, libraryPlan, QUEUE, SLOT_MS, type Task } from './library-history.ts'
+import {
+  type Added,
+  CUT_OFF_JOB,
+  FAR_JOB,
+  LibraryHistory,
+  LOCK_MS,
+  libraryPlan,
+  QUEUE,
+  SLOT_MS,
+  type Task,
+} from './library-history.ts'
 import { type LibraryContext, LibraryProcess, openQueue } from './library-process.ts'
 
 const STEP_MS = 250
-const LOCK_MS = 5_000
 const WARM_UP_MS = 1_500
 const CALM_MS = 14_000
 const DRAIN_MS_MAX = 120_000
@@ -26,6 +35,8 @@ const KINDS: readonly Task['kind'][] = ['flaky', 'flaky', 'failing', 'hopeless',
 const BURST_JOBS = 25
 const LONG_JOB_INTERVAL_MS_MAX = 6_000
 const RESULT_OUTAGE_MS = 2_000
+const SHORT_RETENTION = { 'retention.ms': '2000', 'segment.ms': '1000' }
+const DELAY_MS_MAX = 12_000
 
 export async function runLibrary(trial: Trial): Promise<string[]> {
   const { seed } = trial
@@ -69,6 +80,7 @@ class LibraryRun {
     const step = () => time.run(STEP_MS)
     for (const load of [this.#addJobs(), this.#replaceProcesses(), this.#pauseRegularly()]) this.#track(load)
     for (const load of [this.#addLongJobs(), this.#runScripts(), this.#interruptSchedule()]) this.#track(load)
+    for (const load of [this.#resetConnections(), this.#addDelayedJobs()]) this.#track(load)
     await time.run(WARM_UP_MS)
     if (trial.pick('faults', [false, true, true])) await runOutage({ cluster, trial, history: history.faults }, step)
     if (plan.hasResults && plan.hasResultOutages) this.#track(this.#rejectResults())
@@ -86,8 +98,9 @@ class LibraryRun {
     await time.until(Promise.all([...this.#processes.map((one) => one.stop()), this.#kafka.close({ timeoutMs: 0 })]))
   }
 
-  #isDrained({ dead, jobs }: Stored, endMs: number): boolean {
+  #isDrained({ dead, jobs, startOffset }: Stored, endMs: number): boolean {
     const { history, plan } = this.#context
+    if (startOffset <= (history.farOffset ?? -1)) return false
     const done = new Set(history.runs.filter(({ outcome }) => outcome === 'done').map(({ name }) => name))
     const isOver = ({ name, result }: Added): boolean => (done.has(name) || dead.has(name)) && result !== 'pending'
     const hasSlots = !plan.hasSchedule || jobs.some(({ name, slotMs }) => name === 'tick' && slotMs! > endMs)
@@ -165,18 +178,55 @@ class LibraryRun {
     outage.toMs = cluster.time.monotonicMs()
   }
 
-  /** Resets the connections of a worker that has just started a long job, so that it loses the job's lock. */
+  /** Resets all connections of a worker, often while a fetch response with a new job is on its way. */
+  async #resetConnections(): Promise<void> {
+    const { cluster, plan, history, trial } = this.#context
+    const random = trial.random('resets')
+    for (let count = 0; plan.hasResets && (await this.#wait(1_000 + random.below(3_000))); count++) {
+      const task = { name: `reset-${count}`, kind: random.below(3) === 0 ? 'long' : 'good' } as const
+      await this.#add(task, random)
+      if (random.below(2) === 0) await cluster.time.sleep(random.below(200))
+      if (this.#processes.length === 0) continue
+      const worker = this.#processes[random.below(this.#processes.length)]!
+      trial.log(`the connections of ${worker.name} are reset`)
+      trial.count('worker reset')
+      history.resetsMs.push(cluster.time.monotonicMs())
+      for (const id of cluster.ids) cluster.network.reset(`broker-${id}`, worker.name)
+    }
+  }
+
+  /** Adds jobs whose delays exceed the retention. */
+  async #addDelayedJobs(): Promise<void> {
+    const { plan, history, trial } = this.#context
+    if (!plan.hasShortRetention) return
+    const random = trial.random('delayed jobs')
+    const { offset } = await this.#queue.add({ name: FAR_JOB, kind: 'good' }, { delayMs: DAY_MS })
+    await configure({ client: await this.#kafka.client() }, { type: 'topic', name: QUEUE }, SHORT_RETENTION)
+    // Only a finished job gives the broker a reason to move the far one.
+    await this.#queue.add({ name: 'after-far', kind: 'good' })
+    history.farOffset = offset
+    for (let count = 0; await this.#wait(random.below(3_000)); count++) {
+      const task = { name: `delayed-${count}`, kind: 'good' } as const
+      const added = await this.#queue.add(task, { delayMs: random.below(DELAY_MS_MAX) }).catch(() => null)
+      if (added !== null)
+        history.added.push({ ...task, priority: 'normal', atMs: this.#context.cluster.time.monotonicMs() })
+    }
+  }
+
+  /** Cuts off a worker that has just started a long job, so that it loses the job's lock. */
   async #loseLock(): Promise<void> {
     const { cluster, history, trial } = this.#context
-    const task = { name: 'long-reset', kind: 'long' } as const
+    const task = { name: CUT_OFF_JOB, kind: 'long' } as const
     await this.#add(task, trial.random('lost lock'))
     const running = () => history.runs.find(({ name, outcome }) => name === task.name && outcome === 'running')
     while (running() === undefined) if (!(await this.#wait(STEP_MS))) return
     const { worker } = running()!
-    const nowMs = cluster.time.monotonicMs()
-    trial.log(`the connections of ${worker} are reset`)
-    history.faults.beginOutage(nowMs).toMs = nowMs + LOCK_MS
-    for (const id of cluster.ids) cluster.network.reset(`broker-${id}`, worker)
+    const outage = history.faults.beginOutage(cluster.time.monotonicMs())
+    trial.log(`${worker} is cut off`)
+    cluster.network.cut(worker)
+    await cluster.time.sleep(LOCK_MS)
+    cluster.network.heal(worker)
+    outage.toMs = cluster.time.monotonicMs() + LOCK_MS
   }
 
   /** A script adds one job, and closes its client without waiting for `add`. */
@@ -230,16 +280,22 @@ class LibraryRun {
   async #readStored(): Promise<Stored> {
     const read = async (topic: string) => {
       if (!this.#context.cluster.image.topicsByName.has(topic)) return []
-      const assignments = [{ topic, partition: 0, from: 0, until: 'end' }] as const
+      const assignments = [{ topic, partition: 0, from: 'beginning', until: 'end' }] as const
       await using reader = await this.#kafka.reader({ assignments, isolation: 'read_committed' })
-      return await Array.fromAsync(reader.records(), ({ value, headers }) => {
+      return await Array.fromAsync(reader.records(), ({ value, headers, offset }) => {
         const header = (name: string) => headers.find(({ key }) => key === `ottla-${name}`)?.value?.toString() ?? null
         const slotMs = header('slot') === null ? null : Number(header('slot'))
-        const { name } = JSON.parse(String(value)) as Task
-        return { name, id: header('job-id'), slotMs, isRetry: header('origin') !== null }
+        // The dead letter of a deleted job has no value.
+        const { name = '' } = (JSON.parse(String(value)) as Task | null) ?? {}
+        return { name, offset, id: header('job-id'), slotMs, isRetry: header('origin') !== null }
       })
     }
     const [jobs, dead] = [await read(QUEUE), await read(`dlq.${QUEUE}`)]
-    return { jobs: jobs.filter(({ isRetry }) => !isRetry), dead: new Set(dead.map(({ name }) => name)) }
+    return {
+      jobs: jobs.filter(({ isRetry }) => !isRetry),
+      dead: new Set(dead.map(({ name }) => name)),
+      startOffset: jobs[0]?.offset ?? Number.POSITIVE_INFINITY,
+      hasFarJob: jobs.some(({ name }) => name === FAR_JOB),
+    }
   }
 }
