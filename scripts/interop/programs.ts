@@ -421,6 +421,17 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'queues-resets',
+    path: 'compat/queues/resets.ts',
+    usage: '[--seconds 120] [--ottla COMMAND]',
+    summary:
+      'Resets the connections of a queue’s workers, of Java’s share consumer and of the gateway; kills and upgrades workers',
+    needs: [KAFKA],
+    duration: '3 min',
+    least: '5 finished jobs a second for each kind of worker',
+    isNightly: true,
+  },
+  {
     name: 'quotas',
     path: 'compat/quotas/run.ts',
     usage: '[--seconds 120]',
