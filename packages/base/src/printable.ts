@@ -1,6 +1,6 @@
 /**
  * Makes untrusted strings safe to display. Names of topics, groups and clients may contain any character and be up to
- * 32,767 bytes long. Also formats sizes for messages.
+ * 32,767 bytes long. Also formats sizes and lists for messages.
  */
 
 /** Characters that move the cursor, change colours or reverse the direction of text. */
@@ -38,4 +38,10 @@ export function bytesText(bytes: number): string {
     unit++
   }
   return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`
+}
+
+/** Joins the first `max` texts, and counts the rest: `a, b (and 3 more)`. A sample of the texts needs `total`. */
+export function listed(texts: readonly string[], { max = 10, separator = ', ', total = texts.length } = {}): string {
+  const shown = texts.slice(0, max)
+  return shown.join(separator) + (total > shown.length ? ` (and ${total - shown.length} more)` : '')
 }

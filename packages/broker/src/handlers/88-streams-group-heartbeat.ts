@@ -3,7 +3,7 @@
  * (KIP-1071).
  */
 
-import { BoundedMap } from '@ottla/base'
+import { BoundedMap, listed } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import { isInternalTopic, topicNameProblem } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -30,7 +30,7 @@ import { quotaEntityOf } from './request/quota-entity.ts'
 const CREATED_AT_ONCE_MAX = 100
 /** The maximum number of cached topic creation failures. */
 const FAILURES_MAX = 1000
-const LISTED_FAILURES_MAX = 3
+const LISTED_FAILURES = { max: 3 }
 
 type Parts = Pick<BrokerParts, 'groups' | 'creatorAs' | 'clock' | 'logger'>
 
@@ -125,13 +125,14 @@ class InternalTopics {
    */
   create(topics: readonly CreateTopic[], context: RequestContext, retryMs: number): string | null {
     const denied = topics.filter((topic) => !mayCreateTopic(context, topic)).map(({ name }) => name)
-    if (denied.length > 0) return `Unauthorized to CREATE on topics ${summary(denied)}.`
+    if (denied.length > 0) return `Unauthorized to CREATE on topics ${listed(denied, LISTED_FAILURES)}.`
     const nowMs = this.#parts.clock.monotonicMs()
     const failed = topics.filter(({ name }) => (this.#failures.get(name)?.untilMs ?? 0) > nowMs)
     const due = topics.filter((topic) => !this.#inFlight.has(topic.name) && !failed.includes(topic))
     if (due.length > 0) void this.#make(due, context, retryMs)
     if (failed.length === 0) return null
-    return `Creation failed: ${summary(failed.map(({ name }) => `${name} (${this.#failures.get(name)!.message})`))}.`
+    const reasons = failed.map(({ name }) => `${name} (${this.#failures.get(name)!.message})`)
+    return `Creation failed: ${listed(reasons, LISTED_FAILURES)}.`
   }
 
   async #make(topics: readonly CreateTopic[], context: RequestContext, retryMs: number): Promise<void> {
@@ -159,11 +160,6 @@ class InternalTopics {
       { event: 'streams-group.topic-creation-failed' },
     )
   }
-}
-
-function summary(texts: readonly string[]): string {
-  const listed = texts.slice(0, LISTED_FAILURES_MAX).join(', ')
-  return texts.length > LISTED_FAILURES_MAX ? `${listed} and ${texts.length - LISTED_FAILURES_MAX} more` : listed
 }
 
 type TopicParts = Pick<BrokerParts, 'creatorAs' | 'logger'> & { readonly clock: Pick<Clock, 'monotonicMs'> }

@@ -3,6 +3,7 @@
  * that are removed or changed in the source remain unchanged in this cluster.
  */
 
+import { listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
   type AdminOptions,
@@ -202,13 +203,12 @@ export async function compareQuotas(clusters: ComparedClusters, image: MetadataI
   }))
   const rejected = paired.filter(({ rejection }) => rejection !== null)
   if (rejected.length > 0) {
-    const texts = rejected.slice(0, REJECTIONS_LISTED_MAX).map(({ text, values, rejection }) => {
+    const texts = rejected.map(({ text, values, rejection }) => {
       return `${text} has ${Array.from(values, (pair) => pair.join('=')).join(', ')} (${rejection})`
     })
-    const more = rejected.length > texts.length ? ` (and ${rejected.length - texts.length} more)` : ''
     clusters.differences.add('quotas', {
       status: 'different',
-      reason: `These quotas of the source cannot be copied: ${texts.join('; ')}${more}`,
+      reason: `These quotas of the source cannot be copied: ${listed(texts, { max: REJECTIONS_LISTED_MAX, separator: '; ' })}`,
       remedy:
         'Correct or remove them in the source (ottla quota). To block a client, use an ACL that denies it instead of a quota of 0',
     })

@@ -1,5 +1,5 @@
 /** The shared state of a comparison: the clients of both clusters, and the list of differences. */
-import { errorMessageOf, forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce, listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { hasError, type LinkDifference } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
@@ -51,7 +51,7 @@ export class Differences {
 
   list(): LinkDifference[] {
     return Array.from(this.#found.values(), ({ first, count, lag }) => {
-      return { ...first, lag, reason: count === 1 ? first.reason : `${first.reason} (and ${count - 1} more)` }
+      return { ...first, lag, reason: listed([first.reason], { total: count }) }
     }).sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 }

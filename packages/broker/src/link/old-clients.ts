@@ -3,7 +3,7 @@
  * producers nor request versions, so this can only recognize the members of groups by the default client ids of old
  * libraries.
  */
-import { forEachAtOnce } from '@ottla/base'
+import { forEachAtOnce, listed } from '@ottla/base'
 import { adminRequest, describeGroups } from '@ottla/client/admin'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
@@ -36,10 +36,9 @@ export async function reportOldClients(
   }
   await forEachAtOnce(groupIds, search, bounds)
   if (found.size === 0) return
-  const more = found.size > LISTED_MAX ? ` (and ${found.size - LISTED_MAX} more)` : ''
   differences.add('clients', {
     status: 'different',
-    reason: `By their client ids, these consumers are too old to read from this cluster: ${[...found].sort().slice(0, LISTED_MAX).join('; ')}${more}`,
+    reason: `By their client ids, these consumers are too old to read from this cluster: ${listed([...found].sort(), { max: LISTED_MAX, separator: '; ' })}`,
     remedy: 'Upgrade or replace their library before the promotion. It must support Kafka 0.11 or later',
   })
 }

@@ -2,6 +2,7 @@
  * Finds out, before a topic is mirrored, whether its source stores or writes the message formats from before Kafka
  * 0.11.
  */
+import { listed } from '@ottla/base'
 import { type ConfigEntry, hasError } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import { type OffsetRange, rangesOf } from './compare-records.ts'
@@ -45,9 +46,8 @@ export async function findOldFormats(
   const setting = oldFormatSetting(topic.entries)
   // From inter.broker.protocol.version 3.0 on, Kafka ignores the setting, as the current format of the records shows.
   if (count === 0 && (setting === null || ranges.some(({ start, end }) => start < end))) return null
-  const more = count > found.length ? ` (and ${count - found.length} more)` : ''
   const reasons = [
-    ...(count > 0 ? [`The source has such records in ${found.join(', ')}${more}`] : []),
+    ...(count > 0 ? [`The source has such records in ${listed(found, { max: found.length, total: count })}`] : []),
     ...(setting === null ? [] : [`The topic has ${setting}`]),
   ]
   const reason = `A record in a message format from before Kafka 0.11 stops the mirroring of its partition. ${reasons.join('. ')}`

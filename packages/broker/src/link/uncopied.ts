@@ -4,7 +4,7 @@
  * finding is a note. That includes a part that cannot be read, because the link needs no permission for what it does
  * not copy.
  */
-import { errorMessageOf, forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce, listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
   type ConfigEntry,
@@ -136,8 +136,7 @@ export class Uncopied {
 
   #note(name: string, items: readonly string[], { heading, remedy }: { heading: string; remedy: string }): void {
     if (items.length === 0) return
-    const more = items.length > LISTED_MAX ? ` (and ${items.length - LISTED_MAX} more)` : ''
-    const reason = `${heading}: ${items.toSorted().slice(0, LISTED_MAX).join('; ')}${more}`
+    const reason = `${heading}: ${listed(items.toSorted(), { max: LISTED_MAX, separator: '; ' })}`
     this.#clusters.differences.add(name, { status: 'note', reason, remedy })
   }
 }

@@ -1,21 +1,18 @@
 /** Warns of the partitions that a command is about to weaken. The operator has asked for it, so the command goes on. */
 import { keyOf, type Request, readAssignments, type Weakened, weakenedBy } from '@ottla/balance'
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'
 import { countOf } from '../output/output.ts'
 
-const NAMED_MAX = 10
-
 export function warnOfWeakened({ streams }: Pick<CommandContext, 'streams'>, weakened: readonly Weakened[]): void {
   if (weakened.length === 0) return
-  const lines = weakened.slice(0, NAMED_MAX).map(({ loss, before, after, ...partition }) => {
-    return `  ${keyOf(partition)}: ${after} instead of ${before}, if a ${loss} fails\n`
+  const lines = weakened.map(({ loss, before, after, ...partition }) => {
+    return `  ${keyOf(partition)}: ${after} instead of ${before}, if a ${loss} fails`
   })
-  const rest = weakened.length > NAMED_MAX ? `  and ${weakened.length - NAMED_MAX} more\n` : ''
   const subject = countOf(weakened.length, 'partition')
   streams.writeError(
-    `Warning: this weakens ${subject}. A failure will leave fewer in-sync replicas:\n${lines.join('')}${rest}`,
+    `Warning: this weakens ${subject}. A failure will leave fewer in-sync replicas:\n${listed(lines, { separator: '\n' })}\n`,
   )
 }
 

@@ -1,5 +1,5 @@
 /** Implements `ottla client list`, and names a topic's producers for the preview of its deletion. */
-import { bytesText, errorMessageOf, printable } from '@ottla/base'
+import { bytesText, errorMessageOf, listed, printable } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listClients } from '@ottla/insight/clients'
 import { ClusterMemory } from '@ottla/insight/cluster'
@@ -113,8 +113,7 @@ function activityText(activity: ClientActivity, isThrottled: boolean): string {
 }
 
 function namesText(names: readonly string[]): string {
-  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
-  return names.slice(0, NAMES_MAX).join(',') + more
+  return listed(names, { max: NAMES_MAX, separator: ',' })
 }
 
 function isUnsafe({ acks }: ClientActivity): boolean {

@@ -120,7 +120,7 @@ test('a message lists at most 20 parts of each kind', async () => {
   const parts = [...Array(21).keys()]
   const failed = parts.slice(1).map((part) => ({ part, error: new Error('planted') }))
   await assert.rejects(requireComplete(Promise.resolve({ done: parts, failed }), String), {
-    message: /^planted\.\nDone: 0, .* 19 and 1 more\. Failed: 1, .* 20$/,
+    message: /^planted\.\nDone: 0, .* 19 \(and 1 more\)\. Failed: 1, .* 20$/,
   })
 })
 

@@ -1,4 +1,5 @@
 /** Turns a change that has failed in any part into an error response, which says what was done and what was not. */
+import { listed } from '@ottla/base'
 import { type ChangeResult, errorsOf, StalePlanError } from '@ottla/insight/changes'
 import { HttpError, httpErrorOf } from '@ottla/service'
 
@@ -18,7 +19,7 @@ export async function requireComplete<Part>(
   const notDone = failed.filter(({ mayBeDone }) => !mayBeDone).map(({ part }) => part)
   const summary = Object.entries({ Done: done, Failed: notDone, 'Outcome unknown': unknown })
     .filter(([, parts]) => parts.length > 0)
-    .map(([label, parts]) => `${label}: ${listed(parts.map(nameOf), ', ')}`)
+    .map(([label, parts]) => `${label}: ${listed(parts.map(nameOf), { max: LISTED_MAX })}`)
     .join('. ')
   throw failureOf(errorsOf({ failed }), done.length + unknown.length === 0 ? undefined : summary)
 }
@@ -30,12 +31,7 @@ export async function requireComplete<Part>(
 export function failureOf(errors: readonly Error[], summary?: string): HttpError {
   const [cause] = errors
   const { status, code } = cause instanceof StalePlanError ? { status: 409, code: 'PLAN_IS_OLD' } : httpErrorOf(cause)
-  const reasons = listed([...new Set(errors.map(({ message }) => message))], '; ')
+  const reasons = listed([...new Set(errors.map(({ message }) => message))], { max: LISTED_MAX, separator: '; ' })
   const message = summary === undefined ? reasons : `${reasons}.\n${summary}`
   return new HttpError(status, message, { cause, ...(code !== null && { code }) })
-}
-
-function listed(texts: readonly string[], separator: string): string {
-  const more = texts.length > LISTED_MAX ? ` and ${texts.length - LISTED_MAX} more` : ''
-  return texts.slice(0, LISTED_MAX).join(separator) + more
 }

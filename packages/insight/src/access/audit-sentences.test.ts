@@ -58,7 +58,7 @@ const ACTIONS: readonly (readonly [Line, data: object | null, sentence: string, 
   [
     'delete|DeleteRecords|topic|t',
     { partitions: Array.from({ length: 12 }, () => ({ offset: 1 })) },
-    `deleted records of topic t (${'offset 1; '.repeat(10)}and 2 more)`,
+    `deleted records of topic t (${'offset 1; '.repeat(9)}offset 1 (and 2 more))`,
   ],
   [
     'update|AlterPartitionReassignments|topic|t',

@@ -2,7 +2,7 @@
  * Describes an event of the audit trail in one English sentence, for people to read and search. This module has no side
  * effects.
  */
-import { shortened } from '@ottla/base'
+import { listed, shortened } from '@ottla/base'
 import type { AuditAcl, AuditEntry } from '../views.ts'
 
 type Described = Omit<AuditEntry, 'sentence'>
@@ -156,8 +156,7 @@ export function detailsOf(data: unknown): string {
 function textOf(value: unknown): string {
   if (!isData(value)) return String(value ?? '')
   if (Array.isArray(value)) {
-    const others = value.length > ITEMS_MAX ? [`and ${value.length - ITEMS_MAX} more`] : []
-    return [...value.slice(0, ITEMS_MAX).map(textOf), ...others].join(value.some(isData) ? '; ' : ', ')
+    return listed(value.map(textOf), { max: ITEMS_MAX, separator: value.some(isData) ? '; ' : ', ' })
   }
   const fields = Object.entries(value).flatMap(([name, field]) => {
     if ((name === 'configs' || name === 'quotas') && Array.isArray(field)) return field.map(settingText)

@@ -1,4 +1,5 @@
 /** Detects the problems of a cluster, and suggests remedies. This module has no side effects. */
+import { listed } from '@ottla/base'
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, HostSummary } from '../views.ts'
 import { DiskSymptoms } from './disk-symptoms.ts'
@@ -292,7 +293,7 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
       yield { ...conditionOf(task, all), durationMs }
       continue
     }
-    const reason = all.length === 1 ? message : `${message} (and ${all.length - 1} more)`
+    const reason = listed([message], { total: all.length })
     yield {
       severity: 'warning',
       message: `Background task ${task} is failing on broker ${nodeId}: ${reason}`,

@@ -1,5 +1,5 @@
 /** The three operations on a submitted schema: lookup in a subject, compatibility test, and registration. */
-import { getOrInsert } from '@ottla/base'
+import { getOrInsert, listed } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { nextId } from '../store/id-gap.ts'
 import { type Entry, INT32_MAX, type StoredSchema } from '../store/records.ts'
@@ -344,8 +344,7 @@ function inRange(next: number, name: 'id' | 'version'): number {
 }
 
 function incompatible(subject: string, { errors, level }: { errors: readonly string[]; level: string }): RegistryError {
-  const omitted = errors.length - REPORTED_ERRORS_MAX
-  const details = [...errors.slice(0, REPORTED_ERRORS_MAX), ...(omitted > 0 ? [`and ${omitted} more`] : [])].join('; ')
+  const details = listed(errors, { max: REPORTED_ERRORS_MAX, separator: '; ' })
   const summary = `Schema being registered is incompatible with an earlier schema for subject "${subject}"`
   return new RegistryError('INCOMPATIBLE_SCHEMA', `${summary} under compatibility level ${level}. ${details}`)
 }
