@@ -133,3 +133,63 @@ test("a flood of the longest names stays within 50 MiB, and leaves another user'
   assert.ok(mebibytes < 50, `${mebibytes} MiB`)
   assert.deepEqual([entries().length, entries()[0]!.client.name.clientId], [CLIENT_ENTRIES_MAX, 'nightly'])
 })
+
+test('each part of an identity makes another client, also on one connection', () => {
+  const { clients, entries } = start()
+  const fields = { principal: 'User:a', clientId: 'a', clientAddress: '::1' }
+  let current = sender({ clientSoftwareName: 'unknown', clientSoftwareVersion: 'unknown' })
+  for (const change of Object.entries({ ...fields, clientSoftwareName: 'n', clientSoftwareVersion: 'v' })) {
+    clients.of(current)!.wrote(TOPIC, BATCH, 0)
+    current = { ...current, [change[0]]: change[1] }
+  }
+  clients.of(current)!.wrote(TOPIC, BATCH, 0)
+  assert.deepEqual(
+    entries().map(({ client }) => `${Object.values(client.name).join()} x${client.connections}`),
+    [
+      'User:ANONYMOUS,test,127.0.0.1,, x0',
+      'User:a,test,127.0.0.1,, x0',
+      'User:a,a,127.0.0.1,, x0',
+      'User:a,a,::1,, x0',
+      'User:a,a,::1,n, x0',
+      'User:a,a,::1,n,v x1',
+    ],
+  )
+})
+
+test('a connection keeps its recorder, also with a client id that is cut, until it closes', () => {
+  const { clients } = start()
+  const closing = new AbortController()
+  const long = sender({ clientId: `a${'x'.repeat(300)}`, closed: closing.signal })
+  const first = clients.of(long)
+  assert.equal(clients.of(long), first)
+  const renamed = { ...long, clientId: `b${'x'.repeat(300)}` }
+  const second = clients.of(renamed)
+  assert.notEqual(second, first)
+  closing.abort()
+  assert.notEqual(clients.of(renamed), second)
+})
+
+test("a connection of the cluster's own may change its identity, and close", () => {
+  const { clients, names } = start()
+  const closing = new AbortController()
+  const from = (clientId: string) => clients.of(sender({ clientId, closed: closing.signal }))
+  assert.equal(from('broker-12-coordinators'), null)
+  for (const clientId of ['my-broker-1-coordinators', 'broker-1-coordinators-2']) from(clientId)!.wrote(TOPIC, BATCH, 0)
+  assert.equal(from('broker-1-coordinators'), null)
+  closing.abort()
+  assert.equal(from('broker-1-coordinators'), null)
+  assert.deepEqual(names(), ['my-broker-1-coordinators x0', 'broker-1-coordinators-2 x0'])
+})
+
+test('remembers which broker was last unregistered, and when', async () => {
+  const time = new FakeTime()
+  const { clients } = start({ clock: time })
+  const publish = (...ids: number[]) => clients.publish({ brokers: new Map(ids.map((id) => [id, {} as never])) })
+  publish(1, 2)
+  publish(1, 2, 3)
+  assert.equal(clients.removedBroker, null)
+  await time.advance(500)
+  publish(1, 3)
+  assert.deepEqual(clients.removedBroker, { id: 2, atMs: clients.startedMs + 500 })
+  assert.equal(clients.startedMs + 500, time.monotonicMs())
+})
