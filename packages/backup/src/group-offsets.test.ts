@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { alterGroupOffsets } from '@ottla/client/admin'
+import { ShareConsumer } from '@ottla/client/consumer'
+import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { withinTopics } from './group-offsets.ts'
-import { encodeFinished, type GroupOffset, type TopicBackup } from './manifest.ts'
+import { encodeFinished, finishedOf, type GroupOffset, repeatableCountOf, type TopicBackup } from './manifest.ts'
+import { type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
+
+/** Such as `3 5-6 8-8`: the offset, and the finished ranges, or `?` if they are unknown. */
+function textOf(row: GroupOffset): string {
+  return [row.offset, ...(finishedOf(row)?.map(({ first, last }) => `${first}-${last}`) ?? ['?'])].join(' ')
+}
 
 function rowOf(text: string): GroupOffset {
   const [offset, ...words] = text.split(' ')
@@ -50,3 +59,43 @@ test('a group stays if it has settings, or offsets in a partition of the backup'
     ],
   )
 })
+
+/** Of the records 0 to 3 in each partition, finishes all but `a-0:1`, `a-1:0` and `a-1:2`. */
+async function finishSome({ client, fill }: SimulatedBackups): Promise<void> {
+  await fill('a')
+  const offsets = [0, 1].map((partition) => ({ topic: 'a', partition, offset: 0 }))
+  await alterGroupOffsets(client, 'workers', { offsets, share: true })
+  await using consumer = ShareConsumer.join(client, { group: 'workers', topics: ['a'] })
+  const seen = new Set<string>()
+  for await (const record of consumer.records()) {
+    const name = `${record.partition}:${record.offset}`
+    if (['0:1', '1:0', '1:2'].includes(name)) record.handBack()
+    else if (name === '0:3') record.reject()
+    else record.accept()
+    if (seen.add(name).size === 8) break
+  }
+}
+
+async function progressOf({ create }: SimulatedBackups): Promise<string[]> {
+  const { groups, topics } = (await create()).backup
+  const rows = groups[0]!.offsets.toSorted((a, b) => a.partition - b.partition)
+  return rows.map(
+    (row) => `${textOf(row)}, ${repeatableCountOf(row, topics[0]!.partitions[row.partition]!)} may repeat`,
+  )
+}
+
+test(
+  'a backup has the finished records of a share group, or their number if the source cannot tell',
+  withBackups(async (site) => {
+    await finishSome(site)
+    assert.deepEqual(await progressOf(site), ['1 2-3, 0 may repeat', '0 1-1 3-3, 0 may repeat'])
+    site.faults.on(DescribeShareGroupOffsets, (request, send) => send({ ...request, withFinished: false }))
+    assert.deepEqual(await progressOf(site), ['1 ?, 2 may repeat', '0 ?, 2 may repeat'])
+    site.faults.on(DescribeShareGroupOffsets, async (request, send) => {
+      const response = await send({ ...request, withFinished: false })
+      for (const row of response.groups[0]!.topics[0]!.partitions) Object.assign(row, { lag: -1 })
+      return response
+    })
+    assert.deepEqual(await progressOf(site), ['1 ?, 3 may repeat', '0 ?, 4 may repeat'])
+  }),
+)

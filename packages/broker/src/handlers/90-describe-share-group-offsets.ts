@@ -9,7 +9,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { errorFields, namedErrorFields, protocolErrorOf } from './request/reply-errors.ts'
 
-type RequestedGroup = RequestOf<typeof DescribeShareGroupOffsets>['groups'][number]
+type RequestedGroup = RequestOf<typeof DescribeShareGroupOffsets>['groups'][number] & { readonly withFinished: boolean }
 type DescribedGroup = ResponseInputOf<typeof DescribeShareGroupOffsets>['groups'][number]
 type DescribedTopic = DescribedGroup['topics'][number]
 type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image'>
@@ -17,23 +17,22 @@ type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image'>
 const UNKNOWN: DescribedShare = { startOffset: -1, leaderEpoch: 0, lag: -1, error: 'NONE' }
 
 export function describeShareGroupOffsets(parts: Parts): ServedApi<typeof DescribeShareGroupOffsets> {
-  const handle: Handler<typeof DescribeShareGroupOffsets> = (context, { groups }) =>
-    Promise.all(groups.map((group) => describe(parts, context, group))).then((all) => ({ groups: all }))
+  const handle: Handler<typeof DescribeShareGroupOffsets> = (context, { groups, withFinished }) =>
+    Promise.all(groups.map((group) => describe(parts, context, { ...group, withFinished }))).then((all) => ({
+      groups: all,
+    }))
   return serve(DescribeShareGroupOffsets, handle, ({ groups }, { code, message }) => ({
     groups: groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: code, errorMessage: message })),
   }))
 }
 
-async function describe(
-  parts: Parts,
-  context: RequestContext,
-  { groupId, topics }: RequestedGroup,
-): Promise<DescribedGroup> {
+async function describe(parts: Parts, context: RequestContext, group: RequestedGroup): Promise<DescribedGroup> {
+  const { groupId, topics } = group
   try {
     if (!parts.groups.hasShareGroups) throw new ProtocolError('UNSUPPORTED_VERSION')
     if (!context.authorize('describe', 'group', groupId)) throw new ProtocolError('GROUP_AUTHORIZATION_FAILED')
     const described =
-      topics === null ? describeAll(parts, context, groupId) : describeNamed(parts, context, { groupId, topics })
+      topics === null ? describeAll(parts, context, group) : describeNamed(parts, context, { ...group, topics })
     return { groupId, topics: await described, errorCode: 0 }
   } catch (error) {
     return { groupId, topics: [], ...errorFields(protocolErrorOf(error)) }
@@ -41,7 +40,11 @@ async function describe(
 }
 
 /** Describes the group's initialized partitions, in the topics that the client may describe. */
-async function describeAll(parts: Parts, context: RequestContext, groupId: string): Promise<DescribedTopic[]> {
+async function describeAll(
+  parts: Parts,
+  context: RequestContext,
+  { groupId, withFinished }: RequestedGroup,
+): Promise<DescribedTopic[]> {
   const { topicsById } = parts.image()
   const maySee = (topicId: string): boolean => {
     const topic = topicsById.get(topicId)
@@ -49,7 +52,7 @@ async function describeAll(parts: Parts, context: RequestContext, groupId: strin
   }
   const initialized = await parts.shareOffsets.initialized(groupId)
   const places: TopicPartitions = new Map([...initialized].filter(([topicId]) => maySee(topicId)))
-  const shareOf = await parts.shareOffsets.describe(groupId, places)
+  const shareOf = await parts.shareOffsets.describe(groupId, places, { withFinished })
   return toList(places).map(({ topicId, partitions }) => ({
     topicName: topicsById.get(topicId)!.name,
     topicId,
@@ -64,7 +67,7 @@ async function describeAll(parts: Parts, context: RequestContext, groupId: strin
 async function describeNamed(
   parts: Parts,
   context: RequestContext,
-  { groupId, topics }: { readonly groupId: string; readonly topics: NonNullable<RequestedGroup['topics']> },
+  { groupId, topics, withFinished }: RequestedGroup & { readonly topics: NonNullable<RequestedGroup['topics']> },
 ): Promise<DescribedTopic[]> {
   const { topicsByName } = parts.image()
   const requested = topics.map(({ topicName, partitions }) => {
@@ -74,7 +77,7 @@ async function describeNamed(
   const places = requested.flatMap(({ topicId, partitions }) =>
     topicId === undefined ? [] : [[topicId, new Set(partitions)] as const],
   )
-  const shareOf = await parts.shareOffsets.describe(groupId, new Map(places))
+  const shareOf = await parts.shareOffsets.describe(groupId, new Map(places), { withFinished })
   return requested.map(({ topicName, partitions, isHidden, topicId }) => {
     const share = (index: number): DescribedShare => {
       if (isHidden) return { ...UNKNOWN, error: 'TOPIC_AUTHORIZATION_FAILED' }
@@ -84,6 +87,6 @@ async function describeNamed(
   })
 }
 
-function row(partitionIndex: number, { startOffset, leaderEpoch, lag, error }: DescribedShare) {
-  return { partitionIndex, startOffset, leaderEpoch, lag, ...namedErrorFields(error) }
+function row(partitionIndex: number, { startOffset, leaderEpoch, lag, finished = null, error }: DescribedShare) {
+  return { partitionIndex, startOffset, leaderEpoch, lag, finished, ...namedErrorFields(error) }
 }

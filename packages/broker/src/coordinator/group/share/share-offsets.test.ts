@@ -99,7 +99,7 @@ test('each partition of each topic gets its own start offset, outcome and descri
       ['u', startsFrom(20)],
     ]),
   )
-  const shareOf = await offsets.describe('g', partitions)
+  const shareOf = await offsets.describe('g', partitions, { withFinished: false })
   assert.deepEqual(
     ['t', 'u'].flatMap((topicId) =>
       [0, 1].map((index) => `${outcomeOf(topicId, index)} ${shareOf(topicId, index).startOffset}`),

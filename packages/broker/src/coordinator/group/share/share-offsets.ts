@@ -35,6 +35,8 @@ export interface DescribedShare {
   readonly leaderEpoch: number
   /** The number of records whose delivery is not complete, or -1 if unknown. */
   readonly lag: number
+  /** The encoded set of the finished offsets after the start offset, if it was requested. */
+  readonly finished?: Buffer | null
   readonly error: ErrorName
 }
 
@@ -127,15 +129,19 @@ export class ShareOffsets implements Disposable {
   async describe(
     groupId: string,
     topicPartitions: TopicPartitions,
+    options: { readonly withFinished: boolean },
   ): Promise<(topicId: Uuid, index: number) => DescribedShare> {
     const shares = new Map<string, Awaited<ReturnType<ShareStates['summary']>>>()
     await this.#each(topicPartitions, async (topicId, partition) => {
-      shares.set(`${topicId} ${partition}`, await this.#options.states.summary({ groupId, topicId, partition }))
+      const summary = await this.#options.states.summary({ groupId, topicId, partition }, options)
+      shares.set(`${topicId} ${partition}`, summary)
     })
     const endOf = await this.#options.leaders.of(topicPartitions, 'high watermark')
     return (topicId, index) => {
       const share = shares.get(`${topicId} ${index}`)
-      return share === undefined ? UNKNOWN_SHARE : described(share, endOf(topicId, index))
+      return share === undefined
+        ? UNKNOWN_SHARE
+        : { ...described(share, endOf(topicId, index)), finished: share.finished }
     }
   }
 
