@@ -343,6 +343,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['packages/bench/src/drill/drill'], cores: 2 },
     { files: ['tests/compat/releases/released-programs', 'tests/chaos/upgrade/streams-state'] },
     { files: ['tests/compat/releases/released-queues'], cores: 0.4 },
+    { files: ['tests/compat/releases/released-backups'] },
     { files: ['tests/compat/interfaces/interfaces', 'tests/compat/interfaces/shape-breaks'] },
     { files: ['tests/compat/runbooks/releases', 'tests/mutation/run'] },
     { files: ['tests/e2e/hanging-exit'], cores: 0.4 },
