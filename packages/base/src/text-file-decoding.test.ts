@@ -39,6 +39,7 @@ test('text in another encoding is rejected with its source, its line and the rem
     for (const bigEndian of [false, true])
       assert.throws(() => decode(utf16('a=b', { mark: false, bigEndian }), 'f'), /line 1 .*UTF-16 without a byte order/)
   }
+  assert.throws(() => decodeText(Buffer.from('a\nb\0'), 'f'), /line 2 has a zero byte/)
   assert.throws(() => decodeProperties(utf16(TEXT, { mark: false }), 'f'), /UTF-16 without a byte order/)
 })
 

@@ -34,6 +34,8 @@ const CASES: [name: string, text: string, dialect: Partial<Dialect>, rows: strin
   ['padding between tabs', 'a\t\t "b"\t\n', { isPadded: true, delimiters: ['\t'] }, ['1|2|a||[b]|']],
   ["Spark's quotes", '"a\\"\\\\""\\n",b\\,c\n', { quotes: 'backslash' }, ['1|2|[a"\\"\\n]|b\\|c']],
   ['escapes', 'a\\,\\\n\\t,\\N,\\\\N,"\\"""",é,""""\n', MYSQL, ['1|3|[a,\n\t]|\\N|[\\N]|[""]|é|["]']],
+  ['control characters', '\\b\\f\\n\\r\\v\\Z\n', MYSQL, ['1|2|[\b\f\n\r\v\x1a]']],
+  ['two backslashes within quotes', '"\\\\host"\n', {}, ['1|2|[\\\\host]']],
   ['doubled quotes as text', '\\t""\n', MYSQL, ['1|2|[\t""]']],
   ['CR in rows that end with LF', 'a\rb\n\r\nc；d\n', { ...MYSQL, delimiters: ['；'] }, ['1|3|a\rb', '4|5|c|d']],
   ['LF in rows that end with CR LF', 'a\nb\r\nc', { escapedEnd: '\r\n' }, ['1|3|a\nb', '3|4|c']],
