@@ -194,6 +194,21 @@ test('rejects JSON that is too deep or too wide before it is parsed, in UTF-8 an
   }
 })
 
+test('JSON without a byte order mark must be UTF-8, and a rejection names the cause', async () => {
+  await using service = await open(reader)
+  const send = (text: string, encoding: BufferEncoding) => service.fetchFrom('/json', post(Buffer.from(text, encoding)))
+  assert.equal((await send('"é"', 'utf8')).status, 200)
+  for (const [text, encoding, message] of [
+    ['"é"', 'latin1', /line 1 is not UTF-8/],
+    ['"a"', 'utf16le', /UTF-16 without a byte order mark/],
+    ['{', 'utf8', /The body is not JSON/],
+  ] as const) {
+    const response = await send(text, encoding)
+    assert.equal(response.status, 400)
+    assert.match(JSON.stringify(response), message)
+  }
+})
+
 test('slow uploads cannot use more than the budget, block other callers, or block a small request', async () => {
   await using service = await open(reader)
   const end = deferred<void>()

@@ -253,6 +253,19 @@ test('a word in a column of numbers names the way to skip its row', async () => 
   assert.doesNotMatch(await errorIn('5 kg,2\n'), /--ignore-lines/)
 })
 
+test('a title is suspected only near the top, and not above a row that is too short', async () => {
+  assert.match(await errorOf('Orders,March\nby,day\nid,item,price\n'), /If line 3 is the header/)
+  for (const rows of ['x,y\nz\n', `${'x,y\n'.repeat(20)}x,y,z\n`])
+    assert.match(await errorOf(`a,b\n${rows}`), /in line 1 has 2\.\n(Add|Put)/)
+  assert.match((await dryRun('Report,March\nid,item\n1,x\n2,y\n')).err, /figures\. If line 2 is the header/)
+})
+
+test('a file with one column keeps its spaces without --trim, and has no other delimiter', async () => {
+  assert.deepEqual(await valuesOf('a\n "x" \n', '--trim'), [{ a: 'x' }])
+  assert.equal((await dryRun('a\n x\n')).out, '{"value":{"a":" x"}}\n')
+  assert.match(await errorOf('a\nx;y\n', '--delimiter ;'), /Line 2: the row has 2 cells/)
+})
+
 test('numbers keep every digit', async () => {
   const numbers = (cells: string[], options = '') => converted(cells, `--number-fields a ${options}`)
   assert.deepEqual(

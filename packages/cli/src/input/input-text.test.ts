@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import * as fc from '@ottla/base/testing/fast-check.ts'
-import { checkEncoding, inputLines } from './input-text.ts'
+import { checkEncoding, inputLines, wholeInput } from './input-text.ts'
 import { splitLines } from './lines.ts'
 
 async function* streamOf(bytes: Buffer, chunkBytes: number): AsyncGenerator<Buffer> {
@@ -35,6 +35,19 @@ test('converts input in a given encoding to UTF-8, and rejects invalid input', a
 test('a byte order mark takes precedence over the name of an encoding', async () => {
   const ofJava = Buffer.from('\uFEFFhi\n', 'utf16le').swap16()
   assert.deepEqual(await linesOf(ofJava, 'utf-16'), ['hi'])
+})
+
+test('the whole input is converted only if it is known to be text', async () => {
+  const bytes = Buffer.from('\uFEFFä\n', 'utf16le')
+  const whole = (encoding: string | undefined, isText: boolean) =>
+    Array.fromAsync(wholeInput(streamOf(bytes, 1), { encoding, isText }))
+  for (const kept of [whole(undefined, false), whole('raw', true)]) assert.deepEqual(await kept, [[bytes]])
+  for (const text of [whole(undefined, true), whole('latin1', false)])
+    assert.deepEqual(await text, [[Buffer.from('ä\n')]])
+})
+
+test('a byte order mark of UTF-8 leaves the check of each line to its reader', async () => {
+  assert.deepEqual(await linesOf(Buffer.from('\xef\xbb\xbfa\n\xff\n', 'latin1')), ['a', '\xff'])
 })
 
 test('all members of gzip are read, and data after the zeros that end it is an error', async () => {
