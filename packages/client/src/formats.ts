@@ -98,6 +98,12 @@ function json(schema?: StandardSchema): Format<unknown> {
  */
 export const formats = { bytes, text, json, exactJson: json } as const
 
+/** Throws TypeError for a schema in the place of a format. Zod's have `encode` and `decode` too, but not for bytes. */
+export function rejectSchema(option: string, given: unknown): void {
+  if ('~standard' in Object(given))
+    throw new TypeError(`The option "${option}" must be a format, not a schema: write ${option}: formats.json(schema)`)
+}
+
 function validatorOf(schema: StandardSchema | undefined): Validate | null {
   return schema === undefined ? null : (value) => validated(schema, value)
 }

@@ -12,6 +12,7 @@ export {
   formats,
   type NewRecordPart,
   type RecordPart,
+  rejectSchema,
   type StandardSchema,
 } from './formats.ts'
 export type { KerberosOptions } from './kerberos.ts'

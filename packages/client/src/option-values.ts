@@ -79,7 +79,17 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 
 /** Throws RangeError. An option that is undefined or null is treated as omitted. */
 export function checkValues(of: string, options: object): void {
+  for (const topic of [(options as Options)['topics']].flat()) rejectTypedTopic(topic, 'write topics: [topic.name]')
   for (const [name, check] of Object.entries(CHECKS[of] ?? {})) checkValue(name, options as Options, check)
+}
+
+/** Throws TypeError for a TypedTopic in the place of a name. It may be of another copy of this package. */
+export function rejectTypedTopic(given: unknown, advice: string): void {
+  if (isTypedTopic(given)) throw new TypeError(`Expected a name, but got the TypedTopic "${given.name}": ${advice}`)
+}
+
+function isTypedTopic(given: unknown): given is { readonly name: string } {
+  return typeof given === 'object' && given !== null && 'name' in given && 'formats' in given
 }
 
 /** Checks the timeouts that a member sends only with some protocols and options. Throws RangeError. */
@@ -114,6 +124,7 @@ export function withFieldName(
 
 function ruleOf(invalid: EncodeError['invalid']): string {
   if (invalid === undefined) return 'it must not be a bigint, a symbol or an object without a prototype'
+  if (isTypedTopic(invalid.value)) return 'it must be a name, not a TypedTopic: write topic.name'
   const expected = EXPECTED[invalid.type] ?? `of type ${invalid.type}`
   return `it must be ${expected}${invalid.type === 'short string' ? '' : `, not ${kindOf(invalid.value)}`}`
 }

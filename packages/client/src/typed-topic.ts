@@ -8,7 +8,7 @@ import type { RecordBytes } from '@ottla/protocol/records'
 import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
-import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'
+import { type Format, formats, type NewRecordPart, type RecordPart, rejectSchema } from './formats.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { copyOf, headerList, type NewRecord, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
 import { checkNames } from './unknown-options.ts'
@@ -50,6 +50,8 @@ recognizeAcrossCopies({ DecodingError })
 
 /** A Format or an AsyncFormat. For an AsyncFormat, `Out` is a promise. */
 interface AnyFormat<In, Out> {
+  /** Only a schema has this property. Its type puts the advice into the compiler's error. */
+  readonly '~standard'?: 'This is a schema, not a format: write formats.json(schema)'
   readonly isAsync?: true
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   decode(bytes: Buffer, part: RecordPart): Out
@@ -79,9 +81,12 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   #earlier: Promise<void> | null = null
 
   constructor(name: string, options: TopicFormats<KIn, KOut, VIn, VOut>) {
+    rejectSchema('value', options)
     // `formats` of another topic may be passed, which includes `isAsync`.
     checkNames('TypedTopic', options, { key: true, value: true, isAsync: false })
     const { key, value } = options
+    rejectSchema('key', key)
+    rejectSchema('value', value)
     this.name = name
     this.#key = key ?? (formats.text as unknown as Format<KIn, KOut>)
     this.#value = value

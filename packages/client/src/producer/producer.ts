@@ -14,6 +14,7 @@ import type { Lane } from '../connections.ts'
 import { DisposedError, OverloadError, UsageError } from '../errors.ts'
 import { withNumbers } from '../nested-options.ts'
 import { checkOptions, withDefaults } from '../option-names.ts'
+import { rejectTypedTopic } from '../option-values.ts'
 import { checkNames, NO_OPTIONS, SIGNAL } from '../unknown-options.ts'
 import {
   BatchReport,
@@ -353,6 +354,7 @@ export class Producer {
   }
 
   #take(name: string, given: readonly NewRecord[], delivery: Report<unknown>): void {
+    rejectTypedTopic(name, 'write topic.send(kafka, record), or pass it a producer or a transaction')
     // A relay's records are Ottla's own.
     if (this.#options.isRelay !== true) for (const record of given) checkFields(record)
     const records = withHeaderLists(given)

@@ -3,7 +3,7 @@
  * untyped.
  */
 import { getOrInsert, isBytes } from '@ottla/base'
-import { type Format, formats } from '@ottla/client'
+import { type Format, formats, rejectSchema } from '@ottla/client'
 import type { RecordHeader } from '@ottla/protocol/records'
 import { decodeValue, encodeValue, isPlainObject } from '../encoding/values.ts'
 import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts'
@@ -374,6 +374,7 @@ export function processed(
   checkOptions('process()', handlers, ['state', 'version', 'ttl', 'onRecord', 'onTimer', ...HANDLER_OPTIONS])
   const store = flow.graph.store(name, { kind: 'process', format: describeState(handlers) }, serveRows)
   checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
+  rejectSchema('state', handlers.state)
   const format: Format<unknown> = handlers.state ?? {
     encode: encodeValue,
     decode: (bytes) => decodeValue(bytes.toString()),
