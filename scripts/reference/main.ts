@@ -124,7 +124,7 @@ const PAGES: readonly Page[] = [
     title: 'Stream processing',
     about: 'How to use it: [streams.md](../../develop/streams.md).',
     module: 'ottla/streams',
-    holds: ['packages/streams/'],
+    holds: ['packages/streams/', 'packages/base/src/time/duration.ts'],
   },
 ]
 

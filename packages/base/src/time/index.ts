@@ -11,6 +11,7 @@ export {
   processCpuMs,
   systemClock,
 } from './clock.ts'
+export { type Duration, msOfDuration } from './duration.ts'
 export { dateOf, formatIsoTime, msOfDate, parseIsoTime, readIsoTime, type WrittenTime } from './iso-time.ts'
 export { systemTimers } from './node-timers.ts'
 export { exponentialBackoffMs, retry } from './retry.ts'
