@@ -61,7 +61,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   ],
   nestjs: ['base', 'protocol', 'client'],
   kafkajs: ['base', 'protocol', 'client'],
-  testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'registry', 'server'],
+  testing: ['base', 'protocol', 'storage', 'metadata', 'config', 'client', 'broker', 'service', 'registry', 'server'],
   ottla: ['protocol', 'server', 'schemas', 'config', 'client', 'broker'],
 }
 

@@ -100,6 +100,7 @@ const ENTRIES: Cases = {
   'queue.schedule': (odd) => queue.schedule('job', { name: 'n', everyMs: 60_000, ...odd }),
   'queue.work': (odd) => queue.work(() => '', odd),
   'queue.result': (odd) => queue.result('key', odd),
+  'queue.status': (odd) => queue.status('key', odd),
   'queue.retryDead': (odd) => queue.retryDead(odd),
   'new SchemaRegistry': (odd) => new SchemaRegistry({ url: cluster.registryUrl, ...odd }),
   'schemaRegistry.avro': (odd) => registry.avro('latest', odd),

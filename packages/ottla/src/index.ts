@@ -120,6 +120,8 @@ export type {
   AddOptions,
   Job,
   JobCounts,
+  JobStatus,
+  Postponed,
   Priority,
   Queue,
   QueueHealth,

@@ -71,7 +71,7 @@ export {
 } from './retention.ts'
 export { BatchDecoder, SMALL_BYTES_MAX, smallBatchReader } from './segment/batch-decoder.ts'
 export { scanBatches } from './segment/batch-scan.ts'
-export { DELIVER_AT_HEADER, type DueTimeRules, delayedRanges, HEADERS_MAX } from './segment/delayed-records.ts'
+export { DELIVER_AT_HEADER, type DueTimeRules, delayedRanges, dueMsOf, HEADERS_MAX } from './segment/delayed-records.ts'
 export {
   type BatchLocation,
   DELETED_PREFIX,

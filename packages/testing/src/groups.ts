@@ -3,8 +3,10 @@
  * their members.
  */
 
+import type { Clock } from '@ottla/base/time'
 import { type Client, Coordinator, listOffsets } from '@ottla/client'
 import {
+  describeConfigs,
   describeGroups,
   describeTopics,
   type GroupDescription,
@@ -12,15 +14,23 @@ import {
   listGroupOffsets,
   removeMembers,
 } from '@ottla/client/admin'
-import { AssignedConsumer, decodeSubscription } from '@ottla/client/consumer'
+import { AssignedConsumer, type ConsumerRecord, decodeSubscription } from '@ottla/client/consumer'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
+import { dueMsOf } from '@ottla/storage'
 import { poll } from './poll.ts'
 
 /** The member epoch of a heartbeat that leaves a share group. */
 const LEAVE_GROUP_MEMBER_EPOCH = -1
+
+interface Range {
+  readonly topic: string
+  readonly partition: number
+  readonly start: number
+  readonly end: number
+}
 
 interface Progress {
   /** The reasons why the group has not caught up. */
@@ -35,26 +45,28 @@ interface Progress {
 export async function caughtUp(
   client: Client,
   groupIds: readonly string[],
-  timeout: { timeoutMs?: number },
+  { clock, ...timeout }: { clock: Clock; timeoutMs?: number },
 ): Promise<void> {
   const check = async (): Promise<readonly string[]> => {
-    const first = await progressOfAll(client, groupIds)
+    const first = await progressOfAll(client, groupIds, clock)
     if (first.obstacles.length > 0) return first.obstacles
-    const second = await progressOfAll(client, groupIds)
+    const second = await progressOfAll(client, groupIds, clock)
     return first.endOffsets.join() === second.endOffsets.join() ? second.obstacles : ['records are still arriving']
   }
   await poll(check, { goal: 'groups to catch up', ...timeout })
 }
 
-async function progressOfAll(client: Client, groupIds: readonly string[]): Promise<Progress> {
-  const all = await Promise.all((await describeGroups(client, groupIds)).map((group) => progressOf(client, group)))
+async function progressOfAll(client: Client, groupIds: readonly string[], clock: Clock): Promise<Progress> {
+  const all = await Promise.all(
+    (await describeGroups(client, groupIds)).map((group) => progressOf(client, group, clock)),
+  )
   return {
     obstacles: all.flatMap(({ obstacles }) => obstacles),
     endOffsets: all.flatMap(({ endOffsets }) => endOffsets),
   }
 }
 
-async function progressOf(client: Client, group: GroupDescription): Promise<Progress> {
+async function progressOf(client: Client, group: GroupDescription, clock: Clock): Promise<Progress> {
   const { groupId, error, state, type, members } = group
   const blocked = (reason: string): Progress => ({ obstacles: [reason], endOffsets: [] })
   if (error !== null) return blocked(error.message)
@@ -75,8 +87,10 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
   const obstacles: string[] = []
   for (const [index, { topic, partition, offset: end }] of ends.entries()) {
     const name = `"${topic}-${partition}"`
-    const offset = committed.find((row) => row.topic === topic && row.partition === partition)?.offset ?? null
+    const row = committed.find((one) => one.topic === topic && one.partition === partition)
+    const offset = row?.offset ?? null
     const start = offset ?? 0
+    const range = { topic, partition, start, end }
     if (type === 'share' && members.length > 0 && offset === null) {
       obstacles.push(`group "${groupId}" has no start offset in ${name}`)
     } else if (start > end) {
@@ -85,7 +99,12 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
       )
     } else if (start < end && stable[index]!.offset < end) {
       obstacles.push(`${name} has an open transaction at offset ${stable[index]!.offset}`)
-    } else if (await hasRecords(client, { topic, partition, start, end })) {
+    } else if (!(await hasRecords(client, range))) {
+    } else if (type === 'share' && row !== undefined) {
+      // A record that is not due cannot be finished, so it is part of the lag.
+      const dueCount = row.lag - (await countNotDue(client, range, clock))
+      if (dueCount > 0) obstacles.push(`group "${groupId}" has not finished ${dueCount} due records of ${name}`)
+    } else {
       const position = offset === null ? 'no offset' : `offset ${offset}`
       obstacles.push(`group "${groupId}" has committed ${position} in ${name}, which ends at ${end}`)
     }
@@ -97,17 +116,26 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
  * Returns whether the range contains committed records. Transaction markers, aborted records and deleted records also
  * occupy offsets, but a consumer need not commit past them.
  */
-async function hasRecords(
-  client: Client,
-  { topic, partition, start, end }: { topic: string; partition: number; start: number; end: number },
-): Promise<boolean> {
-  if (start >= end) return false
+async function hasRecords(client: Client, range: Range): Promise<boolean> {
+  for await (const _ of recordsIn(client, range)) return true
+  return false
+}
+
+async function countNotDue(client: Client, range: Range, clock: Clock): Promise<number> {
+  const { entries } = (await describeConfigs(client, [{ type: 'topic', name: range.topic }]))[0]!
+  const delayMs = Number(entries.find(({ name }) => name === 'share.delivery.delay.ms')?.value ?? 0)
+  const records = await Array.fromAsync(recordsIn(client, range))
+  const nowMs = clock.wallMs()
+  return records.filter((record) => dueMsOf(record, delayMs) > nowMs).length
+}
+
+async function* recordsIn(client: Client, { topic, partition, start, end }: Range): AsyncGenerator<ConsumerRecord> {
+  if (start >= end) return
   const [first] = await listOffsets(client, [{ topic, partition, at: 'beginning' }])
-  if (first!.offset >= end) return false
+  if (first!.offset >= end) return
   const assignments = [{ topic, partition, from: Math.max(start, first!.offset), until: end }]
   await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' })
-  for await (const _ of reader.records()) return true
-  return false
+  yield* reader.records()
 }
 
 /**

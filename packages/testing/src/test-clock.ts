@@ -36,6 +36,11 @@ export class TestClock implements Clock, Timers {
   #monotonicSkippedMs = 0
   readonly #pending = new Set<PendingTimer>()
 
+  /** How far the wall clock is ahead of the real time. */
+  get skippedMs(): number {
+    return this.#wallSkippedMs
+  }
+
   wallMs(): number {
     return systemClock.wallMs() + this.#wallSkippedMs
   }

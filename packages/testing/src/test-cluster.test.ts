@@ -244,7 +244,7 @@ test('advancing the clock delivers a delayed record to a share group', async () 
   await cluster.rebalance('mails')
   const headers = [{ key: 'ottla-deliver-at', value: String(systemClock.wallMs() + HOUR_MS) }]
   await producer.send('orders', { value: 'later', headers })
-  await assert.rejects(cluster.caughtUp('mails', { timeoutMs: 200 }), /Timed out/)
+  await cluster.caughtUp('mails')
   assert.ok(!seen.includes('later'))
   await cluster.advanceClock(HOUR_MS)
   await cluster.caughtUp('mails')

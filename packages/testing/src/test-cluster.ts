@@ -24,7 +24,7 @@ import type { ApiName } from './api-keys.ts'
 import { type ConnectionFilter, type Effect, type Fault, type FaultOptions, Faults } from './faults.ts'
 import { caughtUp, removeAllMembers } from './groups.ts'
 import { poll } from './poll.ts'
-import { ScheduleClocks } from './schedule-clocks.ts'
+import { QueueClocks } from './queue-clocks.ts'
 import { type ClusterParts, TestBroker } from './test-broker.ts'
 import { TestClock } from './test-clock.ts'
 import { checkNames, settingsFor, type TestClusterOptions } from './test-cluster-options.ts'
@@ -44,7 +44,12 @@ export class TestCluster implements AsyncDisposable {
   readonly #topics: readonly NewTopic[]
   readonly #brokers: TestBroker[] = []
   readonly #stack = new AsyncDisposableStack()
-  readonly #schedules = this.#stack.use(new ScheduleClocks(() => this.#brokers.map(({ address }) => address)))
+  readonly #queues = this.#stack.use(
+    new QueueClocks({
+      addresses: () => this.#brokers.map(({ address }) => address),
+      skippedMs: () => this.#parts.clock.skippedMs,
+    }),
+  )
 
   /**
    * Starts the cluster. Resolves when all brokers accept requests and the topics exist. Rejects with ConfigError,
@@ -119,12 +124,13 @@ export class TestCluster implements AsyncDisposable {
   /**
    * Resolves when the groups have committed all records of the topics that they subscribe to, including records that
    * they produce for each other. Also waits for open transactions in these topics to end, and for a share group's start
-   * offsets to be initialized. Only commits count as progress, and clients commit every 5 seconds by default. After
-   * `timeoutMs` (default: 30,000), rejects with an error that names the lagging partitions.
+   * offsets to be initialized, but not for its delayed records and jobs that are not due. Only commits count as progress,
+   * and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000), rejects with an error that names
+   * the lagging partitions.
    */
   async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkNames('caughtUp', options, ['timeoutMs'])
-    await this.#withClient((client) => caughtUp(client, [groups].flat(), options))
+    await this.#withClient((client) => caughtUp(client, [groups].flat(), { ...options, clock: this.#parts.clock }))
   }
 
   /**
@@ -192,22 +198,23 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and
-   * retention is applied. The schedules of job queues in this process follow, and the call resolves when the skipped
-   * slots have their jobs: for each schedule, about the last 1,000. Otherwise the clients' clocks do not move.
+   * retention is applied. The delays, backoffs and schedules of job queues in this process follow, and the call resolves
+   * when the skipped slots have their jobs: for each schedule, about the last 1,000. Otherwise the clients' clocks do
+   * not move.
    *
    * A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
    * Members of classic groups send heartbeats too infrequently, so they lose their sessions and rejoin.
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
-    const schedules = this.#brokers.some(({ isRunning }) => isRunning) ? this.#schedules : null
-    await schedules?.caughtUp()
+    const queues = this.#brokers.some(({ isRunning }) => isRunning) ? this.#queues : null
+    await queues?.beforeSkip()
     // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its
     // segment from expiring.
     if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
     await this.#parts.clock.advance(Math.ceil(ms))
-    this.#schedules.advance(Math.ceil(ms))
-    await schedules?.caughtUp()
+    this.#queues.moved()
+    await queues?.caughtUp()
   }
 
   /**
@@ -220,7 +227,7 @@ export class TestCluster implements AsyncDisposable {
   async reset(): Promise<void> {
     this.#parts.faults.clear()
     this.#parts.clock.resetWall()
-    this.#schedules.reset()
+    this.#queues.moved()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
     await this.#parts.services.stopGateway()
     // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its

@@ -196,6 +196,25 @@ for (const [direction, First, Second] of [
   })
 }
 
+test('a worker of 0.3.0 continues the copies of postponed and blocked jobs, with their attempts and results', async () => {
+  await using fixture = await startFixture()
+  const { kafka, queue } = fixture.open(Kafka)
+  const added = [await queue.add('postponed', { id: 'a' }), await queue.add('blocked')]
+  const down = Object.assign(new Error('Down'), { blame: 'transient' })
+  void queue.work(({ value, postpone }) => (value === 'postponed' ? postpone('5m') : Promise.reject(down)), {
+    backoff: { firstMs: 300_000, maxMs: 300_000 },
+  })
+  await fixture.cluster.caughtUp('mails')
+  await kafka.close()
+  await fixture.cluster.advanceClock(300_000)
+  const released = fixture.open(Released).queue
+  void released.work(({ value, attempt, id, offset }) => `${value} ${attempt} ${id} ${offset}`)
+  assert.deepEqual(await Promise.all(added.map((job) => released.result(job))), [
+    `postponed 1 a ${added[0]!.offset}`,
+    `blocked 1 null ${added[1]!.offset}`,
+  ])
+})
+
 test('a caller of 0.3.0 learns that a result was rejected', async () => {
   await using fixture = await startFixture()
   void fixture.open(Kafka).queue.work(() => 'x'.repeat(2_000_000))

@@ -8,7 +8,6 @@ import { isError, Notifier } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'
 import { exponentialBackoffMs, pause, type Timer } from '@ottla/base/time'
 import { unlessAborted, withinLimits } from '../abort.ts'
-import { blameOf } from '../blame.ts'
 import type { Client, ClientPart } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
@@ -55,6 +54,12 @@ export interface ShareForEachOptions {
    * other records.
    */
   readonly backoffMs?: (deliveryCount: number) => number
+}
+
+/** @internal What a worker's handler returns to keep its record, with its lock, after the call. */
+export interface KeptRecord {
+  /** The record then goes to a handler again, unless it is acknowledged or its lock is lost. */
+  readonly keptUntil: Promise<void>
 }
 
 /** The arguments of one call of `forEach`. */
@@ -119,12 +124,7 @@ export class ShareConsumer {
   readonly #ready: ReadyRecords
   readonly #priorities: TopicPriorities | null
   /** The failed records that are in retry backoff. Each is released when its backoff expires. */
-  readonly #backingOff = new Map<
-    Delivery,
-    { readonly timer: Timer; readonly endMs: number; readonly isRepeated: boolean }
-  >()
-  /** The number of times that each delivery was retried after an error that the record did not cause. */
-  readonly #retries = new WeakMap<Delivery, number>()
+  readonly #backingOff = new Map<Delivery, Timer>()
   /**
    * The topics for which `topic-denied` has been emitted. A topic is removed when the consumer receives records from
    * it.
@@ -153,9 +153,8 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error counts
-   * as a delivery attempt only if it is caused by the record. The topics are in the order of their priority.
-   * `backoffMs` gets the record as a second argument.
+   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and its handler may
+   * return a KeptRecord. The topics are in the order of their priority.
    */
   static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
     return new ShareConsumer(client, options, { isWorker: true })
@@ -340,16 +339,6 @@ export class ShareConsumer {
     this.#wakeSessions()
   }
 
-  /** @internal Ends the backoffs of failed attempts, and leaves their records for the caller to acknowledge. */
-  takeBackoffs(): { readonly record: ShareRecord; readonly leftMs: number }[] {
-    return Array.from(this.#backingOff).flatMap(([delivery, { timer, endMs, isRepeated }]) => {
-      if (isRepeated || delivery.record.signal.aborted) return []
-      timer.cancel()
-      this.#backingOff.delete(delivery)
-      return [{ record: delivery.record, leftMs: endMs - this.#nowMs }]
-    })
-  }
-
   /** @internal Aborts the handlers of these records, and hands the records back, unless they are acknowledged. */
   abandon(records: Iterable<ShareRecord>): void {
     const reason = new DisposedError('consumer')
@@ -526,21 +515,19 @@ export class ShareConsumer {
     this.#running.add(record)
     this.#caller?.enter(record)
     try {
-      await handler(record)
-      record.accept()
+      const outcome = await handler(record)
+      if (!this.#isWorker || outcome === undefined) record.accept()
+      else void (outcome as KeptRecord).keptUntil.then(() => this.#redeliver(delivery))
     } catch (cause) {
       const error = isError(cause) ? cause : new Error(messageOf(cause))
       const { topic, partition, offset } = record
       this.#client.events.emit({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
       // The stop may have caused the failure, for example by closing a database pool.
       if (signal.aborted || this.#leaving !== null) return record.handBack()
-      const isRepeated = this.#isWorker && blameOf(cause) !== 'record' && !record.signal.aborted
-      if (isRepeated) this.#retries.set(delivery, (this.#retries.get(delivery) ?? 0) + 1)
-      const delayMs = this.#pauseMsOf(delivery, { backoffMs, isRepeated })
-      // A retry always waits for a timer, because a handler that keeps failing would otherwise block the event loop.
-      if (delayMs > 0 || isRepeated) {
+      const delayMs = this.#pauseMsOf(delivery, backoffMs)
+      if (delayMs > 0) {
         const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
-        this.#backingOff.set(delivery, { timer, endMs: this.#nowMs + delayMs, isRepeated })
+        this.#backingOff.set(delivery, timer)
       } else record.release()
     } finally {
       this.#running.delete(record)
@@ -553,32 +540,26 @@ export class ShareConsumer {
    * Returns the backoff in ms, or 0 if the record will not be redelivered or cannot be held by this consumer. An error
    * thrown by `backoffMs` rejects the pending reads.
    */
-  #pauseMsOf(
-    delivery: Delivery,
-    { backoffMs, isRepeated }: { backoffMs: (count: number, record?: ShareRecord) => number; isRepeated: boolean },
-  ): number {
-    const { record, held, session } = delivery
-    const isLast = !isRepeated && record.deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
+  #pauseMsOf({ record, held, session }: Delivery, backoffMs: Handling['backoffMs']): number {
+    const isLast = record.deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
     if ((isLast && !held.isRepeatedLast) || held.isSettled || held.isLost) return 0
     try {
-      if (isRepeated) return backoffMs(this.#retries.get(delivery)!)
-      return this.#isWorker ? backoffMs(record.deliveryCount, record) : backoffMs(record.deliveryCount)
+      return backoffMs(record.deliveryCount)
     } catch (error) {
       this.#fail(error as Error)
       return 0
     }
   }
 
-  /**
-   * Ends a backoff. A retried delivery goes to an idle handler, or is released to its broker without increasing the
-   * delivery count.
-   */
   #endBackoff(delivery: Delivery): void {
-    const { timer, isRepeated } = this.#backingOff.get(delivery)!
-    timer.cancel()
+    this.#backingOff.get(delivery)!.cancel()
     this.#backingOff.delete(delivery)
-    if (isRepeated && !delivery.record.signal.aborted) this.#ready.add([delivery])
-    else delivery.record.release()
+    delivery.record.release()
+  }
+
+  /** The record goes to an idle handler, or returns to its broker without increasing the delivery count. */
+  #redeliver(delivery: Delivery): void {
+    if (!delivery.record.isSettled && !delivery.record.signal.aborted) this.#ready.add([delivery])
   }
 
   async #checkLocks(): Promise<void> {

@@ -11,6 +11,7 @@ import { attemptOf } from './job.ts'
 import { JOB_HEADERS } from './job-headers.ts'
 
 const PREFIX = '__dlq.errors.'
+const COUNTERS: readonly string[] = [JOB_HEADERS.attempts, JOB_HEADERS.waited]
 
 export function toDeadLetter(record: ShareRecord, { group, error }: { group: string; error: unknown }): ProducerRecord {
   const { topic, partition, offset } = record
@@ -30,9 +31,9 @@ export function toDeadLetter(record: ShareRecord, { group, error }: { group: str
   return { ...job, headers: [...job.headers, ...added] }
 }
 
-/** Returns the original job: the record without its dead-letter headers and its count of attempts. */
+/** Returns the original job: the record without its dead-letter headers and what its earlier runs have counted. */
 export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRecord, 'key' | 'value' | 'headers'> {
-  return { key, value, headers: headers.filter(({ key }) => !key.startsWith(PREFIX) && key !== JOB_HEADERS.attempts) }
+  return { key, value, headers: headers.filter(({ key }) => !key.startsWith(PREFIX) && !COUNTERS.includes(key)) }
 }
 
 /** Returns the value of a dead-letter header, or null if the header is missing. */

@@ -10,10 +10,12 @@ export const JOB_HEADERS = {
   resultKey: 'ottla-result-key',
   /** The slot of a schedule, in ms since the Unix epoch. */
   slot: 'ottla-slot',
-  /** On a retry that was stored as a new record: the number of attempts that earlier records of the job have used. */
+  /** On a copy that continues a job: the number of attempts that earlier records of the job have used. */
   attempts: 'ottla-attempts',
-  /** On such a retry: `PARTITION OFFSET TIMESTAMP` of the job's first record. */
+  /** On such a copy: `PARTITION OFFSET TIMESTAMP` of the job's first record. */
   origin: 'ottla-origin',
+  /** On a copy after errors that are no attempts: the sum of their backoffs, including this copy's, in ms. */
+  waited: 'ottla-waited-ms',
 } as const
 
 type HeaderName = keyof typeof JOB_HEADERS

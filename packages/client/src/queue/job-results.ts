@@ -8,6 +8,7 @@
  */
 import { getOrInsert, Notifier, shortened } from '@ottla/base'
 import { unlessAborted } from '../abort.ts'
+import { ADMIN_TIMEOUT_MS } from '../admin/call.ts'
 import type { Client } from '../client.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
@@ -21,10 +22,24 @@ import { deadLetterHeader } from './dead-job.ts'
 import { jobHeader } from './job-headers.ts'
 import type { QueueConnection } from './queue-host.ts'
 import { ensureOwnTopic } from './queue-setup.ts'
-import { RecentValues, TopicView } from './topic-view.ts'
+import { RecentValues, type Tail, TopicView } from './topic-view.ts'
 
 const STATE_HEADER = 'ottla-state'
 const JOB_HEADER = 'ottla-job'
+
+/**
+ * What is known of a job, from `queue.status`:
+ *
+ * - `completed`: the handler has returned `result`.
+ * - `failed`: the job is dead. `message` is that of its error.
+ * - `started`: the job has reported `progress`, and has no outcome yet. It may be running, or waiting to run again.
+ * - `unknown`: the job has reported nothing in the last hour. It may be waiting or running, may have ended earlier, or may not exist.
+ */
+export type JobStatus<Result> =
+  | { readonly state: 'completed'; readonly result: Result }
+  | { readonly state: 'failed'; readonly message: string }
+  | { readonly state: 'started'; readonly progress: unknown }
+  | { readonly state: 'unknown' }
 
 type RecordPosition = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'timestampMs'>
 
@@ -115,9 +130,13 @@ export class JobResults {
         // The wait begins before the lookup, so that a change during the lookup is not missed.
         const changed = changes.wait({ signal })
         changed.catch(() => {})
-        const { report, record } = await retryRequest(client, () => this.#lookUp(key, signal), retries)
-        if (report?.isCompleted) return record!
-        if (report !== seen && record !== null) onProgress?.(parseJson(String(record.value)))
+        const lookUp = () =>
+          this.#lookUp(key, unlessAborted(Promise.all([this.#reports.tail(), this.#failures.tail()]), signal))
+        const { status, report } = await retryRequest(client, lookUp, retries)
+        if (status.state === 'completed') return status.result
+        if (status.state === 'failed')
+          throw new JobFailedError(`The job in queue "${this.#queue}" is dead: ${status.message}`)
+        if (status.state === 'started' && report !== seen) onProgress?.(status.progress)
         seen = report
         await changed
       }
@@ -127,22 +146,36 @@ export class JobResults {
     }
   }
 
+  /** Reflects every report and dead letter that was stored before the call. */
+  async status(key: string, signal: AbortSignal | undefined): Promise<JobStatus<ConsumerRecord>> {
+    const lookUp = () =>
+      this.#lookUp(key, Promise.all([this.#reports.currentTail(signal), this.#failures.currentTail(signal)]))
+    const retries = { timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isTemporary, signal }
+    return (await retryRequest(this.#connection.client, lookUp, retries)).status
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#reports[Symbol.asyncDispose]()
     await this.#failures[Symbol.asyncDispose]()
   }
 
-  async #lookUp(key: string, signal: AbortSignal | undefined) {
+  async #lookUp(
+    key: string,
+    tails: Promise<[Tail<RecentValues<Report>>, Tail<RecentValues<Failure>>]>,
+  ): Promise<{ status: JobStatus<ConsumerRecord>; report?: Report }> {
     const { client } = this.#connection
-    const [reports, failures] = await unlessAborted(Promise.all([this.#reports.tail(), this.#failures.tail()]), signal)
+    const [reports, failures] = await tails
     const [report, failure] = [reports.state.get(key), failures.state.get(key)]
     if (!report?.isCompleted && failure !== undefined) {
       // `retryDead` deletes the dead letters of the jobs that it has requeued.
       const { topic, partition, offset, message } = failure
       const [first] = await listOffsets(client, [{ topic, partition, at: 'beginning' }])
-      if (first!.offset <= offset) throw new JobFailedError(`The job in queue "${this.#queue}" is dead: ${message}`)
+      if (first!.offset <= offset) return { status: { state: 'failed', message } }
     }
-    return { report, record: report === undefined ? null : (report.record ?? (await readAgain(client, report))) }
+    if (report === undefined) return { status: { state: 'unknown' } }
+    const record = report.record ?? (await readAgain(client, report))
+    if (report.isCompleted) return { status: { state: 'completed', result: record } }
+    return { status: { state: 'started', progress: parseJson(String(record.value)) }, report }
   }
 
   /** `apply` returns the key of the job that the record concerns. */

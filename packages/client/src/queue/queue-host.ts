@@ -12,6 +12,7 @@ import { withDefaults } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerOptions } from '../producer/producer-options.ts'
 import { UnsentCalls } from '../unsent-calls.ts'
+import { delayClockOf } from './test-clock-channel.ts'
 import type { WorkCalls } from './worker-health.ts'
 
 export interface QueueHostOptions {
@@ -78,12 +79,15 @@ export class QueueConnection {
   readonly client: Client
   readonly producerOptions: ProducerOptions & { readonly deliveryTimeoutMs: number }
   readonly producer: Producer
+  /** The time from which delays count, in ms since the Unix epoch. */
+  readonly wallMs: () => number
   readonly #setups = new Map<string, Setup>()
   readonly #shared = new Map<string, AsyncDisposable>()
   readonly #closed = new AbortController()
 
   constructor(client: Client, options: ProducerOptions) {
     this.client = client
+    this.wallMs = delayClockOf(client)
     const valid = withNumbers({ of: 'Producer', options, names: ['deliveryTimeoutMs'] })
     this.producerOptions = {
       ...withDefaults({ deliveryTimeoutMs: DELIVERY_TIMEOUT_MS }, valid),

@@ -7,7 +7,6 @@
  * decides what each of them writes.
  */
 import { createHash } from 'node:crypto'
-import { channel } from 'node:diagnostics_channel'
 import { assert, deferred, Notifier } from '@ottla/base'
 import { nextTurn } from '@ottla/base/time'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
@@ -20,7 +19,7 @@ import type { QueueConnection } from './queue-host.ts'
 import { COMPACTED, ensureOwnTopic, type Priority } from './queue-setup.ts'
 import { decodeClaim, encodeClaim, nextStep, type ScheduleClaim, type Step } from './schedule-claims.ts'
 import { type NextSlot, type SlotOptions, slotsOfTiming } from './slots.ts'
-import { type ClockFollower, TEST_CLOCK_CHANNEL } from './test-clock-channel.ts'
+import { followTestClock } from './test-clock-channel.ts'
 import type { Tail } from './topic-view.ts'
 
 export interface ScheduleOptions extends SlotOptions {
@@ -174,12 +173,11 @@ class Scheduler {
         for (const entry of this.#entries.values()) this.#stepWithin(entry, REOPEN_MS)
       },
     })
-    channel(TEST_CLOCK_CHANNEL).publish({
-      addresses: Array.from(client.connections.brokers.values(), ({ host, port }) => `${host}:${port}`),
+    followTestClock(client, {
       closed,
       skipTo: (skippedMs) => this.#skipTo(skippedMs),
       caughtUp: () => this.#caughtUp(),
-    } satisfies ClockFollower)
+    })
   }
 
   async start(parts: ScheduleParts): Promise<Schedule> {

@@ -49,15 +49,29 @@ export class TopicView<State> {
     }
   }
 
-  /** Like `tail`, but first asks a broker whether the topic is still the one that the state came from. */
+  /** Like `tail`, but first asks a broker whether the topic is still the one that the state came from, with no new partition. */
   async verifiedTail(): Promise<Tail<State>> {
     const { client, topic } = this.#options
     const tail = await this.tail()
-    const { topicId } = (await describeTopics(client, [topic], { signal: this.#disposing.signal }))[0]!
-    if (topicId === tail.topicId) return tail
+    const { topicId, partitions } = (await describeTopics(client, [topic], { signal: this.#disposing.signal }))[0]!
+    if (topicId === tail.topicId && partitions.length <= tail.partitionCount) return tail
     tail.end(new DisposedError('reader of a deleted topic'))
     await client.metadata.refresh()
     return await this.tail()
+  }
+
+  /** Returns a tail that has read at least the records that existed when this method was called. */
+  async currentTail(signal: AbortSignal | undefined): Promise<Tail<State>> {
+    const { client, topic, isolation } = this.#options
+    const tail = await this.verifiedTail()
+    const queries = Array.from({ length: tail.partitionCount }, (_, partition) => ({
+      topic,
+      partition,
+      at: 'end' as const,
+    }))
+    for (const end of await listOffsets(client, queries, { isolation, ...(signal && { signal }) }))
+      await tail.reach(end, signal)
+    return tail
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -106,6 +120,10 @@ export class Tail<State> {
       start.starts.map((offset, partition) => new PartitionPosition({ topic, partition, offset, untilOffset })),
     )
     this.#follow().catch((error: unknown) => this.end(error))
+  }
+
+  get partitionCount(): number {
+    return this.#offsets.length
   }
 
   /** Aborts, with the cause, when the tail no longer follows the topic. */

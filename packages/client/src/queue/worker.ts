@@ -1,6 +1,6 @@
 /**
- * Implements one call of `Queue.work`: attempts, retries, dead letters and stopping. A ShareConsumer handles locks,
- * short backoffs and concurrency.
+ * Implements one call of `Queue.work`: attempts, retries, dead letters and stopping. A ShareConsumer handles locks
+ * and concurrency, and waiting-jobs.ts the jobs that run again later.
  *
  * A record is accepted only after the job's result, its dead letter or its retry is stored. If the worker cannot store
  * a dead letter, it rejects the record, and the broker writes a dead letter that lacks the error details. If it cannot
@@ -14,20 +14,24 @@ import { blameOf, isUnrecoverable } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { messageOf } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
-import { ShareConsumer } from '../consumer/share-consumer.ts'
+import { type KeptRecord, ShareConsumer } from '../consumer/share-consumer.ts'
 import { DisposedError, SchemaRegistryError, UnrecoverableError, UsageError } from '../errors.ts'
 import { formats } from '../formats.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { backoffMs, retryRequest } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { toDeadLetter } from './dead-job.ts'
-import { type ActiveJob, attemptOf, DeliveredJob, originOf, retryOf } from './job.ts'
+import { HoldBudget } from './hold-budget.ts'
+import { type ActiveJob, attemptOf, DeliveredJob, type JobContext, originOf } from './job.ts'
 import { jobHeader } from './job-headers.ts'
 import { storeReport } from './job-results.ts'
+import { watchWindows } from './job-window.ts'
 import type { PauseWatch } from './pausing.ts'
 import type { QueueConnection } from './queue-host.ts'
 import type { RateLimiter } from './rate-limit.ts'
 import { reportStrandedJobs } from './stranded-jobs.ts'
+import { followTestClock } from './test-clock-channel.ts'
+import { STORE_MS_MAX, type Waiting, WaitingJobs } from './waiting-jobs.ts'
 import { BACKOFF, type WorkOptions } from './work-options.ts'
 
 export interface WorkerParts<Value> {
@@ -38,6 +42,8 @@ export interface WorkerParts<Value> {
   readonly deadTopic: string
   /** The group's `share.delivery.count.limit`. */
   readonly deliveriesMax: number
+  /** Whether the brokers delay records. */
+  readonly canDelay: boolean
   /** Makes sure that a job topic or the dead-letter topic exists. */
   readonly prepare: (topic: string) => Promise<{ readonly retentionMs: number }>
   readonly pausing: PauseWatch
@@ -54,15 +60,16 @@ export interface WorkerParts<Value> {
 
 type Decoding<Value> = DecodedRecord<unknown, Value>
 
+interface Failure {
+  readonly error: unknown
+  readonly isLast: boolean
+  /** When the run began, and until when its handler has postponed the job, in monotonic ms. */
+  readonly startMs: number
+  readonly postponedUntilMs: number | null
+}
+
 /** The maximum number of jobs per fetch, which only very fast handlers reach. See ShareConsumerOptions.recordsMax. */
 const RECORDS_MAX = 500
-/** The longest backoff for which the worker keeps the job's lock. It exceeds the default backoff with its jitter. */
-const HELD_MS_MAX = 90_000
-/**
- * How long a stopping worker tries to store results, and the jobs that are in backoff. The rest of its leaving must fit
- * in 2 s.
- */
-const STORE_MS_MAX = 1_000
 /** How long the worker retries to store a result, for example while the schema registry is unavailable. */
 const RESULT_MS_MAX = 300_000
 /** How often the worker checks the client's cached metadata for a deleted topic. */
@@ -76,8 +83,9 @@ export class Worker<Value> {
   readonly #consumer: ShareConsumer
   /** The records that a handler slot is processing. */
   readonly #running = new Set<ShareRecord>()
-  /** The backoffs of the failed attempts that the consumer is about to hold. */
-  readonly #backoffsMs = new WeakMap<ShareRecord, number>()
+  readonly #context: JobContext
+  readonly #budget: HoldBudget
+  readonly #waiting: WaitingJobs
   /** The records whose handler has returned, and whose result is being stored. */
   readonly #finishing = new Map<ShareRecord, Promise<void>>()
   #hasReportedResultKey = false
@@ -92,13 +100,18 @@ export class Worker<Value> {
   readonly ended: Promise<void>
 
   constructor(parts: WorkerParts<Value>, options: WorkOptions & { readonly attempts: number }) {
-    const { connection, queue, topics, handler } = parts
+    const { connection, queue, topics, handler, prepare, canDelay } = parts
     const { client } = connection
-    const { signal, drainTimeoutMs } = options
+    const { signal, drainTimeoutMs, attempts, concurrency = 1, backoff = BACKOFF } = options
     this.#parts = parts
     this.#client = client
     this.#options = options
     this.#handler = client.tracing?.handler(queue, handler) ?? handler
+    this.#context = { attempts, monotonicMs: () => client.ports.clock.monotonicMs(), report: this.#reportProgress }
+    const budget = new HoldBudget(concurrency)
+    const outlastsRecords = attempts > parts.deliveriesMax
+    this.#budget = budget
+    this.#waiting = new WaitingJobs({ connection, queue, prepare, backoff, budget, canDelay, outlastsRecords })
     this.#stopping = AbortSignal.any([this.#closing.signal, this.#failing.signal, ...(signal ? [signal] : [])])
     const joining = { group: queue, topics, recordsMax: RECORDS_MAX, ...(drainTimeoutMs != null && { drainTimeoutMs }) }
     this.#consumer = ShareConsumer.joinAsWorker(client, joining)
@@ -125,7 +138,7 @@ export class Worker<Value> {
   }
 
   async #run(): Promise<void> {
-    const { queue, topics, pausing } = this.#parts
+    const { queue, topics, pausing, canDelay } = this.#parts
     const closing = this.#closing.signal
     const background = new AbortController()
     const onChange = (): void => this.#consumer.setPaused(pausing.isPaused)
@@ -133,12 +146,13 @@ export class Worker<Value> {
     void pausing.follow({ onChange, signal: background.signal })
     void this.#keepTopics(background.signal)
     if (topics.length === 1) void reportStrandedJobs(this.#client, { queue, signal: background.signal })
-    const handle = (record: ShareRecord): Promise<void> => this.#handle(record)
-    const handling = this.#consumer.forEach(handle, {
-      concurrency: this.#options.concurrency ?? 1,
-      backoffMs: (count, record?: ShareRecord) => (record && this.#backoffsMs.get(record)) ?? this.#backoffMs(count),
-      signal: this.#stopping,
-    })
+    if (canDelay) void this.#watchWindows(background.signal)
+    followTestClock(this.#client, { closed: background.signal, beforeSkip: () => this.#giveUpLocks() })
+    const { concurrency = 1 } = this.#options
+    const handle = (record: ShareRecord) => this.#handle(record)
+    const handling = this.#consumer
+      .forEach(handle, { concurrency, signal: this.#stopping })
+      .finally(() => this.#waiting.stored())
     try {
       await unlessAborted(handling, this.#abandoning.signal)
     } catch (error) {
@@ -147,11 +161,29 @@ export class Worker<Value> {
       background.abort()
       this.#consumer.abandon(this.#running.values().filter((record) => !this.#finishing.has(record)))
       const finished = this.#awaitResults()
-      await this.#storeBackoffs()
+      await this.#waiting.close()
       await finished
       await this.#consumer.part.closeBy!(AbortSignal.abort())
       this.#client.parts.delete(this)
     }
+  }
+
+  #watchWindows(signal: AbortSignal): Promise<void> {
+    const { queue, pausing } = this.#parts
+    return watchWindows(this.#client, {
+      queue,
+      budget: this.#budget,
+      holdsJobs: () => this.#waiting.heldCount > 0,
+      wantsJobs: () => !pausing.isPaused && this.#running.size < (this.#options.concurrency ?? 1),
+      signal,
+    })
+  }
+
+  /** A test cluster is about to skip time, in which the locks of waiting and of finished jobs would expire. */
+  async #giveUpLocks(): Promise<void> {
+    await this.#waiting.storeHeld()
+    const limits = { timeoutMs: STORE_MS_MAX, timers: this.#client.activeTime, what: 'acknowledgements' }
+    await withinLimits(limits, () => this.#consumer.commit()).catch(() => {})
   }
 
   /** Sets a topic up again after it was deleted. A failure is reported once, and retried. */
@@ -172,12 +204,11 @@ export class Worker<Value> {
     }
   }
 
-  /**
-   * Runs one job. If this rejects, the job runs again after its backoff, and the failure counts as an attempt only if
-   * the job caused the error.
-   */
-  async #handle(record: ShareRecord): Promise<void> {
+  /** Runs one job. Rejects only if the worker is stopping, or has lost the job's lock. */
+  async #handle(record: ShareRecord): Promise<KeptRecord | undefined> {
+    const startMs = this.#context.monotonicMs()
     let isLast = attemptOf(record) >= this.#options.attempts
+    let job: DeliveredJob<Value> | null = null
     this.#running.add(record)
     try {
       const { error, value } = await this.#parts.decode(record)
@@ -190,10 +221,11 @@ export class Worker<Value> {
       if (turn !== null) await turn
       // Decoding, the rate limit or other handlers may have outlasted the lock.
       if (!isAdmitted || record.signal.aborted || this.#parts.pausing.isPaused || this.#closing.signal.aborted)
-        return record.handBack()
-      await this.#attempt(record, value as Value)
+        return void record.handBack()
+      job = new DeliveredJob(record, { value: value as Value, context: this.#context })
+      return await this.#attempt(record, job)
     } catch (error) {
-      await this.#failed(record, { error, isLast })
+      return await this.#failed(record, { error, isLast, startMs, postponedUntilMs: job?.end() ?? null })
     } finally {
       this.#running.delete(record)
       this.#finishing.delete(record)
@@ -218,17 +250,19 @@ export class Worker<Value> {
     }
   }
 
-  async #attempt(record: ShareRecord, value: Value): Promise<void> {
+  async #attempt(record: ShareRecord, job: DeliveredJob<Value>): Promise<KeptRecord | undefined> {
     const { encodeResult } = this.#parts
     const { timeoutMs } = this.#options
-    const job = new DeliveredJob(record, { value, report: this.#reportProgress })
     const result = await (timeoutMs === undefined ? this.#handler(job) : this.#callWithin(job, timeoutMs))
     // A handler may obey its signal by returning early, so a return after an abort does not show that the job is done.
     record.signal.throwIfAborted()
-    if (encodeResult === null) return this.#checkResultKey(record)
+    const postponedUntilMs = job.end()
+    if (postponedUntilMs !== null) return this.#waiting.postpone(record, postponedUntilMs)
+    if (encodeResult === null) return void this.#checkResultKey(record)
     const stored = this.#storeResult(record, () => encodeResult(result ?? null))
     this.#finishing.set(record, stored)
     await stored
+    return undefined
   }
 
   /** Finishes the job. Rejects with UnrecoverableError, because another attempt would repeat the handler's work. */
@@ -280,49 +314,32 @@ export class Worker<Value> {
     }
   }
 
-  async #failed(record: ShareRecord, { error, isLast }: { error: unknown; isLast: boolean }): Promise<void> {
+  async #failed(record: ShareRecord, failure: Failure): Promise<KeptRecord | undefined> {
+    const { error, isLast, startMs, postponedUntilMs } = failure
     if (record.isSettled) return
     // If the lock is lost, the broker redelivers the job to another worker, so this worker abandons the job.
     if (record.signal.aborted) throw error
     const isHopeless = isUnrecoverable(error)
     const blame = isHopeless ? 'record' : blameOf(error)
     if (blame === 'fatal') this.#failing.abort(error)
+    if (postponedUntilMs !== null)
+      return this.#released(record, error, this.#waiting.postpone(record, postponedUntilMs))
     // The consumer hands back a job that fails during a stop. A job whose handler has finished must not run again.
-    if (blame !== 'record' || (this.#stopping.aborted && !this.#finishing.has(record))) throw error
-    if (isLast || isHopeless) return await this.#deadLetter(record, error)
-    const delayMs = this.#backoffMs(attemptOf(record))
-    this.#backoffsMs.set(record, delayMs)
-    // The broker archives a record at its delivery limit, so a job with more attempts gets a new record for each.
-    if (delayMs > HELD_MS_MAX || this.#options.attempts > this.#parts.deliveriesMax)
-      await this.#storeRetry(record, delayMs)
-    throw error
+    if (this.#stopping.aborted && !this.#finishing.has(record)) throw error
+    if (blame !== 'record') return this.#released(record, error, this.#waiting.afterTransient(record, startMs))
+    if (isLast || isHopeless) return void (await this.#deadLetter(record, error))
+    return this.#released(record, error, this.#waiting.afterAttempt(record))
   }
 
-  /** Replaces the record with a delayed one, which needs no worker during its backoff. */
-  async #storeRetry(record: ShareRecord, delayMs: number): Promise<void> {
-    const { connection, prepare } = this.#parts
-    try {
-      const { retentionMs } = await prepare(record.topic)
-      if (delayMs >= retentionMs) throw new RangeError(`retention.ms is shorter than the backoff of ${delayMs} ms`)
-      await connection.producer.send(record.topic, retryOf(record, this.#client.ports.clock.wallMs() + delayMs))
-      record.accept()
-    } catch (error) {
-      this.#report('store a retry, so its backoff ends with this worker', error)
-    }
-  }
-
-  async #storeBackoffs(): Promise<void> {
-    const held = this.#consumer.takeBackoffs()
-    if (held.length === 0) return
-    const limits = { timeoutMs: STORE_MS_MAX, timers: this.#client.activeTime, what: 'retries' }
-    const store = () => Promise.all(held.map(({ record, leftMs }) => this.#storeRetry(record, leftMs)))
-    await withinLimits(limits, store).catch(() => {})
-    for (const { record } of held) record.release()
+  #released({ topic, partition, offset }: ShareRecord, cause: unknown, waiting: Waiting): KeptRecord {
+    const failure = { group: this.#parts.queue, topic, partition, offset, error: errorOf(cause) }
+    void waiting.placed.then(() => this.#client.events.emit({ type: 'record-released', ...failure }))
+    return waiting
   }
 
   async #deadLetter(record: ShareRecord, cause: unknown): Promise<void> {
     const { connection, queue, deadTopic, prepare } = this.#parts
-    this.#reportDead(record, isError(cause) ? cause : new Error(messageOf(cause)))
+    this.#reportDead(record, errorOf(cause))
     try {
       await prepare(deadTopic)
       await connection.producer.send(deadTopic, toDeadLetter(record, { group: queue, error: cause }))
@@ -352,10 +369,6 @@ export class Worker<Value> {
     await storeReport(connection, { ...report, queue, key, job })
   }
 
-  #backoffMs(failures: number): number {
-    return backoffMs(failures, { backoff: this.#options.backoff ?? BACKOFF, random: this.#client.ports.random })
-  }
-
   #reportDead(record: ShareRecord, error: Error): void {
     const { partition, offset } = originOf(record)
     this.#client.events.emit({ type: 'job-dead', queue: this.#parts.queue, partition, offset, error })
@@ -364,6 +377,10 @@ export class Worker<Value> {
   #report(task: string, error: unknown): void {
     this.#client.events.emit({ type: 'queue-failed', queue: this.#parts.queue, task, error: error as Error })
   }
+}
+
+function errorOf(cause: unknown): Error {
+  return isError(cause) ? cause : new Error(messageOf(cause))
 }
 
 function resultError(cause: unknown): UnrecoverableError {

@@ -233,14 +233,54 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     name: 'backoff-ends-at-rollout',
     focus: 'queues',
     what: 'A stopping worker releases the jobs that are in backoff',
-    edits: [{ file: 'client/src/queue/worker.ts', from: '      await this.#storeBackoffs()\n', to: '' }],
+    edits: [{ file: 'client/src/queue/waiting-jobs.ts', from: '    await this.storeHeld()\n', to: '' }],
   },
   {
     name: 'retry-forgets-attempts',
     focus: 'queues',
     what: 'A retry that is stored as a new record counts only the attempts of its predecessor',
     edits: [
-      { file: 'client/src/queue/job.ts', from: 'attempts: attemptOf(record)', to: 'attempts: record.deliveryCount' },
+      {
+        file: 'client/src/queue/waiting-jobs.ts',
+        from: 'attempts = attemptOf(record)',
+        to: 'attempts = record.deliveryCount',
+      },
+    ],
+  },
+  {
+    name: 'waiting-uses-attempt',
+    focus: 'queues',
+    what: 'The copy of a job that is postponed, or has met a transient error, counts that run as an attempt',
+    edits: [{ file: 'client/src/queue/waiting-jobs.ts', from: " - (cause === 'attempt' ? 0 : 1)", to: '' }],
+  },
+  {
+    name: 'accepted-before-copy',
+    focus: 'queues',
+    what: 'A record is accepted before its delayed copy is stored',
+    edits: [
+      {
+        file: 'client/src/queue/waiting-jobs.ts',
+        from: 'await connection.producer.send(',
+        to: 'record.accept(), await connection.producer.send(',
+      },
+    ],
+  },
+  {
+    name: 'postponed-job-runs-early',
+    focus: 'queues',
+    what: 'The copy of a postponed job is due at once',
+    edits: [{ file: 'client/src/queue/waiting-jobs.ts', from: 'canDelay ? delayMs : null', to: 'canDelay ? 0 : null' }],
+  },
+  {
+    name: 'status-from-stale-view',
+    focus: 'queues',
+    what: 'The status of a job lacks a report that was stored before the call',
+    edits: [
+      {
+        file: 'client/src/queue/job-results.ts',
+        from: 'this.#reports.currentTail(signal)',
+        to: 'this.#reports.tail()',
+      },
     ],
   },
   {

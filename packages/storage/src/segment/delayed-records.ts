@@ -3,7 +3,7 @@
  * the Unix epoch; if there are several, the last one applies, as in Kafka's clients. Without the header, a record is
  * due at its timestamp plus the topic's `share.delivery.delay.ms`. An invalid header is ignored.
  */
-import type { RecordReader } from '@ottla/protocol/records'
+import type { RecordHeader, RecordReader } from '@ottla/protocol/records'
 
 export const DELIVER_AT_HEADER = 'ottla-deliver-at'
 /**
@@ -21,6 +21,7 @@ const DECIMAL = /^\d{1,15}(\.\d*)?$/
  * hold millions.
  */
 export const HEADERS_MAX = 100_000
+const NO_HEADERS: readonly RecordHeader[] = []
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
 export interface DueTimeRules {
@@ -46,9 +47,8 @@ export function delayedRanges(
   let isNext = false
   while (reader.next()) {
     const { offset, timestamp } = reader
-    // Without a delay the record is due immediately, even if the producer's clock is ahead.
-    const dueMs = deliverAt(reader) ?? (delayMs === 0 ? nowMs : timestamp + delayMs)
-    if (dueMs <= nowMs || dueMs > LATEST_MS) {
+    const dueMs = dueMsOf({ headers: headersToSearch(reader), timestampMs: timestamp }, delayMs)
+    if (dueMs <= nowMs) {
       isNext = false
       continue
     }
@@ -61,15 +61,28 @@ export function delayedRanges(
   return ranges
 }
 
-/** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
-function deliverAt(reader: RecordReader): number | null {
+/** Returns when a record is due, or −Infinity if it is not delayed. `delayMs` is the topic's `share.delivery.delay.ms`. */
+export function dueMsOf(record: { headers: readonly RecordHeader[]; timestampMs: number }, delayMs: number): number {
+  // Without a delay the record is due immediately, even if the producer's clock is ahead.
+  const dueMs = deliverAt(record.headers) ?? (delayMs === 0 ? -Infinity : record.timestampMs + delayMs)
+  return dueMs > LATEST_MS ? -Infinity : dueMs
+}
+
+/** Returns no headers unless the record may have the header `ottla-deliver-at`. */
+function headersToSearch(reader: RecordReader): readonly RecordHeader[] {
   const { buffer, headerCount, headersAt, position } = reader.cursor
   // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching
   // is faster than decoding them into objects.
   if (headerCount === 0 || headerCount > HEADERS_MAX || buffer.subarray(headersAt, position).indexOf(NAME) < 0)
-    return null
+    return NO_HEADERS
+  return reader.headers
+}
+
+/** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
+function deliverAt(headers: readonly RecordHeader[]): number | null {
+  if (headers.length === 0) return null
   const text =
-    reader.headers
+    headers
       .findLast(({ key }) => key === DELIVER_AT_HEADER)
       ?.value?.toString('latin1')
       .trim() ?? ''

@@ -1,6 +1,14 @@
 /** Checks each guarantee of `kafka.queue` against the history and the committed records of a run. Pure. */
 import { seconds } from '../job-history.ts'
-import { type LibraryHistory, type LibraryPlan, QUEUE, RATE_LIMIT, type Run, SLOT_MS } from './library-history.ts'
+import {
+  type LibraryHistory,
+  type LibraryPlan,
+  POSTPONE_MS,
+  QUEUE,
+  RATE_LIMIT,
+  type Run,
+  SLOT_MS,
+} from './library-history.ts'
 
 export interface Stored {
   /** The first records of jobs, without those of retries. `slotMs` is in wall-clock time. */
@@ -103,7 +111,9 @@ function* checkRetention({ history: { farOffset }, stored }: Checked): Generator
 
 function checkRetry({ before, next, plan }: { before: Run; next: Run; plan: LibraryPlan }): string | null {
   if (before.outcome === 'done') return 'repeated'
-  if (before.outcome !== 'failed') return next.attempt === before.attempt ? null : 'attempt used by a rollout'
+  if (before.outcome === 'postponed' && next.startMs < before.endMs + POSTPONE_MS - 1) return 'postponement cut short'
+  const cause = before.outcome === 'interrupted' ? 'a rollout' : 'waiting'
+  if (before.outcome !== 'failed') return next.attempt === before.attempt ? null : `attempt used by ${cause}`
   if (before.kind === 'hopeless') return 'unrecoverable error retried'
   if (next.attempt !== before.attempt + 1 || next.attempt > plan.attempts) return 'wrong attempt'
   return next.startMs < before.endMs + 0.8 * plan.backoffMs - 1 ? 'backoff cut short' : null

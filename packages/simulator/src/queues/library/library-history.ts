@@ -10,6 +10,7 @@ export const LOCK_MS = 5_000
 export const CUT_OFF_JOB = 'long-cut-off'
 /** The job that is due after the run. */
 export const FAR_JOB = 'far'
+export const POSTPONE_MS = 1_500
 export const RATE_LIMIT = { max: 10, perMs: 1_000 }
 
 /** How long a worker may take to notice a reset, and to reconnect. */
@@ -42,15 +43,20 @@ export function libraryPlan(trial: Trial) {
     hasScripts: trial.has('library:scripts'),
     /** Whether long jobs keep arriving, so that most rollouts and outages interrupt one. */
     hasLongJobs: trial.has('library:long-jobs'),
+    /** Whether some jobs postpone themselves, and bursts of jobs meet an error that is no attempt. */
+    hasWaitingJobs: trial.has('library:waiting-jobs'),
     /** Of a second schedule, which is stopped from time to time. Null if there is none. */
     catchUpMs: hasShortRetention ? null : trial.pick('library:catch-up', [null, null, 0, 1_500]),
   }
 }
 
-/** The value of a job. A `long` job takes longer than a rollout waits for it, until the load ends. */
+/**
+ * The value of a job. A `long` job takes longer than a rollout waits for it, until the load ends. A `deferring`
+ * job is postponed before and after its first attempt fails. A `blocked` job meets a transient error in its first runs.
+ */
 export interface Task {
   readonly name: string
-  readonly kind: 'good' | 'flaky' | 'failing' | 'hopeless' | 'long'
+  readonly kind: 'good' | 'flaky' | 'failing' | 'hopeless' | 'long' | 'deferring' | 'blocked'
 }
 
 export interface Added extends Task {
@@ -68,7 +74,7 @@ export interface Run extends Task {
   readonly attempt: number
   readonly startMs: number
   endMs: number
-  outcome: 'running' | 'done' | 'failed' | 'interrupted'
+  outcome: 'running' | 'done' | 'failed' | 'interrupted' | 'postponed' | 'blocked'
 }
 
 /** A time in which no process ran the second schedule. It began again between `startMs` and `startedMs`. */

@@ -7,7 +7,7 @@ import { pause, type Timers } from '@ottla/base/time'
 import { type Client, formats } from '@ottla/client'
 import { UnrecoverableError } from '@ottla/client/errors'
 import { Kafka } from '@ottla/client/kafka'
-import type { ActiveJob, Queue } from '@ottla/client/queue'
+import type { ActiveJob, Postponed, Queue } from '@ottla/client/queue'
 import type { SimulatedCluster } from '../../cluster.ts'
 import type { Trial } from '../../search/trial.ts'
 import {
@@ -15,6 +15,7 @@ import {
   type LibraryHistory,
   type LibraryPlan,
   LOCK_MS,
+  POSTPONE_MS,
   QUEUE,
   RATE_LIMIT,
   type Run,
@@ -37,6 +38,7 @@ const ID_PERIOD_MS = 900
 /** Handlers are slow enough that a worker does not prefetch. */
 const WORK_MS = 60
 const LONG_MS = 3_000
+const BLOCKED_RUNS = 2
 const CLOSE_MS = 500
 /** How long a killed process can hold a lock or keep a transaction open. */
 const KILL_EFFECT_MS = 8_000
@@ -114,7 +116,7 @@ export class LibraryProcess {
       ...(plan.hasRateLimit && { rateLimit: RATE_LIMIT }),
     }
     const schedule = { name: 'ticks', everyMs: SLOT_MS, catchUpMs: Number.POSITIVE_INFINITY }
-    void this.#keepTrying(timers, () => queue.work((job) => this.#handle(job, timers), options))
+    void this.#keepTrying(timers, () => queue.work((job) => this.#handle(job, { queue, timers }), options))
     if (plan.hasSchedule) void this.#keepTrying(timers, () => queue.schedule({ name: 'tick', kind: 'good' }, schedule))
     if (plan.hasIds) await this.#addIds(queue, timers)
   }
@@ -151,7 +153,10 @@ export class LibraryProcess {
     }
   }
 
-  async #handle(job: ActiveJob<Task>, timers: Timers): Promise<string> {
+  async #handle(
+    job: ActiveJob<Task>,
+    { queue, timers }: { queue: Queue<Task>; timers: Timers },
+  ): Promise<string | Postponed> {
     const { history, trial, draining } = this.#context
     const { kind } = job.value
     const name = job.slotMs === null ? job.value.name : `${job.value.name}-${job.slotMs}`
@@ -173,12 +178,33 @@ export class LibraryProcess {
       if (Math.floor(run.startMs) % 2 === 0) return 'unfinished'
       throw error
     }
-    const fails = kind === 'failing' || kind === 'hopeless' || (kind === 'flaky' && attempt === 1)
+    const waiting = job.signal.aborted ? null : this.#waitingOf(run)
+    if (waiting !== null) {
+      this.#end(run, waiting)
+      if (waiting === 'blocked') throw Object.assign(new Error('Blocked'), { blame: 'transient' })
+      if (this.#context.plan.hasResults) this.#checkStatus(job, queue).catch(() => {})
+      return job.postpone(POSTPONE_MS)
+    }
+    const isFlaky = kind === 'flaky' || kind === 'deferring'
+    const fails = kind === 'failing' || kind === 'hopeless' || (isFlaky && attempt === 1)
     // Nothing counts after an abort, and a failure during a stop is no attempt.
     const isVoid = job.signal.aborted || (fails && this.#stopping.signal.aborted)
     this.#end(run, isVoid ? 'interrupted' : fails ? 'failed' : 'done')
     if (fails) throw kind === 'hopeless' ? new UnrecoverableError('Hopeless') : new Error('Failed')
     return name
+  }
+
+  #waitingOf({ name, kind, attempt }: Run): 'postponed' | 'blocked' | null {
+    const earlier = this.#context.history.runs.filter((run) => run.name === name)
+    const isPostponed = earlier.some((run) => run.attempt === attempt && run.outcome === 'postponed')
+    if (kind === 'deferring') return isPostponed ? null : 'postponed'
+    return kind === 'blocked' && earlier.length <= BLOCKED_RUNS ? 'blocked' : null
+  }
+
+  async #checkStatus({ value, headers, progress }: ActiveJob<Task>, queue: Queue<Task>): Promise<void> {
+    await progress(value.name)
+    const { state } = await queue.status(String(headers.find(({ key }) => key === 'ottla-result-key')!.value))
+    if (state === 'unknown') this.#context.anomalies.push(`stale status: ${value.name} lacks its stored progress`)
   }
 
   #end(run: Run, outcome: Run['outcome']): void {

@@ -34,9 +34,12 @@ const DRAIN_MS_MAX = 120_000
 const KINDS: readonly Task['kind'][] = ['flaky', 'flaky', 'failing', 'hopeless', 'long', ...Array(15).fill('good')]
 const BURST_JOBS = 25
 const LONG_JOB_INTERVAL_MS_MAX = 6_000
-const RESULT_OUTAGE_MS = 2_000
 const SHORT_RETENTION = { 'retention.ms': '2000', 'segment.ms': '1000' }
 const DELAY_MS_MAX = 12_000
+/** The smallest window, of which the workers together hold fewer jobs than a burst has. */
+const WINDOW_JOBS = 100
+const BLOCKED_JOBS = 30
+const WRITE_OUTAGE_MS = 2_000
 
 export async function runLibrary(trial: Trial): Promise<string[]> {
   const { seed } = trial
@@ -44,6 +47,7 @@ export async function runLibrary(trial: Trial): Promise<string[]> {
   const ofQueues = {
     'default.replication.factor': String(brokers),
     'group.share.record.lock.duration.ms': String(LOCK_MS),
+    'group.share.partition.max.record.locks': String(WINDOW_JOBS),
   }
   const settings = { ...brokerSettings(trial, brokers), ...ofQueues }
   const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
@@ -81,9 +85,12 @@ class LibraryRun {
     for (const load of [this.#addJobs(), this.#replaceProcesses(), this.#pauseRegularly()]) this.#track(load)
     for (const load of [this.#addLongJobs(), this.#runScripts(), this.#interruptSchedule()]) this.#track(load)
     for (const load of [this.#resetConnections(), this.#addDelayedJobs()]) this.#track(load)
+    if (plan.hasWaitingJobs) this.#track(this.#addWaitingJobs())
     await time.run(WARM_UP_MS)
     if (trial.pick('faults', [false, true, true])) await runOutage({ cluster, trial, history: history.faults }, step)
-    if (plan.hasResults && plan.hasResultOutages) this.#track(this.#rejectResults())
+    if (plan.hasResults && plan.hasResultOutages) this.#track(this.#rejectWrites(`${QUEUE}.results`))
+    if (plan.hasWaitingJobs && plan.catchUpMs === null && trial.has('library:copy-outages'))
+      this.#track(this.#rejectWrites(QUEUE))
     if (plan.hasLostLocks) this.#track(this.#loseLock())
     await time.run(CALM_MS)
     trial.log('the load ends')
@@ -135,6 +142,15 @@ class LibraryRun {
       this.#track(this.#add({ name: `long-${count}`, kind: 'long' }, random))
   }
 
+  async #addWaitingJobs(): Promise<void> {
+    const random = this.#context.trial.random('waiting jobs')
+    for (let count = 0; await this.#wait(random.below(4_000)); count++) {
+      this.#track(this.#add({ name: `deferring-${count}`, kind: 'deferring' }, random))
+      for (let index = 0; count === 1 && index < BLOCKED_JOBS; index++)
+        this.#track(this.#add({ name: `blocked-${index}`, kind: 'blocked' }, random))
+    }
+  }
+
   async #add(task: Task, random: Random): Promise<void> {
     const { cluster, plan, history, trial } = this.#context
     const priority = plan.hasPriorities ? (['high', 'normal', 'low'] as const)[random.below(3)]! : 'normal'
@@ -163,16 +179,16 @@ class LibraryRun {
     }
   }
 
-  /** Makes the topic of the results reject every batch for a while. No job may be finished meanwhile. */
-  async #rejectResults(): Promise<void> {
+  /** Makes a topic reject every batch for a while. No record may be accepted whose result or copy is rejected. */
+  async #rejectWrites(name: string): Promise<void> {
     const { cluster, history, trial } = this.#context
-    const resource = { type: 'topic', name: `${QUEUE}.results` } as const
+    const resource = { type: 'topic', name } as const
     if (!cluster.image.topicsByName.has(resource.name)) return
     const admin = { client: await this.#kafka.client() }
     const outage = history.faults.beginOutage(cluster.time.monotonicMs())
     trial.log(`${resource.name} rejects writes`)
     await configure(admin, resource, { 'max.message.bytes': '1' })
-    await cluster.time.sleep(RESULT_OUTAGE_MS)
+    await cluster.time.sleep(WRITE_OUTAGE_MS)
     await configure(admin, resource, { 'max.message.bytes': '1000000' })
     trial.log(`${resource.name} accepts writes again`)
     outage.toMs = cluster.time.monotonicMs()
