@@ -32,15 +32,16 @@ test('the OpenAPI document lists exactly the routes of the gateway, and real res
   }
   await check('post /topics/{name}/records', { body: Buffer.of(255), query: 'key=k&header=a=b' })
   await check('post /topics/{name}/records', {
-    body: '{"value":{"a":1}}\n'.repeat(2),
+    body: '{"value":{"a":1}}\n'.repeat(3),
     headers: { 'content-type': 'application/x-ndjson' },
   })
   await check('get /topics/{name}/records', { query: 'decode=true' })
   await check('get /topics/{name}/records', { query: 'from=never', status: 400 })
-  const { jobs } = (await check('post /queues/{name}/take', { query: 'limit=3&waitMs=20000' })).json
+  const { jobs } = (await check('post /queues/{name}/take', { query: 'limit=4&waitMs=20000' })).json
   const bodyOf = (index: number): string => JSON.stringify({ receipts: [jobs[index].receipt] })
   for (const [i, type] of ['renew', 'accept', 'release', 'reject'].entries())
     await check(`post /queues/{name}/${type}`, { body: bodyOf(i % 3) })
+  await check('post /queues/{name}/postpone', { body: bodyOf(3), query: 'delayMs=5000' })
   await check('post /queues/{name}/accept', { body: bodyOf(0), status: 409 })
   assert.deepEqual([...untested], [])
   for (const [path, item] of Object.entries<object>(document.paths)) {

@@ -139,9 +139,15 @@ export const TAKE_JOBS: RouteDefinition = {
 const ACKNOWLEDGEMENTS = {
   accept: 'Finishes jobs.',
   release: 'Returns jobs to the queue for another attempt. After its last attempt, a job is dead.',
+  postpone: 'Runs jobs again after a delay, with the same attempt.',
   reject: 'Moves jobs to the dead-letter topic.',
   renew: 'Restarts the lock timeout of jobs.',
 } as const
+
+const DELAY = {
+  description: 'How long the jobs wait, at most a year. Default: 1,000.',
+  schema: { ...NATURAL, maximum: 366 * 86_400_000 },
+}
 
 export type Acknowledgement = keyof typeof ACKNOWLEDGEMENTS
 
@@ -154,7 +160,7 @@ export const ACKNOWLEDGE_JOBS: ReadonlyMap<Acknowledgement, RouteDefinition> = n
       operationId: `${type}Jobs`,
       operation: 'work',
       summary,
-      query: {},
+      query: type === 'postpone' ? { delayMs: DELAY } : {},
       request: { bytesMax: RECEIPTS_BYTES_MAX, types: { [JSON_TYPE]: ref('Receipts') } },
       response: { [JSON_TYPE]: ref('Acknowledged') },
     },

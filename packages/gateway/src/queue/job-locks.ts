@@ -33,7 +33,6 @@ const LOCK_MS_MAX = 9 * 60_000
 export interface Job {
   readonly receipt: Receipt
   readonly record: ConsumerRecord
-  readonly attempt: number
   readonly lockMs: number
   /**
    * The acknowledgement type that returns an undelivered job to the queue. Only Ottla brokers can do so without
@@ -100,9 +99,9 @@ export class JobLocks {
         .map((one) => ({ ...one, type: typeof one.record === 'string' ? one.record : undo }))
       if (others.length > 0) await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged: others })
       if (job === undefined) continue
-      const { partition, offset, deliveryCount: attempt } = job
-      const receipt = { nodeId, topicId, partition, offset, memberId }
-      return { receipt, record: job.record as ConsumerRecord, attempt, lockMs: lockMsOf(response), undo }
+      const { partition, offset, deliveryCount } = job
+      const receipt = { nodeId, topicId, partition, offset, memberId, deliveryCount }
+      return { receipt, record: job.record as ConsumerRecord, lockMs: lockMsOf(response), undo }
     }
   }
 

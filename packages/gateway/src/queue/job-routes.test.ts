@@ -53,6 +53,24 @@ test('a gateway can accept, release, reject and renew jobs that another gateway 
   assert.equal((await first.request('/queues/q/accept', { body: '{"receipts":["x"]}' })).status, 400)
 })
 
+test('a postponed job comes again after its delay with the same attempt, and only its holder can postpone it', async () => {
+  await using fixture = await gatewayFixture()
+  const [first, second] = [fixture.gateway, await fixture.openGateway()]
+  await first.postLines('/topics/q/records', [{ value: 'a' }, { value: 'b' }])
+  await acknowledge(first, 'release', await take(first, WAIT))
+  const jobs = await take(first, 'limit=2')
+  assert.deepEqual(shown(jobs), ['a x2', 'b x1'])
+  assert.equal((await acknowledge(second, 'postpone?delayMs=soon', jobs)).status, 400)
+  assert.equal((await acknowledge(second, 'postpone?delayMs=3600000', [jobs[1]!])).status, 200)
+  assert.equal((await acknowledge(second, 'postpone?delayMs=0', [jobs[0]!])).status, 200)
+  assert.equal((await acknowledge(second, 'postpone?delayMs=0', jobs)).status, 409)
+  const again = await take(first, `limit=9&${WAIT}`)
+  assert.deepEqual(shown(again), ['a x2'])
+  await acknowledge(first, 'release', again)
+  assert.deepEqual(shown(await take(first, 'limit=9')), ['a x3'])
+  assert.equal((await first.request('/topics/q/records')).lines.length, 4)
+})
+
 test('delivers each committed job once, and does not count a delivery attempt for a disconnected worker', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture

@@ -1,11 +1,13 @@
 /** The routes of job queues. Receipts hold all of a worker's state, so any broker can serve any request. */
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
+import { attemptOf } from '@ottla/client/queue'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { HttpError, httpErrorOf, type ServiceContext } from '@ottla/service'
 import { PerClient } from '../per-client.ts'
 import { type Call, invalid, jsonResponse } from '../route.ts'
 import { type Acknowledgement, JOBS_MAX, RECEIPTS_BYTES_MAX } from '../routes.ts'
+import { JobCopies } from './job-copies.ts'
 import { type Job, JobLocks } from './job-locks.ts'
 import { JobSource } from './job-source.ts'
 import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
@@ -31,6 +33,8 @@ const UNDECODABLE_JOBS_MAX = 100
  * the expiry, which would release the jobs that the caller is still working on.
  */
 const EXPIRY_MARGIN_MS = 1_000
+/** The delay of a postponed job, if the request names none. */
+const DELAY_MS = 1_000
 
 /** Errors indicating that the receipt's member no longer holds the job's acquisition lock. */
 const LOCK_LOST: readonly ErrorName[] = [
@@ -58,6 +62,7 @@ interface Worker {
 
 export class JobRoutes {
   readonly #workers = new PerClient<Worker>()
+  readonly #copies = new PerClient<JobCopies>()
   readonly #all = new Set<OpenQueue>()
 
   constructor(metrics: ServiceContext['metrics']) {
@@ -78,7 +83,8 @@ export class JobRoutes {
         if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION') close(worker, name)
         throw error
       })
-    const jsonOf = async ({ receipt, attempt, lockMs, record }: Job): Promise<string> => {
+    const jsonOf = async ({ receipt, lockMs, record }: Job): Promise<string> => {
+      const attempt = attemptOf({ headers: record.headers, deliveryCount: receipt.deliveryCount })
       const head = JSON.stringify({ receipt: receiptText(receipt), attempt, lockMs })
       return `${head.slice(0, -1)},"record":${await schemas.jsonOf(record, { decode, isJob: true })}}`
     }
@@ -113,12 +119,18 @@ export class JobRoutes {
     }
   }
 
-  async acknowledge({ client, retainClient, name, body }: Call, type: Acknowledgement): Promise<Response> {
+  async acknowledge({ client, retainClient, name, query, body }: Call, type: Acknowledgement): Promise<Response> {
+    const delayMs = type === 'postpone' ? (query.integer('delayMs') ?? DELAY_MS) : 0
     const texts = receiptsIn(await body.json({ bytesMax: RECEIPTS_BYTES_MAX }))
     const receipts = texts.map(parseReceipt)
     const { locks } = this.#workerOf(client)
     const acknowledge = async (receipt: Receipt): Promise<null> => {
-      retainClient(await locks.acknowledge(name, { receipt, type }))
+      if (type === 'postpone') {
+        // The renewal shows that the caller holds the job, and keeps the lock until the copy is stored.
+        retainClient(await locks.acknowledge(name, { receipt, type: 'renew' }))
+        await this.#copies.of(client, () => new JobCopies(client)).store(name, { receipt, delayMs })
+      }
+      retainClient(await locks.acknowledge(name, { receipt, type: type === 'postpone' ? 'accept' : type }))
       return null
     }
     const errors = await Promise.all(receipts.map((receipt) => acknowledge(receipt).catch(failureOf)))

@@ -12,24 +12,27 @@ export interface Receipt {
   readonly offset: number
   /** The random member id that acquired the job. This member holds no other job. */
   readonly memberId: string
+  /** How many times the record has been delivered. The text omits it for the first delivery. */
+  readonly deliveryCount: number
 }
 
-const FORM = /^(\d{1,9})\.([\w-]{22})\.(\d{1,9})\.(\d{1,15})\.([\w-]{22})$/
+const FORM = /^(\d{1,9})\.([\w-]{22})\.(\d{1,9})\.(\d{1,15})\.([\w-]{22})(?:\.([1-9]\d{0,4}))?$/
 
-export function receiptText({ nodeId, topicId, partition, offset, memberId }: Receipt): string {
-  return [nodeId, topicId, partition, offset, memberId].join('.')
+export function receiptText({ nodeId, topicId, partition, offset, memberId, deliveryCount }: Receipt): string {
+  return [nodeId, topicId, partition, offset, memberId, ...(deliveryCount > 1 ? [deliveryCount] : [])].join('.')
 }
 
 /** Throws HttpError if the text is not a valid receipt. */
 export function parseReceipt(text: unknown): Receipt {
   const match = typeof text === 'string' ? FORM.exec(text) : null
   if (match === null) throw invalid("Invalid receipt: pass the job's receipt unmodified. Nothing was acknowledged")
-  const [, nodeId, topicId, partition, offset, memberId] = match
+  const [, nodeId, topicId, partition, offset, memberId, deliveryCount = 1] = match
   return {
     nodeId: Number(nodeId),
     topicId: topicId!,
     partition: Number(partition),
     offset: Number(offset),
     memberId: memberId!,
+    deliveryCount: Number(deliveryCount),
   }
 }
