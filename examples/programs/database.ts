@@ -1,4 +1,4 @@
-/** The PostgreSQL connections of outbox.ts and stored-offsets.ts. */
+/** The PostgreSQL connections of outbox.ts, stored-offsets.ts and tenant-limits.ts. */
 import pg from 'pg'
 
 // The timeout releases the locks of a frozen process.

@@ -209,3 +209,34 @@ test('retry-later.ts lets a partition continue, and retries a record with its ke
   ])
   assert.deepEqual(await valuesOf('dlq.billing-retries'), ['wrong'])
 })
+
+test('keyed-jobs.ts runs the last job of each key once, and none after a cancel, also across a stop', async () => {
+  const options = { cwd: user.path, env }
+  const command = (line: string) => succeed(NODE26, ['keyed-jobs.ts', ...line.split(' ')], options)
+  for (const line of ['a 3600 replaced', 'b 3600 cancelled', 'c 0 first']) await command(line)
+  await using first = new Child([NODE26, 'keyed-jobs.ts'], options)
+  await first.untilPrinted(/remind c: first/)
+  assert.deepEqual(await first.stop(), { exitCode: 0, signal: null })
+  // These commands were sent in time, but the stream reads them only after their jobs were due.
+  const sentMs = Date.now()
+  const set = (key: string, text: string) => ({ type: 'set', delayMs: 200, job: { key, text } })
+  const backlog = [
+    ['a', set('a', 'debounced')],
+    ['a', set('a', 'last')],
+    ['b', set('b', 'cancelled')],
+    ['b', { type: 'cancel' }],
+  ] as const
+  for (const [key, value] of backlog)
+    await kafka.send('reminder-commands', { key, value: JSON.stringify(value), timestampMs: sentMs })
+  await command('c')
+  await command('b 1 end')
+  await using second = new Child([NODE26, 'keyed-jobs.ts'], options)
+  await second.untilPrinted(/remind b: end/)
+  await second.untilPrinted(/remind a: last/)
+  assert.deepEqual(await second.stop(), { exitCode: 0, signal: null })
+  assert.deepEqual(`${first.printed}${second.printed}`.match(/^remind .*/gm)!.sort(), [
+    'remind a: last',
+    'remind b: end',
+    'remind c: first',
+  ])
+})

@@ -1,6 +1,6 @@
 /**
- * Runs the examples of an outbox, of stored offsets and of the bulk consumer on the built package and a real PostgreSQL,
- * and stops them at their worst moments.
+ * Runs the examples of an outbox, of stored offsets, of tenant limits and of the bulk consumer on the built package and a
+ * real PostgreSQL, and stops them at their worst moments.
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
@@ -10,6 +10,7 @@ import { manualBlocks } from '../../support/manual-blocks.ts'
 import { ManualPage } from '../../support/manual-page.ts'
 import { NODE26, succeed } from '../../support/processes.ts'
 import { initProject } from '../../support/reader-project.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { openShop } from './shop.ts'
 
 const CLEAN_EXIT = { exitCode: 0, signal: null }
@@ -281,5 +282,29 @@ test(
     await send(orders(1200))
     await untilStored(1800)
     assert.deepEqual([await service.stop(), await shop.valuesOf('orders-dlt')], [CLEAN_EXIT, bad])
+  },
+)
+
+test(
+  'tenant-limits.ts keeps two workers to the limit of a tenant, whose backlog delays no other tenant',
+  await needs('postgresql'),
+  async () => {
+    await using shop = await shopWithPrograms()
+    const add = (...args: string[]) => succeed(NODE26, ['tenant-limits.ts', ...args], { cwd, env: shop.env })
+    await add('large', '500')
+    await add('small', '12')
+    await using one = await shop.start('tenant-limits.ts')
+    await using other = await shop.start('tenant-limits.ts')
+    const calls = (tenant: string) => [
+      ...`${one.printed}${other.printed}`.matchAll(new RegExp(`^call (\\d+) of ${tenant} at (.*)$`, 'gm')),
+    ]
+    await waitUntil('the calls of both tenants', () => calls('small').length >= 12 && calls('large').length > 10)
+    assert.deepEqual([await one.stop(), await other.stop()], [CLEAN_EXIT, CLEAN_EXIT])
+    assert.ok(calls('large').length < 400, 'The small tenant has waited for the large one')
+    for (const all of [calls('large'), calls('small')]) {
+      assert.equal(new Set(all.map(([, call]) => call)).size, all.length)
+      const bySecond = Map.groupBy(all, ([, , second]) => second)
+      assert.equal(Math.max(...bySecond.values().map(({ length }) => length)), 5)
+    }
   },
 )
