@@ -59,7 +59,7 @@ test('share group state can be initialized, written, read and deleted, and survi
     stateBatches: [BATCH],
   }
   assert.deepEqual(await send(next, { api: ReadShareGroupState, topicId }, { leaderEpoch: 5 }), both(stored))
-  const summary = { stateEpoch: 3, leaderEpoch: 5, startOffset: 9, deliveryCompleteCount: 3 }
+  const summary = { stateEpoch: 3, leaderEpoch: 5, startOffset: 9, deliveryCompleteCount: 3, finished: null }
   assert.deepEqual(await send(next, { api: ReadShareGroupStateSummary, topicId }, { leaderEpoch: -1 }), both(summary))
   assert.deepEqual(await send(next, { api: DeleteShareGroupState, topicId }), both({}))
   const [result] = await send(next, { api: ReadShareGroupState, topicId }, { leaderEpoch: 5 })

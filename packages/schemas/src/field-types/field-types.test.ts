@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ReferencedSchema } from '../schema-kind.ts'
-import { type FieldType, fieldTypesOf } from './index.ts'
+import { type FieldType, fieldTypesOf, type RecordFields } from './index.ts'
 
 function textOf({ kind, scale, none }: FieldType): string {
   return [kind, scale, none].filter((part) => part !== undefined).join(' ')
@@ -108,4 +108,58 @@ test('JSON Schema: other fields are allowed unless the object is closed', async 
   assert.deepEqual(await typesOf('JSON', { ...closed, patternProperties: { a: {} } }), { '*': 'text null' })
   assert.deepEqual(await typesOf('JSON', { additionalProperties: { type: 'integer' } }), { '*': 'integer absent' })
   assert.equal(await typesOf('JSON', { type: 'integer' }), 'integer')
+})
+
+/** Shows a type with its parts, such as `{a: [integer]}`. */
+function shapeOf(type: FieldType | RecordFields): string {
+  const parts = 'kind' in type ? type.parts?.() : type
+  const own = 'kind' in type ? `${type.kind}${type.isBytes ? ' bytes' : ''}${type.isMixed ? ' mixed' : ''}` : 'json'
+  if (parts === undefined) return own
+  if ('items' in parts) return `${own === 'json' ? '' : own}[${shapeOf(parts.items)}]`
+  const fields = parts.fields.map((one) => `${one.names[0]}${one.none === 'absent' ? '?' : ''}: ${shapeOf(one)}`)
+  return `${own === 'json' ? '' : own}{${[...fields, ...(parts.others ? [`*: ${shapeOf(parts.others)}`] : [])].join(', ')}}`
+}
+
+test('lists, maps, records and unions have the types of their parts', async () => {
+  const shape = async (type: string, schema: unknown) => {
+    const text = type === 'PROTOBUF' ? String(schema) : JSON.stringify(schema)
+    return shapeOf(await fieldTypesOf({ type, text, references: [] }, null))
+  }
+  const record = (name: string) => ({ type: 'record', name, fields: [{ name: 'a', type: 'int' }] })
+  const avro: [unknown, string][] = [
+    [{ type: 'array', items: { type: 'map', values: record('R') } }, '[{*: {a: integer}}]'],
+    [{ type: 'fixed', name: 'F', size: 1 }, 'text bytes'],
+    [['null', record('A'), record('B')], '{A?: {a: integer}, B?: {a: integer}}'],
+    [['string', record('A'), record('B')], 'text mixed'],
+    [['int', 'boolean'], 'json'],
+    [['bytes', { type: 'fixed', name: 'F', size: 1 }], 'text bytes'],
+    [['bytes', 'string'], 'text'],
+  ]
+  for (const [schema, expected] of avro) assert.equal(await shape('AVRO', schema), expected)
+
+  const properties = {
+    list: { type: 'array', items: { type: 'integer' } },
+    any: { type: 'array' },
+    tuple: { type: 'array', prefixItems: [true], items: { type: 'integer' } },
+    record: { type: 'object', properties: { a: { type: 'boolean' } }, required: ['a'], additionalProperties: false },
+    either: { anyOf: [{ type: 'string' }, {}] },
+  }
+  const closed = { required: Object.keys(properties), additionalProperties: false }
+  assert.equal(
+    await shape('JSON', { type: 'object', properties, ...closed }),
+    '{list: [integer], any: [text mixed], tuple: [text mixed], record: {a: boolean}, either: text mixed}',
+  )
+
+  const protobuf = `syntax = "proto3";
+    import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto";
+    message M {
+      message PairsEntry { option map_entry = true; string key = 1; bool value = 2; }
+      repeated bytes list = 1; map<string, N> map = 2; repeated PairsEntry pairs = 3;
+      google.protobuf.Timestamp at = 4; google.protobuf.Int32Value count = 5;
+    }
+    message N { string a = 1; }`
+  assert.equal(
+    await shape('PROTOBUF', protobuf),
+    '{list?: [text bytes], map?: {*: {a: text}}, pairs?: {*: boolean}, at?: instant, count?: integer{value: integer}}',
+  )
 })
