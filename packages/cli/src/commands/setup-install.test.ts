@@ -113,7 +113,7 @@ test('input is read up to 4 MiB', async () => {
     while (++mebibytes < 10) yield ' '.repeat(2 ** 20)
   }
   const { code, text } = await install(await siteWith([]), '', { input: input() })
-  assert.match(text, /^ottla: The input is not a complete host file/)
+  assert.match(text, /^ottla: standard input is not a complete host file/)
   assert.deepEqual([code, mebibytes], [2, 5])
 })
 

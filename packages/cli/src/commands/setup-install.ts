@@ -46,7 +46,7 @@ async function readHostFile({ streams, signal }: CommandContext, path: string): 
     bytes = Buffer.concat([bytes, chunk])
     if (bytes.length > HOST_FILE_BYTES_MAX) break
   }
-  const name = path === '-' ? 'The input' : path
+  const name = path === '-' ? 'standard input' : path
   return setup.parseHostFile(decodeText(bytes, name), name)
 }
 
