@@ -125,3 +125,10 @@ test('a file whose certificate has expired is refused, unless the host has that 
   site.boot('kafka2').files.set(LISTENER, identity).set(ETCD, identity)
   assert.deepEqual(await changesOf(site), [])
 })
+
+test('a placeholder for the CA is replaced, and not trusted', async () => {
+  const site = await siteWith([])
+  site.host('kafka2').files.set('/etc/ottla/ca.pem', '# Put the CA here\n')
+  const changes = await planFiles(site.targetOf('kafka2'), { isComplete: false })
+  assert.deepEqual(new Set(changes.map(({ action }) => action)), new Set(['write']))
+})

@@ -147,8 +147,11 @@ test('a data disk that has outlived its machine is accepted only by its own brok
   }
 })
 
-async function withFileOfAnotherCluster(site: FakeSite): Promise<{ file: string }> {
-  site.operator.files.set('/other.host', (await siteWith([], { racks: 'x,y,z' })).operator.read('/prod/kafka2.host')!)
+async function withFileOfAnotherCluster(site: FakeSite, options = {}): Promise<{ file: string }> {
+  site.operator.files.set(
+    '/other.host',
+    (await siteWith([], { ...options, racks: 'x,y,z' })).operator.read('/prod/kafka2.host')!,
+  )
   return { file: '/other.host' }
 }
 
@@ -156,7 +159,7 @@ test("a file of another cluster is refused, by etcd's certificates or by those o
   const waiting = await siteWith(['kafka3'])
   await waiting.refuses(/another cluster: .* of kafka3\n/, await withFileOfAnotherCluster(waiting))
   const site = await siteWith(['kafka1', 'kafka3'], POSTGRES)
-  await site.refuses(/another cluster: .* of kafka1 and kafka3\n/, await withFileOfAnotherCluster(site))
+  await site.refuses(/another cluster: .* of kafka1 and kafka3\n/, await withFileOfAnotherCluster(site, POSTGRES))
 })
 
 test("one broker with the operator's own certificate does no harm, but one member of another etcd does", async () => {
@@ -187,4 +190,10 @@ test('--root does not hide foreign data, or an etcd that is in use, from the che
   host.files.set('/var/lib/etcd/default/key', '')
   await site.install('kafka2', { job: 'stage' })
   await site.refuses(/may be in use/)
+})
+
+test("a host's own services do not vouch for its clock", async () => {
+  const site = await siteWith(['kafka1', 'kafka2'])
+  Object.assign(site.host('kafka2'), { clockErrorMs: 60_000 }).files.delete(CLUSTER_ID)
+  await site.refuses(/clock differs/)
 })

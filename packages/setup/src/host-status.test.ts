@@ -97,3 +97,17 @@ test('a replaced host waits for as long as its replicas are copied', async () =>
   assert.match(site.output, /^Replaced the etcd member kafka2\nWaiting for ottla: replicas out of sync/)
   site.assertWhole()
 })
+
+test('a replaced host without etcd does not wait for a member that is down', async () => {
+  const site = await siteWith(['kafka1', 'kafka2'])
+  await site.prod.addHosts('kafka4', {})
+  site.boot('kafka4')
+  assert.equal(await msOf(site, () => site.install('kafka4', { job: 'replace' })), 0)
+})
+
+test('half of the members are no quorum', async () => {
+  const site = await siteWith(['kafka2'])
+  const target = site.targetOf('kafka2')
+  const file = { ...target.file, cluster: { ...target.file.cluster, etcdMembers: ['kafka1', 'kafka2'] } }
+  assert.deepEqual((await new HostStatus({ ...target, file }).report()).states[0], ['etcd', 'no quorum yet'])
+})

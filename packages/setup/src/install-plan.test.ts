@@ -72,6 +72,7 @@ test('the edits after --root / are kept, and an unchanged file is not written ag
 test("the package's settings of etcd are replaced whole", async () => {
   const site = await siteWith([])
   site.host('kafka2').files.set(ETCD_SETTINGS, '## etcd\n')
+  assert.equal((await planInstallation(site.targetOf('kafka2'))).changes.at(-1)!.action, 'write')
   await site.install('kafka2')
   assert.match(site.host('kafka2').read(ETCD_SETTINGS)!, /^ETCD_NAME=kafka2\n/)
 })

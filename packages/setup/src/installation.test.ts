@@ -53,6 +53,19 @@ test('a replacement keeps the data of the old member, and the edits of its setti
   site.assertWhole()
 })
 
+test('a replacement that fails, or cannot be reported, starts nothing', async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  stopEtcd(site)
+  for (const step of ['Moved', 'Replaced']) {
+    const print = async (text: string) => assert.ok(!text.startsWith(step), 'The output has closed')
+    await assert.rejects(site.install('kafka2', { job: 'replace', print }), /output has closed/)
+  }
+  host.intercept = ({ url }) => (url.pathname.endsWith('remove') ? { status: 503, body: '' } : undefined)
+  await assert.rejects(site.install('kafka2', { job: 'replace' }), /Cannot replace/)
+  assert.equal(host.services.etcd.isRunning, false)
+})
+
 const JOBS = {
   'an installation': [
     ['kafka1', 'kafka3'],
